@@ -3,6 +3,7 @@
 mod balance;
 mod client;
 mod closest;
+mod controller;
 mod damaged;
 mod damaged_log;
 mod dead_drive;

@@ -69,6 +69,8 @@ pub enum Reply {
     Proposed(Vec<Result<Outcome, Rejection>>, u64),
     /// Ask again later, or somebody else: nothing was done.
     NotController,
+    /// The leader resigned or stopped with the commands under way. A release that cannot read this takes it for a lost answer, too.
+    Undecided,
     Quorum(QuorumState),
     Load(NodeLoad),
     Admin(AdminReply),
@@ -256,6 +258,7 @@ impl Core {
                 match proposed.map_err(ControllerError::from).and_then(std::convert::identity) {
                     Ok((outcomes, version)) => Reply::Proposed(outcomes, version),
                     Err(ControllerError::NotController) => Reply::NotController,
+                    Err(ControllerError::Unheard | ControllerError::Stopping(_)) => Reply::Undecided,
                     Err(error) => Reply::Refused(error.to_string()),
                 }
             }

@@ -102,7 +102,7 @@ impl Core {
         let directory = image.brokers.get(&placing.node).map(|broker| broker.directory_id);
         let is_meant = placing.directory.is_none_or(|meant| Some(meant) == directory);
         let to = match placing.standing {
-            Standing::Voter if votes && is_meant => return ErrorCode::DuplicateVoter,
+            Standing::Voter if votes => return ErrorCode::DuplicateVoter,
             Standing::Voter if !(reads && is_meant) => return ErrorCode::InvalidRequest,
             Standing::Learner if !(votes && is_meant) => return ErrorCode::VoterNotFound,
             Standing::Out if !votes && !reads => return ErrorCode::None,

@@ -15,9 +15,24 @@ impl Command {
     pub fn nothing() -> Self {
         Self::SetFeatures { levels: BTreeMap::new() }
     }
+
+    /// The outcome of a command that may have been applied before: a rejection that its own effect explains is a success.
+    pub(super) fn when_repeated(&self, outcome: Result<Outcome, Rejection>) -> Result<Outcome, Rejection> {
+        let is_done = match (self, &outcome) {
+            (Self::DeleteTopic { .. }, Err(Rejection::UnknownTopic))
+            | (Self::ReassignPartition { .. }, Err(Rejection::NoReassignment)) => true,
+            (Self::AddPartitions { existing, assignments, .. }, Err(Rejection::PartitionsChanged(count))) => {
+                *count == existing + assignments.len()
+            }
+            _ => false,
+        };
+        if is_done { Ok(Outcome::Done) } else { outcome }
+    }
 }
 
 /// A change to the cluster's metadata. What it does is decided when it is applied, in log order.
+///
+/// **Invariant:** applying a command twice does no harm: its proposer repeats it when an answer is lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
@@ -195,4 +210,52 @@ pub enum Rejection {
     UnknownBroker(i32),
     #[error("Topic currently has {0} partitions, which changed while the request was under way.")]
     PartitionsChanged(usize),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Change, ClusterImage, changes};
+
+    const ID: Uuid = Uuid::from_u128(1);
+
+    fn create(id: Uuid) -> Command {
+        let (name, configs) = ("t".to_owned(), BTreeMap::new());
+        Command::CreateTopic { name, id, internal: false, assignments: vec![vec![1]], configs }
+    }
+
+    fn grow(by: usize) -> Command {
+        Command::AddPartitions { id: ID, existing: 1, assignments: vec![vec![1]; by] }
+    }
+
+    #[test]
+    fn a_repeated_command_succeeds_and_changes_nothing() {
+        let mut image = ClusterImage::default();
+        for command in [create(ID), grow(1), Command::DeleteTopic { id: ID }] {
+            assert_eq!(image.apply(command.clone()), Ok(Outcome::Done));
+            let topics = image.topics.clone();
+            assert_eq!(command.when_repeated(image.apply(command.clone())), Ok(Outcome::Done), "{command:?}");
+            assert!(image.topics == topics, "{command:?}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_command_is_rejected_for_the_changes_of_others() {
+        let mut image = ClusterImage::default();
+        for (other, command) in [(create(ID), create(Uuid::from_u128(2))), (grow(1), grow(2))] {
+            assert_eq!(image.apply(other), Ok(Outcome::Done));
+            assert!(command.when_repeated(image.apply(command.clone())).is_err(), "{command:?}");
+        }
+    }
+
+    #[test]
+    fn a_creation_repeated_after_a_deletion_replaces_the_replicas() {
+        let mut before = ClusterImage::default();
+        assert_eq!(before.apply(create(ID)), Ok(Outcome::Done));
+        let mut image = before.clone();
+        assert_eq!(image.apply(Command::DeleteTopic { id: ID }), Ok(Outcome::Done));
+        assert_eq!(image.apply(create(ID)), Ok(Outcome::Done));
+        let found = changes(&before, &image, |_| true, |group| before.groups.contains_key(&group));
+        assert!(matches!(found.as_slice(), [Change::Gone(_), Change::Wanted(..)]));
+    }
 }

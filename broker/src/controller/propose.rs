@@ -57,12 +57,14 @@ impl Core {
         self.on(CoreId::FIRST, move |core| async move { core.propose_or_forward(commands).await }).await?
     }
 
-    /// On the controller's core. While nobody leads, or another node just stopped to, it is tried again: nothing was proposed.
+    /// On the controller's core. Commands are sent again while nobody leads, and when a leader ends before it answers, as Kafka's brokers
+    /// forward requests again (`NodeToControllerChannelManager`). A command may therefore be applied twice.
     async fn propose_or_forward(
         self: Rc<Self>,
         commands: Vec<Command>,
     ) -> Result<(Vec<Applied>, u64), ControllerError> {
         let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
+        let mut may_be_applied = false;
         loop {
             let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
             let proposed = match leader {
@@ -73,11 +75,19 @@ impl Core {
                 None => Err(ControllerError::NotController),
             };
             match proposed {
-                Err(ControllerError::NotController) if Instant::now() < until && !self.shared.is_stopping() => {
-                    crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+                Ok((outcomes, version)) if may_be_applied => {
+                    let repeated =
+                        commands.iter().zip(outcomes).map(|(command, outcome)| command.when_repeated(outcome));
+                    return Ok((repeated.collect(), version));
                 }
+                Err(ControllerError::Unheard) => may_be_applied = true,
+                Err(ControllerError::NotController) => {}
                 other => return other,
             }
+            if Instant::now() >= until || self.shared.is_stopping() {
+                return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
+            }
+            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 

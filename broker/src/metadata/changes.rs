@@ -33,7 +33,7 @@ pub fn changes(
         match item {
             DiffItem::Add(_, topic) => found.extend(topic.indexed(0, &hosts).into_iter().map(wanted)),
             DiffItem::Remove(_, topic) => found.push(Change::Gone(Arc::clone(topic))),
-            DiffItem::Update { old: (_, old), new: (_, topic) } if old.id != topic.id => {
+            DiffItem::Update { old: (_, old), new: (_, topic) } if !topic.continues(old) => {
                 found.push(Change::Gone(Arc::clone(old)));
                 found.extend(topic.indexed(0, &hosts).into_iter().map(wanted));
             }
@@ -53,6 +53,12 @@ pub fn changes(
 }
 
 impl Topic {
+    /// The id alone does not tell: a creation that is repeated after a deletion has the same id, and other groups.
+    fn continues(&self, old: &Self) -> bool {
+        let first_group = |topic: &Self| topic.partitions.first().map(|info| info.group);
+        self.id == old.id && first_group(self) == first_group(old)
+    }
+
     /// Partitions from index `from` on that `is_meant`.
     pub fn indexed(
         self: &Arc<Self>,

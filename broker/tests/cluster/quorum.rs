@@ -17,7 +17,6 @@ use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
-const REQUEST_TIMED_OUT: i16 = 7;
 const INVALID_REQUEST: i16 = 42;
 const BROKER_ID_NOT_REGISTERED: i16 = 102;
 const INCONSISTENT_CLUSTER_ID: i16 = 104;
@@ -60,7 +59,7 @@ pub(crate) fn await_quorum(node: &str, wanted: impl Fn(&PartitionData) -> bool) 
 }
 
 /// All are caught up.
-fn is_whole(of: &PartitionData) -> bool {
+pub(crate) fn is_whole(of: &PartitionData) -> bool {
     let all = of.current_voters.iter().chain(&of.observers);
     let mut all = all.filter(|one| one.replica_id != of.leader_id);
     all.all(|one| one.log_end_offset >= of.high_watermark && one.last_caught_up_timestamp > 0)
@@ -108,6 +107,7 @@ fn members_of_the_controllers_group_are_shown_added_removed_and_forgotten() {
     assert_eq!(add(&nodes[0], 4, directories[3], Some("another")), INCONSISTENT_CLUSTER_ID);
     assert_eq!(add(&nodes[1], 4, directories[3], None), 0);
     assert_eq!(add(&nodes[1], 4, directories[3], None), DUPLICATE_VOTER);
+    assert_eq!(add(&nodes[1], 4, Uuid::from_u128(7), None), DUPLICATE_VOTER);
     await_quorum(&nodes[3], |of| voters(of) == [1, 2, 3, 4] && is_whole(of));
 
     // The leader leaves, and somebody else leads.
@@ -139,14 +139,7 @@ fn members_of_the_controllers_group_are_shown_added_removed_and_forgotten() {
     let (one, of_one) = (rest[0], directories[rest[0] as usize - 1]);
     assert_eq!(remove(&nodes[0], one, of_one), INVALID_REQUEST, "of those that would vote then, half are down");
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![name("held")]).with_timeout_ms(10_000);
-    // Who led the controller's group may be the one that is gone: then it is not known at first what became of this.
-    let until = Instant::now() + PATIENCE;
-    loop {
-        match Client::connect(&nodes[1]).ask(5, &delete).responses[0].error_code {
-            0 | UNKNOWN_TOPIC_OR_PARTITION => break,
-            code => assert!(code == REQUEST_TIMED_OUT && Instant::now() < until, "{code}"),
-        }
-    }
+    assert_eq!(Client::connect(&nodes[1]).ask(5, &delete).responses[0].error_code, 0);
     await_metadata(&nodes[0], "held", |answer| answer.topics[0].error_code == UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(unregister(&nodes[0], 4), 0);
     assert_eq!(unregister(&nodes[0], 4), BROKER_ID_NOT_REGISTERED);
