@@ -165,3 +165,25 @@ fn one_that_has_read_as_much_again_stands_before_that_is_committed() {
         assert_eq!(asks, stands, "its log ends at {last}");
     }
 }
+
+/// It cannot stand itself, which is how other voters end the lease of a silent leader.
+#[test]
+fn one_that_lost_its_log_hears_candidates_whenever_its_leader_is_silent() {
+    let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
+    let restore = GroupRestore {
+        votes_from: RaftIndex(9),
+        remembers: Term(2),
+        voters: vec![1, 2],
+        first_index: RaftIndex(1),
+        ..GroupRestore::default()
+    };
+    raft.open(GROUP, restore).unwrap();
+    raft.step(GROUP, message(PeerMessageKind::Heartbeat, 2)).unwrap();
+    let ask = PeerMessage { log_term: Term(2), index: RaftIndex(9), ..message(PeerMessageKind::PreVote, 3) };
+    for silent_ticks in 1..60 {
+        raft.tick();
+        raft.step(GROUP, ask.clone()).unwrap();
+        let granted = answers(&mut raft).iter().any(|it| it.kind == PeerMessageKind::PreVoteResponse && !it.reject);
+        assert_eq!(granted, silent_ticks >= 10, "after {silent_ticks} ticks");
+    }
+}

@@ -112,6 +112,8 @@ impl Group {
         let is_silent = raft.prs().get(raft.id).is_some() && (!raft.promotable() || is_mute);
         if is_silent && raft.election_elapsed >= raft.randomized_election_timeout() {
             raft.election_elapsed = 0;
+            // With a leader and a fresh clock Raft would renew that leader's lease, and ignore candidates who need this vote.
+            raft.leader_id = raft::INVALID_ID;
             let me = raft.id;
             let voters: Vec<u64> = raft.prs().conf().voters().ids().iter().filter(|voter| *voter != me).collect();
             voters.into_iter().for_each(|voter| self.nudge(voter));
