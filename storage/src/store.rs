@@ -156,6 +156,7 @@ struct Inner {
     /// What may be appended until the next look: a core that is busy looks late.
     room_bytes: Cell<u64>,
     look_after_bytes: Cell<u64>,
+    look_wanted: Signal,
     producer_id_expiration_ms: Cell<i64>,
     /// When the background next looks at producers, and at what retention lets go.
     producers_due: Cell<TimestampMs>,
@@ -401,8 +402,11 @@ impl Inner {
             self.is_low_on_space.set(true);
             self.shared.set_disk_full(true);
         }
-        if self.wants_checkpoint() || self.wants_look_for_space() {
+        if self.wants_checkpoint() {
             self.shared.work.give();
+        }
+        if self.wants_look_for_space() {
+            self.look_wanted.give();
         }
     }
 

@@ -43,7 +43,9 @@ pub(crate) fn run() {
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![topic.with_configs(vec![less])]);
     assert_eq!(client.ask(1, &request).responses[0].error_code, 0);
     let deadline = Instant::now() + PATIENCE;
-    while produced(&mut client, "big", records.clone()).0 != 0 {
+    // Files go one after the other, and the first room that they leave is soon used up.
+    let is_half_free = || rustix::fs::statvfs(dir.path()).is_ok_and(|space| space.f_bavail > space.f_blocks / 2);
+    while !is_half_free() || produced(&mut client, "big", records.clone()).0 != 0 {
         assert!(Instant::now() < deadline, "no room after retention was lowered:\n{}", broker.log_tail());
         std::thread::sleep(Duration::from_millis(100));
     }

@@ -27,9 +27,16 @@ impl Store {
             self.run_scrub().await;
             Ok(())
         };
-        futures::try_join!(self.run_writing(), self.run_tidying(), self.run_compaction(), self.take_up_moves(), scrub)
-            .map(|_| ())
-            .inspect_err(|error| self.inner.shared.fail(error))
+        futures::try_join!(
+            self.run_writing(),
+            self.run_looking(),
+            self.run_tidying(),
+            self.run_compaction(),
+            self.take_up_moves(),
+            scrub
+        )
+        .map(|_| ())
+        .inspect_err(|error| self.inner.shared.fail(error))
     }
 
     /// Waits for nothing that only itself could bring about: with a full write-ahead log, a checkpoint is what makes room.
@@ -43,9 +50,16 @@ impl Store {
                 inner.wal.flush_all();
             }
             inner.write_out().await?;
-            if ticked || inner.wants_look_for_space() {
-                inner.look_for_space().await?;
-            }
+        }
+        Ok(())
+    }
+
+    /// Beside the writing, which takes long on a busy core: records are refused when the room of the last look is used up.
+    async fn run_looking(&self) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        let mut ticks = pin!(ticks(inner));
+        while next(inner, &inner.look_wanted, ticks.as_mut()).await.is_some() {
+            inner.look_for_space().await?;
         }
         Ok(())
     }

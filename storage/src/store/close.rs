@@ -24,6 +24,7 @@ impl Store {
         inner.closing.set(true);
         inner.shared.work.give();
         inner.removals.give();
+        inner.look_wanted.give();
         inner.compactor.wake();
         inner.scrubber.wake();
         let result = self.finish().await;

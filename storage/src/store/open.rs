@@ -49,6 +49,7 @@ impl Store {
             is_low_on_space: Cell::new(false),
             room_bytes: Cell::new(u64::MAX),
             look_after_bytes: Cell::new(0),
+            look_wanted: Signal::default(),
             producer_id_expiration_ms: Cell::new(config.producer_id_expiration_ms),
             producers_due: Cell::new(after(now, config.producer_id_expiration_check_interval_ms)),
             retention_due: Cell::new(after(now, config.initial_task_delay_ms)),
