@@ -23,6 +23,10 @@ impl Core {
         if self.shared.generations.is_outlived() || cluster.generation < joining.generation {
             return Reply::NotController;
         }
+        // The recovery is about to remove all former members, this one included.
+        if self.is_to_go_on_alone() {
+            return Reply::NotController;
+        }
         let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
         match leader {
             Some(node) if node == self.shared.config.node_id => {

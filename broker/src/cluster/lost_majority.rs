@@ -178,23 +178,27 @@ impl Core {
             Ok(Reply::Refused(why)) => Err(why),
             Ok(_) => Err(format!("node {node} does not understand this: install the release of the others there")),
             // The two nodes introduce themselves anew while it goes on.
-            Err(_) if self.has_gone_on(node).await => Ok(()),
-            Err(error) => Err(format!("node {node} did not say whether it went on: {error}; look again")),
+            Err(error) => match self.await_metadata_leader(node).await {
+                Some((leader, generation)) if (leader, generation.node) == (node, node) => Ok(()),
+                Some((leader, _)) => Err(format!("node {leader} leads the metadata by now: look again")),
+                None => Err(format!("node {node} did not say whether it went on: {error}; look again")),
+            },
         }
     }
 
-    async fn has_gone_on(self: &Rc<Self>, node: i32) -> bool {
+    /// The leader and the generation of the metadata that `node` has, once it knows a leader after a recovery.
+    async fn await_metadata_leader(self: &Rc<Self>, node: i32) -> Option<(i32, Generation)> {
         let until = Instant::now() + ELECTIONS_TIME_MAX;
         while Instant::now() < until && !self.shared.is_stopping() {
             let answer = self.ask_question(NodeId(node), Question::Metadata, PEER_ANSWER_TIME_MAX).await;
-            if let Ok(Reply::Metadata(there)) = answer
-                && (there.generation.node, there.leader) == (node, Some(node))
+            if let Ok(Reply::Metadata(MetadataHere { leader: Some(leader), generation, .. })) = answer
+                && !generation.is_first()
             {
-                return true;
+                return Some((leader, generation));
             }
             crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
-        false
+        None
     }
 
     /// On the first core of the node whose metadata are kept. Returns when it leads.
