@@ -149,6 +149,7 @@ impl Run {
             match remedy(info, &members, core.birth.node.0, stuck_at, |node| image.is_lost(info, node)) {
                 Remedy::Wait => {}
                 Remedy::HandOver => core.give_away(group),
+                Remedy::BeginAnew if !core.may_forget(group) => {}
                 Remedy::BeginAnew => {
                     self.seen.remade += 1;
                     core.begin_anew(group);
@@ -176,6 +177,7 @@ impl Run {
         if let Some(group) = group
             && core.partition(group).unwrap().borrow().leader().node.is_some_and(|leader| leader != node)
             && self.others_have_all(group, node) == Some(true)
+            && core.may_forget(group)
         {
             self.seen.damages += 1;
             core.begin_anew(group);

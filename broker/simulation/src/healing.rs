@@ -10,6 +10,8 @@ use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS};
 
 /// Rounds after healing within which all hosts agree, and then those within which they rest.
 const ROUNDS_MAX: usize = 600;
+/// Between two lists of all replicas in a trace.
+const TRACE_ROUNDS: usize = 20;
 
 impl Run {
     /// Everything works again: clients are answered, all hosts have all, and then there is nothing left to say.
@@ -29,6 +31,9 @@ impl Run {
         let before = self.model.acknowledged();
         for round in 0..ROUNDS_MAX {
             self.calm_round()?;
+            if round.is_multiple_of(TRACE_ROUNDS) {
+                tracing::debug!(round, "healing{}", self.standing());
+            }
             self.relieve(round)?;
             if self.model.image().topics.values().all(|topic| topic.internal) {
                 self.operate()?;

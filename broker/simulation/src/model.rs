@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::rc::Rc;
 
 use thalweg_broker::metadata::ClusterImage;
 use thalweg_protocol::records::Marker;
@@ -46,7 +47,7 @@ pub(super) struct Model {
     /// The end of all that was acknowledged.
     ends: BTreeMap<GroupId, i64>,
     /// What the controller's log makes, by version.
-    images: BTreeMap<u64, ClusterImage>,
+    images: BTreeMap<u64, Rc<ClusterImage>>,
 }
 
 /// A replica, as of its commit index.
@@ -144,13 +145,13 @@ impl Model {
 
     fn may_delete(&self, group: GroupId) -> bool {
         // The newest image that had it.
-        let topic = |image: &ClusterImage| Some(deletes(image.topic(&image.groups.get(&group)?.0)?));
+        let topic = |image: &Rc<ClusterImage>| Some(deletes(image.topic(&image.groups.get(&group)?.0)?));
         self.images.values().rev().find_map(topic).unwrap_or(false)
     }
 
     /// All hosts have the same image at the same version.
     pub(super) fn decides(&mut self, host: NodeId, image: &ClusterImage) -> Verdict {
-        let first = self.images.entry(image.version).or_insert_with(|| image.clone());
+        let first = self.images.entry(image.version).or_insert_with(|| Rc::new(image.clone()));
         match first.topics == image.topics && first.brokers == image.brokers {
             true => Ok(()),
             false => Err(format!("host {host} has another image of version {}", image.version)),
@@ -158,8 +159,8 @@ impl Model {
     }
 
     /// What the controller decided last.
-    pub(super) fn image(&self) -> ClusterImage {
-        self.images.last_key_value().map(|(_, image)| image.clone()).unwrap_or_default()
+    pub(super) fn image(&self) -> Rc<ClusterImage> {
+        self.images.last_key_value().map(|(_, image)| Rc::clone(image)).unwrap_or_default()
     }
 
     /// A producer hears that its batch is kept: always at the same place, unless that may be forgotten.

@@ -13,6 +13,7 @@ use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
 use thalweg_broker::cluster::lacks_room_for;
+use thalweg_broker::cluster::repair::UncommittedTails;
 use thalweg_broker::config::Config;
 use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
 use thalweg_broker::metadata::{ClusterImage, KnownLevels};
@@ -89,6 +90,7 @@ pub(super) struct State {
     pub(super) goals: RefCell<BTreeMap<GroupId, RaftIndex>>,
     /// Snapshots that were offered: until when, of which group, to whom.
     pub(super) offers: RefCell<Vec<(u32, GroupId, u64)>>,
+    pub(super) tails: RefCell<UncommittedTails>,
     pub(super) shards: Shards,
     spawner: LocalSpawner,
     /// Why this process cannot go on.
@@ -174,6 +176,7 @@ impl Process {
             clock: Cell::new(clock),
             goals: RefCell::default(),
             offers: RefCell::default(),
+            tails: RefCell::default(),
             shards: Shards::default(),
             spawner,
             failure: Cell::default(),

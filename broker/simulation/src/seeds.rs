@@ -2,6 +2,7 @@
 
 use std::num::NonZero;
 use std::ops::Range;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -9,10 +10,12 @@ use super::faults::Fault;
 use super::run::run;
 use super::seen::Seen;
 
-/// What this takes unless `SIMULATION_SECONDS` says otherwise, as `.ci/run` does.
+/// What this takes unless `SIMULATION_SECONDS` says otherwise.
 const SECONDS: u64 = 30;
 /// Runs without which the time was not enough to mean anything.
 const RUNS_MIN: u64 = 10;
+/// A long search goes on after a failure, up to this many.
+const FAILURES_MAX: usize = 20;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
@@ -45,38 +48,34 @@ fn many_runs_keep_every_promise() {
     }
     let (began, next) = (Instant::now(), AtomicU64::new(seeds.as_ref().map_or(0, |seeds| seeds.start)));
     let end = seeds.as_ref().map_or(u64::MAX / 2, |seeds| seeds.end);
-    // One after the other on each core, until the time is up or one fails.
+    let failures = Mutex::new(Vec::new());
+    // One after the other on each core, until the time is up or enough have failed.
     let work = || {
         let (mut runs, mut all) = (0, Seen::default());
-        loop {
+        while failures.lock().unwrap().len() < FAILURES_MAX {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= end || seed >= RUNS_MIN && began.elapsed() > time {
                 break;
             }
-            let failed = match std::panic::catch_unwind(|| run(seed, fault)) {
-                Ok(Ok(seen)) => {
-                    (runs, all) = (runs + 1, all.and(seen));
-                    continue;
+            match std::panic::catch_unwind(|| run(seed, fault)).unwrap_or_else(|_| Err("see above".to_owned())) {
+                Ok(seen) => (runs, all) = (runs + 1, all.and(seen)),
+                Err(what) => {
+                    eprintln!("seed {seed} failed: {what}");
+                    failures.lock().unwrap().push(again(seed, fault));
                 }
-                Ok(Err(what)) => what,
-                Err(_) => "what it says is above".to_owned(),
-            };
-            next.store(end, Ordering::Relaxed);
-            return Err(format!("seed {seed} failed: {failed}\n  again: {}", again(seed, fault)));
+            }
         }
-        Ok((runs, all))
+        (runs, all)
     };
-    let done: Vec<Result<(usize, Seen), String>> = std::thread::scope(|scope| {
+    let (runs, all) = std::thread::scope(|scope| {
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        let done = threads.into_iter().map(|thread| thread.join().unwrap());
+        done.fold((0, Seen::default()), |(runs, all), (more, seen)| (runs + more, all.and(seen)))
     });
-    let (mut runs, mut all) = (0, Seen::default());
-    for one in done {
-        let (more, seen) = one.unwrap_or_else(|what| panic!("{what}"));
-        (runs, all) = (runs + more, all.and(seen));
-    }
     println!("{runs} runs in {:?}: {all:?}", began.elapsed());
+    let failures = failures.into_inner().unwrap();
+    assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
     if seeds.is_none() || runs >= 100 {
         all.must_have_seen_much(runs);
     }

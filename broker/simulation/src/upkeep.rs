@@ -118,6 +118,12 @@ impl SimCore {
         })
     }
 
+    pub(super) fn may_forget(&self, group: GroupId) -> bool {
+        let raft = self.raft.borrow();
+        let (Some(status), Some(members)) = (raft.status(group), raft.membership(group)) else { return false };
+        self.tails.borrow_mut().may_forget(group, &status, &members, self.clock.get().steady)
+    }
+
     /// The files of a replica were found damaged.
     pub(super) fn begin_anew(&self, group: GroupId) {
         self.close_group(group);

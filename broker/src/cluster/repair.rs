@@ -1,10 +1,16 @@
 //! What is to be done for a replica whose files are missing or damaged.
 
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
 use thalweg_protocol::NodeId;
-use thalweg_raft::{Membership, raft_id};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft::{GroupStatus, Membership, raft_id};
+use thalweg_storage::types::{GroupId, RaftIndex, Term};
 
 use crate::metadata::PartitionInfo;
+
+/// See [`UncommittedTails`]. A replica on a dead drive may never hear that its tail is committed.
+const TAIL_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The next step; each is looked for anew.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,18 +54,60 @@ pub fn remedy(
     }
 }
 
+/// Damaged replicas that wait for their last entries to be committed before they begin anew.
+///
+/// A replica that began anew votes only for candidates with all entries that it had. A leader sends entries while it still writes them, and
+/// loses them in a crash: with two voters nobody could be elected then.
+#[derive(Default)]
+pub struct UncommittedTails {
+    waiting_from: BTreeMap<GroupId, (Term, Instant)>,
+}
+
+impl UncommittedTails {
+    /// Whether the replica may forget its log now. Each leader gets the whole wait.
+    pub fn may_forget(&mut self, group: GroupId, status: &GroupStatus, members: &Membership, now: Instant) -> bool {
+        let (term, from) = self.waiting_from.entry(group).or_insert((status.term, now));
+        if *term != status.term || status.leader.is_none() {
+            (*term, *from) = (status.term, now);
+        }
+        let is_pair = members.voters.len() == 2 || members.voters_outgoing.len() == 2;
+        let may = !is_pair || status.commit == status.last || now.saturating_duration_since(*from) >= TAIL_WAIT_MAX;
+        if may {
+            self.waiting_from.remove(&group);
+        }
+        may
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use thalweg_protocol::LeaderEpoch;
-    use thalweg_storage::types::GroupId;
+    use thalweg_raft::Role;
     use uuid::Uuid;
 
     use super::*;
     use crate::metadata::{Leader, Leadership, Seat};
 
     const STUCK: Option<RaftIndex> = Some(RaftIndex(11));
+
+    #[test]
+    fn one_of_two_voters_keeps_an_uncommitted_tail_until_its_leader_had_time_to_write_it() {
+        let (mut tails, began) = (UncommittedTails::default(), Instant::now());
+        let mut may_forget = |voters: u64, term, commit, seconds| {
+            let (role, term, commit, last) = (Role::Follower, Term(term), RaftIndex(commit), RaftIndex(9));
+            let status = GroupStatus { role, term, leader: Some(2), commit, last, applied: commit, persisted: last };
+            let members = Membership { voters: (1..=voters).collect(), ..Membership::default() };
+            tails.may_forget(GroupId(1), &status, &members, began + Duration::from_secs(seconds))
+        };
+        assert!(may_forget(3, 1, 8, 0), "the two others can elect one of them");
+        assert!(may_forget(2, 1, 9, 0));
+        assert!(!may_forget(2, 1, 8, 0));
+        assert!(!may_forget(2, 2, 8, 4), "another term");
+        assert!(!may_forget(2, 2, 8, 6));
+        assert!(may_forget(2, 2, 8, 7));
+    }
 
     #[test]
     fn a_healthy_replica_leads_and_then_all_others_are_waited_for() {

@@ -11,7 +11,7 @@ use thalweg_storage::store::RecoveredGroup;
 use thalweg_storage::types::GroupId;
 
 use super::core::Core;
-use crate::cluster::repair::{Remedy, remedy};
+use crate::cluster::repair::{Remedy, UncommittedTails, remedy};
 use crate::controller::GROUP;
 use crate::drives;
 
@@ -24,6 +24,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(600);
 impl Core {
     pub(super) async fn run_repairs(self: Rc<Self>) {
         let (mut told, mut began) = (BTreeSet::new(), BTreeMap::<GroupId, Instant>::new());
+        let mut tails = UncommittedTails::default();
         loop {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
             self.go_on_with_kept().await;
@@ -36,7 +37,8 @@ impl Core {
                 if damage.is_of_drive() {
                     self.look_at_drive(group).await;
                 }
-                if began.get(&group).is_none_or(|at| at.elapsed() > AGAIN_AFTER) && self.repair(group).await {
+                if began.get(&group).is_none_or(|at| at.elapsed() > AGAIN_AFTER) && self.repair(group, &mut tails).await
+                {
                     began.insert(group, Instant::now());
                 }
             }
@@ -75,9 +77,10 @@ impl Core {
     }
 
     /// Whether it began anew.
-    async fn repair(self: &Rc<Self>, group: GroupId) -> bool {
+    async fn repair(self: &Rc<Self>, group: GroupId, tails: &mut UncommittedTails) -> bool {
         let image = self.image();
         let Some(info) = image.partition_of_group(group) else { return false };
+        let Some(status) = self.raft.borrow().status(group) else { return false };
         let members = self.raft.borrow().membership(group).unwrap_or_default();
         let stuck_at = self.store.log(group).and_then(|log| {
             let log = log.borrow();
@@ -91,6 +94,7 @@ impl Core {
                     self.hand_over_group(group, to).await;
                 }
             }
+            Remedy::BeginAnew if !tails.may_forget(group, &status, &members, Instant::now()) => {}
             Remedy::BeginAnew => {
                 self.begin_anew(group);
                 return true;
