@@ -42,6 +42,7 @@ pub struct CoreGauges {
     pub leaders: Gauge,
     pub under_replicated: Gauge,
     pub under_min_isr: Gauge,
+    pub refusing: Gauge,
     pub leaderless: Gauge,
     pub damaged: Gauge,
     pub disk_full: Gauge,
@@ -219,7 +220,7 @@ impl Metrics {
             }),
             ("compaction_milliseconds_total", "Time in passes, waiting included", |core| &core.compaction_time_ms),
         ];
-        let gauges: [(&str, &str, Read); 15] = [
+        let gauges: [(&str, &str, Read); 16] = [
             ("compaction_max_dirty_percent", "Largest dirty share of a compacted partition", |core| {
                 &core.max_dirty_percent
             }),
@@ -236,6 +237,11 @@ impl Metrics {
                 "under_min_isr_partitions",
                 "Partitions led of which too few replicas are in sync for acks=all (min.insync.replicas)",
                 |core| &core.under_min_isr,
+            ),
+            (
+                "refusing_partitions",
+                "Partitions led that refuse records with acks=all: too few replicas in sync, a full drive, or damage",
+                |core| &core.refusing,
             ),
             (
                 "leaderless_partitions",

@@ -47,6 +47,8 @@ pub enum AdminRequest {
     },
     /// Move that, although nobody waits for the next look, and even if nothing is balanced by itself.
     Rebalance,
+    /// Partitions that this node leads, and that refuse records with acks=all.
+    Refusing,
     /// Partitions without a leader, and what is left of them.
     Leftovers,
     /// Go on with this replica of a partition without a leader. What only others have is lost.
@@ -70,6 +72,7 @@ pub enum AdminReply {
     Nodes(Vec<NodeDuty>),
     Balance(BalanceReport),
     Plan(Vec<PlannedMove>),
+    Refusing(Vec<RefusingPartition>),
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
     /// Kafka's error code, and why.
@@ -94,6 +97,15 @@ pub struct NodeDuty {
     pub damaged: u64,
     #[serde(default)]
     pub dead_drives: u64,
+}
+
+/// A partition whose leader refuses records.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct RefusingPartition {
+    pub topic: String,
+    pub partition: i32,
+    /// The message that producers get.
+    pub reason: String,
 }
 
 /// A partition that nobody leads.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -113,7 +113,15 @@ impl Cluster {
         }
     }
 
-    /// The same of one node; an error that names those that there are.
+    /// Partitions that a node leads, and that refuse records. Older releases name none.
+    pub(crate) fn refusing_of(&mut self, node: i32) -> Vec<RefusingPartition> {
+        match self.node(node).and_then(|node| node.ask(&AdminRequest::Refusing)) {
+            Ok(Some(AdminReply::Refusing(partitions))) => partitions,
+            _ => Vec::new(),
+        }
+    }
+
+    /// What one node is to do; an error that names those that there are.
     pub(crate) fn state_of(&mut self, node: i32) -> Result<NodeState, Failure> {
         let AdminReply::Nodes(nodes) = self.admin(&AdminRequest::Nodes)? else {
             return Err(Failure::new("the broker does not say which nodes there are"));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures::future::{join_all, ready};
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
@@ -49,6 +50,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
+        | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Metadata => Operation::Describe,
         AdminRequest::SetNodeState { .. }
@@ -77,6 +79,10 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             core.change(Command::SetNodeState { node_id: node, state }).await?;
             tracing::info!(node, state = state.name(), "what a node is to do was changed");
             Ok(AdminReply::Done)
+        }
+        AdminRequest::Refusing => {
+            let asked = core.cores().map(|owner| core.on(owner, |owner| ready(owner.refusing_partitions())));
+            Ok(AdminReply::Refusing(join_all(asked).await.into_iter().flatten().flatten().collect()))
         }
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
         AdminRequest::Keep { topic, partition, node } => {

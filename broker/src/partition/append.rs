@@ -120,6 +120,11 @@ impl Partition {
         Produced::Rejected(rejection)
     }
 
+    /// Why records with acks=all are refused although this replica leads.
+    pub(crate) fn refusal(&self, core: &impl Host) -> Option<String> {
+        self.leads().then(|| self.check_writable(core, ALL))?.err().map(|rejection| rejection.message)
+    }
+
     /// What is asked before anything is appended.
     pub(super) fn check_writable(&self, core: &impl Host, acks: i16) -> Result<(), ProduceRejection> {
         // From the election on, although an entry of this term must be committed before anything is read: the log is whole, and whoever

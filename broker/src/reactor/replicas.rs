@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_protocol::admin::RefusingPartition;
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{MultiRaft, PeerMessage, PeerMessageKind, RaftError, RoleChange, raft_id};
 use thalweg_storage::types::{GroupId, RaftIndex};
@@ -243,10 +244,26 @@ impl Core {
         let mut led = Led::default();
         for partition in partitions.values().map(|partition| partition.borrow()).filter(|partition| partition.leads()) {
             led.partitions += 1;
+            // The controller's group takes no records from clients.
+            if partition.group == GROUP {
+                continue;
+            }
+            led.refusing += u64::from(partition.refusal(self).is_some());
             led.under_replicated += u64::from(partition.is_under_replicated());
             led.under_min_isr += u64::from(partition.in_sync().len() < partition.config.min_insync_replicas);
         }
         led
+    }
+
+    /// Partitions that this core leads, and that refuse records with acks=all.
+    pub(crate) fn refusing_partitions(&self) -> Vec<RefusingPartition> {
+        let (image, partitions) = (self.image(), self.partitions.borrow());
+        let refusing = partitions.iter().filter_map(|(group, partition)| {
+            let reason = partition.borrow().refusal(self)?;
+            let (topic, index) = image.groups.get(group)?;
+            Some(RefusingPartition { topic: topic.to_string(), partition: index.0, reason })
+        });
+        refusing.collect()
     }
 
     /// Partitions of the cluster that nobody leads, among those that fall to this core. Who led one without the others may not know yet that
@@ -270,6 +287,8 @@ pub(super) struct Led {
     pub(super) under_replicated: u64,
     /// Too few are for records that wait for all.
     pub(super) under_min_isr: u64,
+    /// Such records are refused, for whatever reason.
+    pub(super) refusing: u64,
 }
 
 impl Core {

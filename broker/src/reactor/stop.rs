@@ -116,6 +116,7 @@ impl Core {
         let led = self.count_led();
         gauges.leaders.set(led.partitions);
         gauges.under_replicated.set(led.under_replicated);
+        gauges.refusing.set(led.refusing);
         gauges.under_min_isr.set(led.under_min_isr);
         gauges.leaderless.set(self.count_leaderless());
         let tells_of_drives = self.id == CoreId::FIRST;

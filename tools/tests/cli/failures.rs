@@ -74,6 +74,39 @@ fn the_replicas_of_a_host_that_stays_away_are_built_anew() {
 }
 
 #[test]
+fn partitions_that_refuse_writes_are_named() {
+    let mut nodes = Nodes::start_with::<3>(|_| vec!["min.insync.replicas=3".to_owned()]);
+    let bootstrap = nodes.bootstrap.clone();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    run(&["topic", "create", "strict", "--replication-factor", "3"]).ok();
+    run(&["topic", "create", "lenient", "--replication-factor", "3", "--config", "min.insync.replicas=2"]).ok();
+    await_health(&bootstrap, |report| report["healthy"] == json!(true));
+    let await_metrics = |nodes: &Nodes, up: usize, wanted: u64| {
+        for name in ["thalweg_refusing_partitions", "thalweg_under_min_isr_partitions"] {
+            await_that(name, || (1..=up).map(|node| nodes.metric(node, name)).sum::<u64>() == wanted);
+        }
+    };
+
+    nodes.kill(3);
+    let reason = "2 replica(s) in sync cannot satisfy min.insync.replicas";
+    await_health(&bootstrap, |report| {
+        report["refusing_writes"] == json!([{"topic": "strict", "partition": 0, "reason": reason}])
+    });
+    let line = format!("refusing writes   1 (strict-0): {reason}");
+    await_that("the text does not tell", || run(&["cluster", "health"]).text().contains(&line));
+    await_metrics(&nodes, 2, 1);
+    run(&["produce", "lenient", "taken"]).ok();
+    let refused = run(&["produce", "strict", "refused", "--timeout", "2"]);
+    assert_eq!(refused.code, Some(1), "{refused}");
+
+    nodes.restart(3);
+    await_health(&bootstrap, |report| report["healthy"] == json!(true));
+    await_metrics(&nodes, 3, 0);
+    run(&["produce", "strict", "taken"]).ok();
+    assert_eq!(lines(&run(&["consume", "strict", "-e"]).ok()), ["taken"]);
+}
+
+#[test]
 fn a_node_ends_when_a_write_or_sync_fails_and_goes_on_with_its_data() {
     if !is_root() {
         return;

@@ -56,6 +56,7 @@ impl Core {
             }
             AdminRequest::Nodes
             | AdminRequest::SetNodeState { .. }
+            | AdminRequest::Refusing
             | AdminRequest::Leftovers
             | AdminRequest::Keep { .. }
             | AdminRequest::Metadata

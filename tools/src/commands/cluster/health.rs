@@ -1,9 +1,9 @@
 //! `thalweg cluster health`: exit code 0 for a cluster in which everything is up and in sync, 1 for others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use thalweg_protocol::admin::{NodeDuty, NodeState};
+use thalweg_protocol::admin::{NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::messages::ListPartitionReassignmentsRequest;
 
 use super::strangers;
@@ -39,6 +39,8 @@ struct Health {
     without_leader: Vec<String>,
     /// Not all replicas are in sync, those that are being added aside.
     under_replicated: Vec<String>,
+    /// These have a leader, which refuses records with acks=all.
+    refusing_writes: BTreeSet<RefusingPartition>,
     /// Whoever reaches these can become a node. The cluster works all the same.
     nodes_open_to_strangers: Vec<i32>,
 }
@@ -89,6 +91,7 @@ fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     let with = |is_so: fn(&NodeDuty) -> bool| own.iter().filter(|duty| is_so(duty)).map(|duty| duty.node).collect();
     let nodes_with_damage: Vec<i32> = with(|duty| duty.damaged > 0);
     let nodes_with_dead_drives: Vec<i32> = with(|duty| duty.dead_drives > 0);
+    let refusing_writes: BTreeSet<_> = up.iter().flat_map(|node| cluster.refusing_of(*node)).collect();
     Ok(Health {
         nodes_open_to_strangers: strangers::open_nodes(cluster, up.into_iter()),
         healthy: nodes_down.is_empty()
@@ -98,7 +101,8 @@ fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
             && nodes_with_dead_drives.is_empty()
             && controller.is_some()
             && without_leader.is_empty()
-            && under_replicated.is_empty(),
+            && under_replicated.is_empty()
+            && refusing_writes.is_empty(),
         nodes: brokers.len(),
         nodes_down,
         nodes_in_maintenance: those(NodeState::Maintenance),
@@ -111,6 +115,7 @@ fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
         partitions,
         without_leader,
         under_replicated,
+        refusing_writes,
     })
 }
 
@@ -154,13 +159,23 @@ fn text_of(health: &Health) -> String {
         ),
     };
     format!(
-        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{open}",
+        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{open}",
         health.nodes,
         nodes.join("; "),
         health.partitions,
         named(&health.without_leader),
         named(&health.under_replicated),
+        refusing_lines(&health.refusing_writes),
     )
+}
+
+/// A line for each reason.
+fn refusing_lines(refusing: &BTreeSet<RefusingPartition>) -> String {
+    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for RefusingPartition { topic, partition, reason } in refusing {
+        by_reason.entry(reason).or_default().push(format!("{topic}-{partition}"));
+    }
+    by_reason.iter().map(|(reason, names)| format!("refusing writes   {}: {reason}\n", named(names))).collect()
 }
 
 /// How many, and the first of them.
