@@ -21,6 +21,7 @@ mod lost_majority;
 mod maintenance;
 mod members;
 mod metadata;
+pub mod min_in_sync;
 mod quorum;
 mod reassign;
 mod recovery;

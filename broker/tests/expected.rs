@@ -13,9 +13,9 @@ use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigs
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
-    AlterShareGroupOffsetsRequest, ApiVersionsRequest, BrokerId, CreateTopicsRequest, DeleteTopicsRequest,
-    DescribeGroupsRequest, FetchRequest, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest,
-    JoinGroupRequest, MetadataRequest, TopicName,
+    AlterShareGroupOffsetsRequest, ApiVersionsRequest, BrokerId, ConsumerGroupHeartbeatRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeGroupsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
+    IncrementalAlterConfigsRequest, JoinGroupRequest, MetadataRequest, TopicName,
 };
 use uuid::Uuid;
 
@@ -205,4 +205,33 @@ fn a_session_ends_when_its_time_is_over() {
     late.sort_unstable();
     // The host may be busy in some of them.
     assert!(late[ROUNDS / 2] < Duration::from_millis(100), "{late:?}");
+}
+
+#[test]
+fn settings_of_a_group_obey_limits_that_were_narrowed_later() {
+    const GROUP: i8 = 32;
+    let mut broker = Broker::start(Options::default().property("offsets.topic.num.partitions", 1));
+    let config = AlterableConfig::default()
+        .with_name(string("consumer.heartbeat.interval.ms"))
+        .with_value(Some(string("15000")));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(GROUP)
+        .with_resource_name(string("slow"))
+        .with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    assert_eq!(Client::connect(broker.bootstrap()).ask(1, &request).responses[0].error_code, NONE);
+    let interval_ms = |broker: &Broker| {
+        let mut client = Client::connect(broker.bootstrap());
+        find_coordinator(&mut client, "slow");
+        let join = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(string("slow")))
+            .with_rebalance_timeout_ms(60_000)
+            .with_subscribed_topic_names(Some(vec![topic_name("t")]))
+            .with_topic_partitions(Some(Vec::new()));
+        until(|| client.ask(0, &join), |answer| answer.error_code == NONE).heartbeat_interval_ms
+    };
+    assert_eq!(interval_ms(&broker), 15_000);
+    broker.options_mut().properties.push(("group.consumer.max.heartbeat.interval.ms".to_owned(), "8000".to_owned()));
+    broker.restart();
+    assert_eq!(interval_ms(&broker), 8_000);
 }

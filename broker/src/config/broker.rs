@@ -10,6 +10,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::MessageLimits;
 
 use super::balance::BalanceSettings;
+use super::group::GroupBounds;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, Listener};
 use super::machine::Machine;
@@ -152,6 +153,7 @@ pub struct Config {
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,
     pub share: ShareSettings,
+    pub group_bounds: GroupBounds,
     pub streams: StreamsSettings,
 
     pub offsets_topic_num_partitions: usize,

@@ -10,6 +10,7 @@ use thalweg_protocol::NodeId;
 
 use super::balance::BalanceSettings;
 use super::broker::{CleanerConfig, Config, GroupConsumerConfig, ReplicationFactor};
+use super::group::GroupBounds;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, invalid};
 use super::machine::Machine;
@@ -109,6 +110,7 @@ impl Config {
             balance: from.balance()?,
             transactions: from.transactions()?,
             share: from.share()?,
+            group_bounds: GroupBounds::new(&layers),
             streams: from.streams()?,
             offsets_topic_num_partitions: from.size("offsets.topic.num.partitions")?,
             offsets_topic_replication_factor: from.replication_factor("offsets.topic.replication.factor")?,

@@ -1,11 +1,39 @@
 //! The settings of groups (the `GROUP` resources of KIP-848): changing them, as pure functions over the table. What Kafka's
 //! `GroupConfig.validate` looks at, in its words.
 
+use std::sync::Arc;
+
 use super::alter::{self, AlterError, Alteration, Change, Of};
 use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
 use super::tables;
 use crate::share::reset::ShareReset;
+
+/// The broker's limits for the numbers that groups set. They may have been narrowed after a group set its own.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GroupBounds(Arc<[(&'static str, Bounds)]>);
+
+/// The least and the most.
+type Bounds = (Option<i64>, Option<i64>);
+
+impl GroupBounds {
+    pub(super) fn new(layers: &BrokerLayers) -> Self {
+        Self(tables::GROUP_KEYS.iter().map(|key| (key.name, bounds(key.name, layers))).collect())
+    }
+
+    /// A group's own number, or the nearest one within the limits.
+    pub fn number<T: TryFrom<i64>>(&self, own: &Overrides, name: &str) -> Option<T> {
+        let value: i64 = own.get(name)?.trim().parse().ok()?;
+        let (min, max) = self.0.iter().find(|(key, _)| *key == name).map(|(_, bounds)| *bounds).unwrap_or_default();
+        value.max(min.unwrap_or(i64::MIN)).min(max.unwrap_or(i64::MAX)).try_into().ok()
+    }
+}
+
+fn bounds(name: &str, layers: &BrokerLayers) -> Bounds {
+    let synonyms = tables::group_synonyms(name);
+    let bound = |key: Option<&str>| layers.text(key?)?.trim().parse::<i64>().ok();
+    (bound(synonyms.min), bound(synonyms.max))
+}
 
 /// IncrementalAlterConfigs of a group whose own settings are `current`.
 pub fn alter_group(
@@ -93,9 +121,7 @@ fn check_dead_letter_queue(name: &str, text: &str) -> Result<(), AlterError> {
 /// The broker says how far a group may go.
 fn check_bounds(name: &str, text: &str, layers: &BrokerLayers) -> Result<(), AlterError> {
     let Ok(value) = text.trim().parse::<i64>() else { return Ok(()) };
-    let synonyms = tables::group_synonyms(name);
-    let bound = |key: Option<&str>| layers.text(key?)?.trim().parse::<i64>().ok();
-    let (min, max) = (bound(synonyms.min), bound(synonyms.max));
+    let (min, max) = bounds(name, layers);
     if min.is_none_or(|min| value >= min) && max.is_none_or(|max| value <= max) {
         return Ok(());
     }

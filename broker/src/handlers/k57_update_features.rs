@@ -19,7 +19,7 @@ use super::creation::Refused;
 use crate::controller::Command;
 use crate::dispatch::Context;
 use crate::metadata::ClusterImage;
-use crate::metadata::features::{self, Feature, METADATA_VERSION};
+use crate::metadata::features::{self, Feature, KRAFT_VERSION, METADATA_VERSION};
 use crate::security::acl::Operation;
 
 const UPGRADE: i8 = 1;
@@ -110,6 +110,9 @@ fn check(
     if name == METADATA_VERSION && level < current {
         return Err(metadata_downgrade(current, level, kind));
     }
+    if name == KRAFT_VERSION && level < current {
+        return invalid("Can't downgrade the version of this feature.".to_owned());
+    }
     match feature.requires.filter(|_| level > 0) {
         Some((other, least)) if proposed.get(other).copied().unwrap_or_else(|| image.feature(other)) < least => {
             invalid(format!("{name} could not be set to {level} because it depends on {other} level {least}"))
@@ -161,6 +164,7 @@ mod tests {
             (("no.such.version", 0, UNSAFE_DOWNGRADE), "Feature no.such.version not found"),
             (("transaction.version", -1, SAFE_DOWNGRADE), "cannot be less than 0"),
             (("transaction.version", 2, 4), "does not support the given upgrade type"),
+            (("kraft.version", 0, SAFE_DOWNGRADE), "Can't downgrade the version of this feature."),
             (("metadata.version", 7, SAFE_DOWNGRADE), "to 7. Refusing to perform the requested downgrade"),
             (("metadata.version", 7, UNSAFE_DOWNGRADE), "to 7. Unsafe metadata downgrade"),
         ] {

@@ -72,6 +72,11 @@ impl PartitionInfo {
         self.replicas.iter().filter(|node| !self.removing.contains(node)).copied().collect()
     }
 
+    /// How many replicas there shall be. Those that a recovery gave up count: they are made again.
+    pub fn replication_factor(&self) -> usize {
+        self.target().len().max(self.kept_of.len())
+    }
+
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
@@ -181,6 +186,17 @@ mod tests {
         info.finish(9);
         assert_eq!(lists(&info), [vec![2, 4, 3], vec![], vec![]]);
         assert_eq!((info.seat(1), &*info.founders), (None, &[1, 2, 3][..]));
+    }
+
+    #[test]
+    fn the_replication_factor_stays_through_moves_and_recoveries() {
+        let mut info = partition(&[1, 2, 3]);
+        info.reassign(vec![2, 4, 3], 9, home);
+        assert_eq!(info.replication_factor(), 3);
+        info.keep_only(2, 10);
+        assert_eq!(info.replication_factor(), 3);
+        info.reassign(vec![2, 5], 11, home);
+        assert_eq!(info.replication_factor(), 2);
     }
 
     #[test]

@@ -137,6 +137,8 @@ impl Partition {
     pub fn attach(&mut self, topic: &Arc<Topic>, config: &Config) {
         let Some(info) = topic.partitions.iter().find(|info| info.group == self.group) else { return };
         self.config = config.topic_config(&topic.configs);
+        // Kafka's `Partition.effectiveMinIsr`.
+        self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
         self.rules = self.config.batch_rules();
         self.log.borrow_mut().set_config(self.config.log_config());
         self.leadership = Arc::clone(&info.leadership);

@@ -105,6 +105,7 @@ impl Core {
             consumer: consumer_config(&config.group_consumer),
             share: share_config(&config.share),
             streams: streams_config(&config.streams),
+            bounds: config.group_bounds.clone(),
             ..GroupConfig::default()
         }
     }

@@ -66,7 +66,8 @@ impl Core {
         let image = self.image();
         let own = image.group_configs.get(group);
         let text = |key: &str| own.and_then(|own| own.get(key)).map(|text| text.trim());
-        let number = |key: &str, default: i32| text(key).and_then(|text| text.parse().ok()).unwrap_or(default);
+        let bounds = &self.shared.config.group_bounds;
+        let number = |key: &str, default: i32| own.and_then(|own| bounds.number(own, key)).unwrap_or(default);
         let broker = &self.shared.config.share;
         let count = number("share.delivery.count.limit", broker.delivery_count_limit);
         ShareGroupSettings {

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
-use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::txn_offset_commit_request::{
@@ -18,13 +17,14 @@ use thalweg_protocol::messages::txn_offset_commit_request::{
 };
 use thalweg_protocol::messages::{
     CreateTopicsRequest, DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest, GroupId,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, OffsetFetchRequest, ProduceRequest, ProduceResponse,
-    ProducerId, TopicName, TransactionalId, TxnOffsetCommitRequest,
+    InitProducerIdRequest, OffsetFetchRequest, ProduceRequest, ProduceResponse, ProducerId, TopicName, TransactionalId,
+    TxnOffsetCommitRequest,
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, StrBytes, TimestampMs};
 
-use crate::support::{Broker, Options};
+use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
+use crate::support::{Cluster, Options};
 use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
 
 const TOPIC: &str = "next";
@@ -43,7 +43,7 @@ fn string(text: &str) -> StrBytes {
 
 /// A producer, its broker, and the connection that everything but its produce requests goes over.
 struct Producer {
-    broker: Broker,
+    cluster: Cluster,
     client: Client,
     id: i64,
     epoch: i16,
@@ -56,8 +56,8 @@ impl Producer {
         let options = Options::default()
             .property("offsets.topic.num.partitions", 1)
             .property("add.partitions.to.txn.retry.backoff.max.ms", patience_ms);
-        let broker = Broker::start(options);
-        let mut client = Client::connect(broker.bootstrap());
+        let mut cluster = single_node(options);
+        let mut client = Client::connect(cluster.node(1).bootstrap());
         let topic = CreatableTopic::default().with_name(topic()).with_num_partitions(1).with_replication_factor(1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
         assert_eq!(client.ask(7, &request).topics[0].error_code, NONE);
@@ -70,7 +70,8 @@ impl Producer {
             .with_transaction_timeout_ms(60_000)
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1);
-        let mut producer = Self { broker, client, id: -1, epoch: -1, sequence: 0 };
+        add_missing_replica(&mut cluster, &[TOPIC, "__consumer_offsets"]);
+        let mut producer = Self { cluster, client, id: -1, epoch: -1, sequence: 0 };
         until(|| {
             let answer = producer.client.ask(5, &init);
             (producer.id, producer.epoch) = (answer.producer_id.0, answer.producer_epoch);
@@ -81,15 +82,7 @@ impl Producer {
 
     /// Whether the partition has as many replicas as it wants. Answered when every core knows.
     fn let_markers_in(&mut self, topic: &str, allowed: bool) {
-        let wanted = if allowed { "1" } else { "2" };
-        let config =
-            AlterableConfig::default().with_name(string("min.insync.replicas")).with_value(Some(string(wanted)));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(2)
-            .with_resource_name(string(topic))
-            .with_configs(vec![config]);
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        assert_eq!(self.client.ask(1, &request).responses[0].error_code, NONE);
+        set_minimum(self.cluster.node(1), topic, if allowed { 1 } else { 2 });
     }
 
     /// Ends the transaction; the next one has the next epoch.
@@ -162,7 +155,7 @@ impl Producer {
 
     fn finish(mut self) {
         until(|| self.state() == "CompleteCommit");
-        self.broker.stop();
+        self.cluster.node(1).stop();
     }
 }
 
@@ -200,7 +193,7 @@ pub(crate) fn records_wait_for_the_marker() {
     assert_eq!(produced(&producer.client.ask(PRODUCE, &first)), (NONE, 0));
     producer.let_markers_in(TOPIC, false);
     producer.end(true);
-    let mut other = Client::connect(producer.broker.bootstrap());
+    let mut other = Client::connect(producer.cluster.node(1).bootstrap());
     assert!(other.send(&frame(&request_bytes(PRODUCE, &producer.record()))));
     producer.watch_silence(&mut other);
     producer.let_markers_in(TOPIC, true);
@@ -219,7 +212,7 @@ pub(crate) fn offsets_wait_for_the_marker() {
     until(|| code(&producer.client.ask(TXN_OFFSET_COMMIT, &first)) == NONE);
     producer.let_markers_in("__consumer_offsets", false);
     producer.end(true);
-    let mut other = Client::connect(producer.broker.bootstrap());
+    let mut other = Client::connect(producer.cluster.node(1).bootstrap());
     assert!(other.send(&frame(&request_bytes(TXN_OFFSET_COMMIT, &producer.offset(2)))));
     producer.watch_silence(&mut other);
     producer.let_markers_in("__consumer_offsets", true);

@@ -3,17 +3,16 @@
 
 use bytes::Bytes;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
-use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use thalweg_protocol::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest, ProduceRequest, TopicName};
+use thalweg_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
-use crate::support::{Broker, Options};
+use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
+use crate::support::Options;
 use crate::wire::Client;
 
 const TOPIC: StrBytes = StrBytes::from_static_str("turned-away");
-const MIN_INSYNC: StrBytes = StrBytes::from_static_str("min.insync.replicas");
 const NONE: i16 = 0;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
@@ -30,26 +29,19 @@ fn produce(client: &mut Client, sequence: i32) -> (i16, i64) {
     (partition.error_code, partition.base_offset)
 }
 
-fn ask_for_replicas(client: &mut Client, count: &'static str) {
-    let config = AlterableConfig::default().with_name(MIN_INSYNC).with_value(Some(StrBytes::from_static_str(count)));
-    let resource =
-        AlterConfigsResource::default().with_resource_type(2).with_resource_name(TOPIC).with_configs(vec![config]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    assert_eq!(client.ask(1, &request).responses[0].error_code, NONE);
-}
-
 pub(crate) fn the_first_batch_goes_first() {
-    let mut broker = Broker::start(Options::default());
-    let mut client = Client::connect(broker.bootstrap());
+    let mut cluster = single_node(Options::default());
+    let mut client = Client::connect(cluster.node(1).bootstrap());
     let topic = CreatableTopic::default().with_name(TopicName(TOPIC)).with_num_partitions(1).with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
     assert_eq!(client.ask(7, &request).topics[0].error_code, NONE);
-    ask_for_replicas(&mut client, "2");
+    add_missing_replica(&mut cluster, &[&TOPIC]);
+    set_minimum(cluster.node(1), &TOPIC, 2);
     assert_eq!(produce(&mut client, 0), (NOT_ENOUGH_REPLICAS, -1));
-    ask_for_replicas(&mut client, "1");
+    set_minimum(cluster.node(1), &TOPIC, 1);
     assert_eq!(produce(&mut client, 1), (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
     assert_eq!(produce(&mut client, 0), (NONE, 0));
     assert_eq!(produce(&mut client, 1), (NONE, 1));
     assert_eq!(produce(&mut client, 2), (NONE, 2));
-    broker.stop();
+    cluster.node(1).stop();
 }

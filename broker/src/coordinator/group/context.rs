@@ -14,6 +14,7 @@ use super::member_id::MemberIds;
 use super::share::ShareConfig;
 use super::streams::StreamsConfig;
 use super::timers::Timers;
+use crate::config::group::GroupBounds;
 use crate::state_memory::StateMemory;
 
 /// Kafka's settings of the group coordinator, with its defaults.
@@ -44,6 +45,8 @@ pub struct GroupConfig {
     pub share: ShareConfig,
     /// `group.streams.*`
     pub streams: StreamsConfig,
+    /// `group.*.min.*` and `group.*.max.*`
+    pub bounds: GroupBounds,
 }
 
 impl Default for GroupConfig {
@@ -61,6 +64,7 @@ impl Default for GroupConfig {
             consumer: ConsumerConfig::default(),
             share: ShareConfig::default(),
             streams: StreamsConfig::default(),
+            bounds: GroupBounds::default(),
         }
     }
 }

@@ -70,7 +70,7 @@ impl GroupShard {
 
     /// Takes a newer image of the cluster.
     pub fn set_image(&mut self, image: Arc<ClusterImage>) {
-        self.cx.cluster = Cluster::new(image);
+        self.cx.cluster = Cluster::new(image, self.cx.config.bounds.clone());
     }
 
     /// Whether requests are answered with more than an error.

@@ -96,7 +96,7 @@ impl Terms {
 impl ConsumerConfig {
     /// The settings of one group.
     pub(super) fn of_group(&self, group: &str, cluster: &Cluster) -> Self {
-        let own = |key: &str, default: i32| cluster.group_setting(group, key).unwrap_or(default);
+        let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);
         Self {
             session_timeout_ms: own("consumer.session.timeout.ms", self.session_timeout_ms),
             heartbeat_interval_ms: own("consumer.heartbeat.interval.ms", self.heartbeat_interval_ms),

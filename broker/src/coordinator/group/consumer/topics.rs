@@ -2,19 +2,20 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use thalweg_protocol::StrBytes;
 use uuid::Uuid;
 
 use super::hash::TopicsHash;
+use crate::config::group::GroupBounds;
 use crate::metadata::{ClusterImage, ClusterLevel, Topic};
 
 /// The cluster as the shard's core knows it.
 #[derive(Clone, Default)]
 pub(in crate::coordinator::group) struct Cluster {
     image: Arc<ClusterImage>,
+    bounds: GroupBounds,
 }
 
 impl fmt::Debug for Cluster {
@@ -24,8 +25,8 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    pub(in crate::coordinator::group) fn new(image: Arc<ClusterImage>) -> Self {
-        Self { image }
+    pub(in crate::coordinator::group) fn new(image: Arc<ClusterImage>, bounds: GroupBounds) -> Self {
+        Self { image, bounds }
     }
 
     /// Grows with every topic that comes, grows or goes.
@@ -56,8 +57,13 @@ impl Cluster {
     }
 
     /// A setting of a group, if somebody set it.
-    pub(in crate::coordinator::group) fn group_setting<T: FromStr>(&self, group: &str, key: &str) -> Option<T> {
-        self.image.group_configs.get(group)?.get(key)?.trim().parse().ok()
+    pub(in crate::coordinator::group) fn group_text(&self, group: &str, key: &str) -> Option<&str> {
+        Some(self.image.group_configs.get(group)?.get(key)?)
+    }
+
+    /// The same for a number, which is kept within the broker's limits.
+    pub(in crate::coordinator::group) fn group_number<T: TryFrom<i64>>(&self, group: &str, key: &str) -> Option<T> {
+        self.bounds.number(self.image.group_configs.get(group)?, key)
     }
 
     /// Kafka's `ModernGroup.computeMetadataHash`: another one, if anything of these topics is.

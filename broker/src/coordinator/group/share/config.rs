@@ -33,7 +33,7 @@ impl GroupShard {
     pub(in crate::coordinator::group) fn share_terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let broker = &self.cx.config.share;
-        let own = |key: &str, default: i32| cluster.group_setting(group, key).unwrap_or(default);
+        let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);
         let config = ConsumerConfig {
             session_timeout_ms: own("share.session.timeout.ms", broker.session_timeout_ms),
             heartbeat_interval_ms: own("share.heartbeat.interval.ms", broker.heartbeat_interval_ms),

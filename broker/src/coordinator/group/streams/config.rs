@@ -71,8 +71,8 @@ impl GroupShard {
     pub(super) fn streams_terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let broker = &self.cx.config.streams;
-        let tags = cluster.group_setting::<String>(group, "streams.rack.aware.assignment.tags").map(|list| tags(&list));
-        let own = |key: &str, default: i32| cluster.group_setting(group, key).unwrap_or(default);
+        let tags = cluster.group_text(group, "streams.rack.aware.assignment.tags").map(tags);
+        let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);
         let config = StreamsConfig {
             session_timeout_ms: own("streams.session.timeout.ms", broker.session_timeout_ms),
             heartbeat_interval_ms: own("streams.heartbeat.interval.ms", broker.heartbeat_interval_ms),
@@ -83,7 +83,7 @@ impl GroupShard {
             rack_tags: tags.unwrap_or_else(|| broker.rack_tags.clone()),
             task_offset_interval_ms: own("streams.task.offset.interval.ms", broker.task_offset_interval_ms),
             acceptable_recovery_lag: cluster
-                .group_setting(group, "streams.acceptable.recovery.lag")
+                .group_number(group, "streams.acceptable.recovery.lag")
                 .unwrap_or(broker.acceptable_recovery_lag),
         };
         Terms { now: self.cx.now, config, cluster }
