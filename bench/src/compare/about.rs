@@ -19,6 +19,7 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     let programs = &bench.programs;
     for system in &bench.systems {
         let version = match &system.source {
+            Source::Start(Kind::Thalweg) if system.program.is_some() => "another build of thalwegd".to_owned(),
             Source::Start(Kind::Thalweg) => format!(
                 "{}, commit {}",
                 programs.thalweg_version().unwrap_or_else(|| "version unknown".to_owned()),

@@ -30,6 +30,9 @@ pub(crate) struct Args {
     /// NAME:KEY=VALUE of a broker setting: Thalweg once more, as a system of that name with all the settings given for it
     #[arg(long)]
     pub(super) variant: Vec<String>,
+    /// NAME=PATH of another thalwegd, such as an earlier release: ours is set against it as against Kafka
+    #[arg(long)]
+    pub(super) baseline: Vec<String>,
     /// How much of everything
     #[arg(long, value_enum, default_value_t = Scale::Full)]
     scale: Scale,

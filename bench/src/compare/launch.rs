@@ -55,6 +55,8 @@ pub(super) struct Launch {
     member: Option<Member>,
     /// Broker settings beyond those that all get.
     settings: Vec<(String, String)>,
+    /// See [`System::program`].
+    program: Option<PathBuf>,
 }
 
 /// What a phase asks of a broker, before what makes the system what it is.
@@ -66,12 +68,19 @@ fn settings_of(system: &System, phase: &[(&str, &str)]) -> Vec<(String, String)>
 impl Launch {
     pub(super) fn new(kind: Kind, system: &System, dir: &Path, settings: &[(&str, &str)]) -> Result<Self> {
         let ports = free_ports(1)?.into_iter().next().context("a place without ports")?;
-        Self::at(kind, dir, ports, settings_of(system, settings))
+        Self::at(kind, system, dir, ports, settings)
     }
 
-    fn at(kind: Kind, dir: &Path, ports: [u16; 3], settings: Vec<(String, String)>) -> Result<Self> {
+    fn at(kind: Kind, system: &System, dir: &Path, ports: [u16; 3], settings: &[(&str, &str)]) -> Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        Ok(Self { kind, dir: dir.to_owned(), ports, member: None, settings })
+        Ok(Self {
+            kind,
+            dir: dir.to_owned(),
+            ports,
+            member: None,
+            settings: settings_of(system, settings),
+            program: system.program.clone(),
+        })
     }
 
     /// So many of them, which form one cluster, each in a directory of its own.
@@ -82,10 +91,9 @@ impl Launch {
         nodes: u16,
         settings: &[(&str, &str)],
     ) -> Result<Vec<Self>> {
-        let settings = settings_of(system, settings);
         let places = (1..=nodes).zip(free_ports(usize::from(nodes))?);
         let mut launches: Vec<Self> = places
-            .map(|(node, ports)| Self::at(kind, &dir.join(node.to_string()), ports, settings.clone()))
+            .map(|(node, ports)| Self::at(kind, system, &dir.join(node.to_string()), ports, settings))
             .collect::<Result<_>>()?;
         let peers: Vec<u16> = launches.iter().map(Self::peer_port).collect();
         for (node, launch) in (1..).zip(&mut launches) {
@@ -131,7 +139,7 @@ impl Launch {
 
     fn thalweg(&self, programs: &Programs) -> Command {
         let [port, admin, rpc] = self.ports;
-        let mut command = Command::new(&programs.thalwegd);
+        let mut command = Command::new(self.program.as_ref().unwrap_or(&programs.thalwegd));
         let mut set = |key: &str, value: String| {
             command.args(["--override", &format!("{key}={value}")]);
         };

@@ -43,7 +43,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         return Ok(());
     }
     let phases = args.phases();
-    let systems = systems(&args.systems(), &args.address, &args.pid, &args.variant)?;
+    let mut systems = systems(&args.systems(), &args.address, &args.pid, &args.variant)?;
+    systems::add_baselines(&args.baseline, &mut systems)?;
     let cores = Cores(args.cores()?);
     // Everything that is started from here on stays on these cores.
     meter::stay_on(&cores)?;

@@ -1,5 +1,7 @@
 //! Who is compared.
 
+use std::path::PathBuf;
+
 use anyhow::{Context, Result, bail};
 
 use super::results::Side;
@@ -30,6 +32,8 @@ pub(super) struct System {
     pub(super) source: Source,
     /// Broker settings that make it another one than its kind is by default.
     pub(super) settings: Vec<(String, String)>,
+    /// Another `thalwegd` than ours.
+    pub(super) program: Option<PathBuf>,
 }
 
 impl System {
@@ -39,7 +43,7 @@ impl System {
             Kind::Kafka => "kafka",
             Kind::KafkaDurable => "kafka-durable",
         };
-        Self { name: name.to_owned(), source: Source::Start(kind), settings: Vec::new() }
+        Self { name: name.to_owned(), source: Source::Start(kind), settings: Vec::new(), program: None }
     }
 
     pub(super) fn kind(&self) -> Option<Kind> {
@@ -50,7 +54,7 @@ impl System {
     }
 
     pub(super) fn side(&self) -> Side {
-        if self.kind() == Some(Kind::Thalweg) { Side::Ours } else { Side::Theirs }
+        if self.kind() == Some(Kind::Thalweg) && self.program.is_none() { Side::Ours } else { Side::Theirs }
     }
 
     /// What every topic of a load gets.
@@ -79,7 +83,7 @@ pub(super) fn systems(
         }
         check_name(name, &systems).with_context(|| format!("--address {address}"))?;
         let source = Source::Address { bootstrap: bootstrap.to_owned(), pid: None };
-        systems.push(System { name: name.to_owned(), source, settings: Vec::new() });
+        systems.push(System { name: name.to_owned(), source, settings: Vec::new(), program: None });
     }
     for given in pids {
         let (name, number) = pair(given, "--pid", "NAME=PID")?;
@@ -118,6 +122,18 @@ fn add_variants(variants: &[String], systems: &mut Vec<System>) -> Result<()> {
         }
         check_name(name, systems).with_context(|| format!("--variant {variant}"))?;
         systems.push(System { name: name.to_owned(), settings: vec![setting], ..System::of(Kind::Thalweg) });
+    }
+    Ok(())
+}
+
+/// Other builds of Thalweg. They go first, as all that ours is set against.
+pub(super) fn add_baselines(baselines: &[String], systems: &mut Vec<System>) -> Result<()> {
+    for (at, baseline) in baselines.iter().enumerate() {
+        let (name, path) = pair(baseline, "--baseline", "NAME=PATH")?;
+        check_name(name, systems).with_context(|| format!("--baseline {baseline}"))?;
+        let program = std::fs::canonicalize(path).ok().filter(|path| path.is_file());
+        let program = program.with_context(|| format!("--baseline {baseline}: there is no such file"))?;
+        systems.insert(at, System { name: name.to_owned(), program: Some(program), ..System::of(Kind::Thalweg) });
     }
     Ok(())
 }

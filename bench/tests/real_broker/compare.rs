@@ -103,6 +103,22 @@ fn phases_are_measured_kept_and_made_into_tables() {
 }
 
 #[test]
+fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
+    let run = Run::new();
+    let (old, started) = (run.path("old.sh"), run.path("started"));
+    let script = format!("#!/bin/sh\ntouch '{}'\nexec '{}' \"$@\"\n", started.display(), thalwegd(BENCH).display());
+    let baseline = format!("old={}", old.display());
+    let missing = wait(run.start(thalwegd(BENCH), &["start", "--baseline", &baseline]));
+    assert!(text(&missing.stderr).contains("there is no such file"), "{missing:?}");
+    std::fs::write(&old, script).unwrap();
+    std::fs::set_permissions(&old, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let done = wait(run.start(thalwegd(BENCH), &["start", "--baseline", &baseline]));
+    assert!(text(&done.stdout).contains("thalweg ÷ old"), "{done:?}");
+    assert!(started.exists());
+    run.assert_clean();
+}
+
+#[test]
 fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
     let run = Run::new();
     let dies = run.path("dies.sh");
