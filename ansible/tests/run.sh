@@ -29,7 +29,9 @@ want mmdebstrap mmdebstrap
 want ssh openssh-client
 want ip iproute2
 want strip binutils
-python3 -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
+# Debian's own is built with a profile, and runs Ansible a sixth faster than one built from source.
+python=/usr/bin/python3
+"$python" -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
 if [ "${#packages[@]}" -gt 0 ]; then
   echo "installing ${packages[*]}"
   export DEBIAN_FRONTEND=noninteractive
@@ -39,7 +41,7 @@ fi
 if ! cmp --silent "$here/requirements.txt" "$kept/venv/requirements.txt"; then
   echo "installing Ansible"
   rm -rf "$kept/venv"
-  python3 -m venv "$kept/venv"
+  "$python" -m venv "$kept/venv"
   "$kept/venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$here/requirements.txt"
   cp "$here/requirements.txt" "$kept/venv/"
 fi

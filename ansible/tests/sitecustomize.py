@@ -1,6 +1,10 @@
-"""Python on the test's hosts keeps what it has compiled of Ansible's modules: they come as source, for every task anew, and half of a
-task's time is their compilation."""
+"""Makes the test's many short Python processes cheaper, on the hosts and in ansible-playbook.
 
+Ansible's modules come as source for every task, and half of a task's time is their compilation: the result is kept.
+The cycle collector is off: it takes a seventh of the time, and these processes end within seconds or minutes.
+"""
+
+import gc
 import marshal
 import os
 import tempfile
@@ -27,3 +31,4 @@ def compile_once(path: str, source: bytes) -> CodeType:
 
 
 zipimport._compile_source = compile_once
+gc.disable()

@@ -193,13 +193,7 @@ fn client_telemetry() {
 
 #[test]
 fn java_client() {
-    external("java-client", 156, &[JAVA, MAVEN], || {
-        let dir = java_installed();
-        let mut java = Command::new("java");
-        java.args(["-Xmx512M", "-XX:TieredStopAtLevel=1", "-cp"]);
-        java.arg(format!("{0}/classes:{0}/libs/*", dir.display())).arg("thalweg.clients.Main");
-        java
-    });
+    external("java-client", 156, &[JAVA, MAVEN], || java_jars().java("thalweg.clients.Main"));
 }
 
 /// What it asks in old versions, it is answered as ever.
@@ -299,7 +293,11 @@ fn java_with_a_token() {
 fn go_installed() -> std::path::PathBuf {
     install("go", &[GO], &["."], |dir| {
         let mut build = Command::new("go");
-        build.args(["build", "-buildvcs=false", "-mod=readonly", "-o"]).arg(dir.join("suite")).arg(".");
+        // Unoptimised: the compiler takes longer than the suites.
+        build
+            .args(["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-w", "-buildvcs=false", "-mod=readonly", "-o"])
+            .arg(dir.join("suite"))
+            .arg(".");
         build.current_dir(source_dir("go"));
         vec![build]
     })

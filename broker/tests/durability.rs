@@ -68,11 +68,13 @@ impl ProducerContext for Notary {
 fn payload((producer, sequence): Name) -> Vec<u8> {
     let size = 20 + (sequence * 37 % 900) as usize;
     let mut bytes = format!("{producer}:{sequence}:").into_bytes();
+    let name_len = bytes.len();
     let seed = producer.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ sequence.wrapping_mul(0xD1B5_4A32_D192_ED03);
     let mut random = Random(seed);
     while bytes.len() < size {
-        bytes.push((random.next() >> 56) as u8);
+        bytes.extend_from_slice(&random.next().to_le_bytes());
     }
+    bytes.truncate(size.max(name_len));
     bytes
 }
 

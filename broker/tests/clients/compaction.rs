@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -142,8 +141,8 @@ fn segments(broker: &Broker) -> Vec<PathBuf> {
 fn dump(libs: &Path, segment: &Path) -> Vec<i64> {
     let index = |suffix| segment.with_extension(suffix).display().to_string();
     let files = [segment.display().to_string(), index("index"), index("timeindex")].join(",");
-    let mut java = Command::new("java");
-    java.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-cp"]).arg(format!("{}/*", libs.display()));
+    let mut java = crate::jvm::short_lived();
+    java.arg("-cp").arg(format!("{}/*", libs.display()));
     java.args(["org.apache.kafka.tools.DumpLogSegments", "--deep-iteration", "--files", &files]);
     let output = java.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);

@@ -29,6 +29,7 @@ impl Worker<'_> {
         // A source exactly once: its records and its offsets are in one transaction.
         let settings = format!(
             "bootstrap.servers={bootstrap}\ngroup.id=connect\nlisteners=http://{}\nplugin.path={}\n\
+             plugin.discovery=service_load\n\
              exactly.once.source.support=enabled\noffset.flush.interval.ms=500\nscheduled.rebalance.max.delay.ms=0\n\
              key.converter=org.apache.kafka.connect.storage.StringConverter\n\
              value.converter=org.apache.kafka.connect.storage.StringConverter\n\

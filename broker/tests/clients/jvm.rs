@@ -21,12 +21,19 @@ impl Jars {
         Self(format!("{0}/classes:{0}/libs/*", dir.display()))
     }
 
-    /// `java CLASS`, with little memory and only the quick compiler: these programs are short.
+    /// `java CLASS`.
     pub fn java(&self, class: &str) -> Command {
-        let mut java = Command::new("java");
-        java.args(["-Xmx512M", "-XX:TieredStopAtLevel=1", "-cp", &self.0, class]);
+        let mut java = short_lived();
+        java.args(["-cp", &self.0, class]);
         java
     }
+}
+
+/// `java` with little memory, the quick compiler and the small collector.
+pub fn short_lived() -> Command {
+    let mut java = Command::new("java");
+    java.args(["-Xmx512M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    java
 }
 
 /// A process of the JVM with what it prints. Dropping it kills it.

@@ -78,7 +78,8 @@ fn mirrors(jars: &Jars, dir: &Path, source: &str) {
 
 fn mirror_maker(jars: &Jars, dir: &Path, source: &str, target: &str) -> Jvm {
     let settings = format!(
-        "clusters=src,dst\nsrc.bootstrap.servers={source}\ndst.bootstrap.servers={target}\nsrc->dst.enabled=true\n\
+        "plugin.discovery=service_load\n\
+         clusters=src,dst\nsrc.bootstrap.servers={source}\ndst.bootstrap.servers={target}\nsrc->dst.enabled=true\n\
          src->dst.topics=orders\nsrc->dst.groups={GROUP}\nreplication.factor=1\ncheckpoints.topic.replication.factor=1\n\
          heartbeats.topic.replication.factor=1\noffset-syncs.topic.replication.factor=1\n\
          offset.storage.replication.factor=1\nstatus.storage.replication.factor=1\nconfig.storage.replication.factor=1\n\

@@ -1,7 +1,6 @@
 //! A share group of a Java member, whose broker is killed: what was acknowledged does not come again, and everything else does.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use crate::suite::{self, Expected};
@@ -22,9 +21,8 @@ pub fn run(java: &Path) {
 }
 
 fn step(broker: &Broker, java: &Path, name: &str) {
-    let mut program = Command::new("java");
-    program.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-cp"]);
-    program.arg(format!("{0}/classes:{0}/libs/*", java.display())).arg("thalweg.clients.ShareRestart");
+    let mut program = crate::jvm::short_lived();
+    program.arg("-cp").arg(format!("{0}/classes:{0}/libs/*", java.display())).arg("thalweg.clients.ShareRestart");
     program.args([broker.bootstrap(), name]);
     let suite = "share-restart";
     suite::run(

@@ -19,9 +19,8 @@ impl Drop for Running {
 }
 
 fn java(libs: &Path, class: &str, arguments: &[&str]) -> Command {
-    let mut java = Command::new("java");
-    java.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"]);
-    java.arg(format!("{}/*", libs.display())).arg(class).args(arguments);
+    let mut java = crate::jvm::short_lived();
+    java.arg("-cp").arg(format!("{}/*", libs.display())).arg(class).args(arguments);
     java.stdin(Stdio::null());
     java
 }

@@ -113,9 +113,8 @@ pub fn java(libs: &Path) {
     );
     let settings = write(served.dir.path(), "client.properties", &settings);
     let java = |class: &str, arguments: &[&str]| {
-        let mut java = Command::new("java");
-        java.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"]);
-        java.arg(format!("{}/*", libs.display())).arg(class).args(["--bootstrap-server", &served.address]);
+        let mut java = crate::jvm::short_lived();
+        java.arg("-cp").arg(format!("{}/*", libs.display())).arg(class).args(["--bootstrap-server", &served.address]);
         java.arg("--command-config").arg(&settings).args(arguments);
         java
     };

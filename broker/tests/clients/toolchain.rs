@@ -1,10 +1,12 @@
 //! The programs that the suites need, and what is installed for them, once, under the target directory.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
 
 use super::suite::say;
 
@@ -71,9 +73,14 @@ fn succeeds(program: &str, args: &[&str]) -> bool {
     Command::new(program).args(args).stdin(Stdio::null()).output().is_ok_and(|output| output.status.success())
 }
 
+/// Asked once for all suites: Maven takes a second to answer.
 fn version(tool: &Tool) -> Option<Vec<u8>> {
-    let output = Command::new(tool.program).arg(tool.version_arg).stdin(Stdio::null()).output().ok()?;
-    output.status.success().then(|| [output.stdout, output.stderr].concat())
+    static KNOWN: Mutex<BTreeMap<&str, Option<Vec<u8>>>> = Mutex::new(BTreeMap::new());
+    let ask = || {
+        let output = Command::new(tool.program).arg(tool.version_arg).stdin(Stdio::null()).output().ok()?;
+        output.status.success().then(|| [output.stdout, output.stderr].concat())
+    };
+    KNOWN.lock().expect("the versions").entry(tool.program).or_insert_with(ask).clone()
 }
 
 /// `target/clients`: shared by all profiles, kept between runs, gone with `cargo clean`.
@@ -132,6 +139,8 @@ pub fn maven(name: &str) -> PathBuf {
     let sources: &[&str] = if has_source { &["pom.xml", "src"] } else { &["pom.xml"] };
     install(name, &[JAVA, MAVEN], sources, |dir| {
         let mut maven = Command::new("mvn");
+        let own_options = std::env::var("MAVEN_OPTS").unwrap_or_default();
+        maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {own_options}"));
         maven.args(["-B", "-q", "-f"]).arg(source_dir(name).join("pom.xml"));
         maven.arg(format!("-Dthalweg.build={}", dir.display()));
         if matches!(name, "java" | "connect") {

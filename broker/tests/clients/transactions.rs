@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use rdkafka::ClientConfig;
@@ -62,8 +61,8 @@ fn files(broker: &Broker, suffix: &str) -> Vec<PathBuf> {
 
 fn dump(libs: &Path, files: &[PathBuf], more: &[&str]) -> String {
     let names: Vec<_> = files.iter().map(|file| file.display().to_string()).collect();
-    let mut java = Command::new("java");
-    java.args(["-Xmx256M", "-XX:TieredStopAtLevel=1", "-cp"]).arg(format!("{}/*", libs.display()));
+    let mut java = crate::jvm::short_lived();
+    java.arg("-cp").arg(format!("{}/*", libs.display()));
     java.args(["org.apache.kafka.tools.DumpLogSegments", "--files", &names.join(",")]).args(more);
     let output = java.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);

@@ -1,22 +1,21 @@
 //! How long others may be kept waiting, on a machine that may stand still for a while.
 
-use std::sync::LazyLock;
+use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(10);
 
-/// Ticks since somebody first asked.
-static TICKS: LazyLock<&'static AtomicU64> = LazyLock::new(|| {
-    let ticks: &AtomicU64 = Box::leak(Box::default());
-    std::thread::spawn(move || {
-        loop {
-            std::thread::sleep(TICK);
-            ticks.fetch_add(1, Ordering::Relaxed);
-        }
-    });
-    ticks
-});
+/// Ticks after the first stopwatch was started.
+static TICKS: AtomicU64 = AtomicU64::new(0);
+static TICKING: Once = Once::new();
+
+fn tick() {
+    loop {
+        std::thread::sleep(TICK);
+        TICKS.fetch_add(1, Ordering::Relaxed);
+    }
+}
 
 /// A stopwatch that stands still while the machine does.
 #[derive(Clone, Copy)]
@@ -24,6 +23,7 @@ pub struct Stopwatch(u64);
 
 impl Stopwatch {
     pub fn start() -> Self {
+        TICKING.call_once(|| drop(std::thread::spawn(tick)));
         Self(TICKS.load(Ordering::Relaxed))
     }
 
