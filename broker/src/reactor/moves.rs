@@ -8,7 +8,6 @@ use thalweg_storage::store::MoveAsked;
 use thalweg_storage::types::GroupId;
 
 use super::core::Core;
-use super::fatal;
 
 impl Core {
     /// Has a replica be in `log_dir`, sooner or later; false if it is not on this core.
@@ -23,7 +22,7 @@ impl Core {
                     if let Err(error) = core.store.carry_out_move(group, token).await
                         && !core.shared.is_stopping()
                     {
-                        fatal(&format!("the storage of core {} failed: {error}", core.id.0));
+                        core.storage_failed(&error);
                     }
                 })
                 .detach();

@@ -199,9 +199,7 @@ impl Core {
         let log = match self.store.create(group, descriptor.clone(), self.config().log_config_unattached()).await {
             Ok(log) => log,
             Err(error) if error.is_disk_full() => return Err(error),
-            Err(error) => {
-                fatal(&format!("cannot create {}-{}: {error}", descriptor.topic, descriptor.partition));
-            }
+            Err(error) => self.storage_failed(&error),
         };
         self.open_group(RecoveredGroup { group, descriptor, hard_state: HardState::default(), log });
         Ok(())

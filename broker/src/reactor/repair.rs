@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use thalweg_storage::StorageError;
@@ -11,6 +11,7 @@ use thalweg_storage::store::RecoveredGroup;
 use thalweg_storage::types::GroupId;
 
 use super::core::Core;
+use super::fatal;
 use crate::cluster::repair::{Remedy, UncommittedTails, remedy};
 use crate::controller::GROUP;
 use crate::drives;
@@ -20,6 +21,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A replica that is damaged again so soon lies on a drive that fails: its group would send it everything without end.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
+
+/// A dying drive may never answer.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Core {
     pub(super) async fn run_repairs(self: Rc<Self>) {
@@ -61,12 +65,19 @@ impl Core {
         tracing::error!(%topic, partition = index.0, %damage, "{what}");
     }
 
-    /// Storage cannot go on: perhaps only because of a drive that can be done without.
-    pub(super) async fn restart_without_drive_of(&self, error: &StorageError) {
-        if let (true, Some(path)) = (error.is_of_drive(), error.path().map(Path::to_path_buf)) {
-            let shared = Arc::clone(&self.shared);
-            thalweg_reactor::unblock(move || drives::restart_without(&shared.config, &path)).await;
+    /// Ends the process, or starts it anew without the drive if that is dead. Blocks the core, so that none of its tasks goes on meanwhile.
+    pub(super) fn storage_failed(&self, error: &StorageError) -> ! {
+        if error.is_of_drive() {
+            // Only the write-ahead log's own errors name no file.
+            let path = error.path().map_or_else(|| self.shared.config.core_dir(self.id.0), Path::to_path_buf);
+            let (shared, (done, probed)) = (Arc::clone(&self.shared), mpsc::channel::<()>());
+            std::thread::spawn(move || {
+                drives::restart_without(&shared.config, &path);
+                drop(done);
+            });
+            let _ = probed.recv_timeout(PROBE_TIME_MAX);
         }
+        fatal(&format!("the storage of core {} failed: {error}", self.id.0))
     }
 
     /// A drive that does not answer takes more than this log with it.

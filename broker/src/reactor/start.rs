@@ -234,8 +234,7 @@ impl Core {
             if let Err(error) = wal.run().await
                 && !this.shared.is_stopping()
             {
-                this.restart_without_drive_of(&error).await;
-                fatal(&format!("the write-ahead log of core {} failed: {error}", this.id.0));
+                this.storage_failed(&error);
             }
         })));
         let this = Rc::clone(self);
@@ -244,8 +243,7 @@ impl Core {
             if let Err(error) = store.run().await
                 && !this.shared.is_stopping()
             {
-                this.restart_without_drive_of(&error).await;
-                fatal(&format!("the storage of core {} failed: {error}", this.id.0));
+                this.storage_failed(&error);
             }
         })
         .detach();

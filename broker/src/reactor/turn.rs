@@ -8,7 +8,6 @@ use thalweg_storage::store::Store;
 use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, WalSequence};
 
 use super::core::Core;
-use super::fatal;
 use crate::partition::{Driver, PartitionRef, act};
 
 impl Core {
@@ -83,7 +82,7 @@ impl Core {
             seen = match self.store.wal().wait_durable(seen).await {
                 Ok(durable) => durable,
                 Err(_) if self.shared.is_stopping() => return,
-                Err(error) => fatal(&format!("the write-ahead log of core {} failed: {error}", self.id.0)),
+                Err(error) => self.storage_failed(&error),
             };
             self.note_persisted();
             if self.has_room() {
