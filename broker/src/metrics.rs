@@ -117,6 +117,7 @@ pub struct Metrics {
     /// Whether nobody leads the cluster's metadata, and how often they went on without their majority.
     pub metadata_leaderless: Gauge,
     pub metadata_recoveries: Gauge,
+    pub metadata_lost_votes: Gauge,
     /// By other node.
     pub peers: Traffic,
     pub per_core: Vec<CoreGauges>,
@@ -144,6 +145,7 @@ impl Metrics {
             brokers: Gauge::default(),
             metadata_leaderless: Gauge::default(),
             metadata_recoveries: Gauge::default(),
+            metadata_lost_votes: Gauge::default(),
             peers: Traffic::default(),
             per_core: (0..cores).map(|_| CoreGauges::default()).collect(),
         }
@@ -197,6 +199,11 @@ impl Metrics {
                 "metadata_recoveries",
                 "Times that the cluster's metadata went on without most of the nodes that vote on them",
                 &self.metadata_recoveries,
+            ),
+            (
+                "metadata_lost_votes",
+                "Nodes that lost their vote on the metadata with their data, and do not have it again yet",
+                &self.metadata_lost_votes,
             ),
         ];
         for (name, help, gauge) in of_cluster {

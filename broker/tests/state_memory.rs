@@ -116,6 +116,12 @@ fn members_and_their_subscriptions() {
     };
     let joined = small.until(GROUP_MAX_SIZE_REACHED, |client, number| client.ask(7, &join(number)).error_code);
     assert!((10..20).contains(&joined), "{joined} of half a megabyte");
+    assert_eq!(small.broker.metric("thalweg_state_memory_refusals_total"), 1);
+    let deadline = Instant::now() + PATIENCE;
+    while !small.broker.log().lines().any(|line| line.contains("WARN") && line.contains("thalweg.state.memory.bytes")) {
+        assert!(Instant::now() < deadline, "the log does not tell");
+        std::thread::sleep(Duration::from_millis(100));
+    }
     small.is_well();
     // Who is a member may come back.
     assert_eq!(small.client.ask(7, &join(0)).error_code, 0);

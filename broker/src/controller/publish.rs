@@ -82,6 +82,8 @@ impl Core {
             });
             futures::future::join_all(handed).await;
             self.shared.metrics.brokers.set(image.brokers.len() as u64);
+            let lost_votes = image.brokers.values().filter(|broker| broker.is_owed_vote).count();
+            self.shared.metrics.metadata_lost_votes.set(lost_votes as u64);
         }
     }
 }

@@ -1,11 +1,11 @@
-//! DescribeLogDirs: each node tells of its own directories, and all together of every replica.
+//! Several data directories: DescribeLogDirs tells of every replica, and a directory that is left out is missed.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use thalweg_protocol::messages::DescribeLogDirsRequest;
 
-use crate::cluster::client::{PATIENCE, create_topic, producer, send};
+use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::fenced::{await_metadata, partitions};
 use crate::support::{Cluster, Options};
 use crate::wire::Client;
@@ -50,4 +50,22 @@ fn every_replica_is_in_the_log_dirs_of_its_node() {
         assert!(Instant::now() < until, "{found:?}");
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
+}
+
+#[test]
+fn a_node_does_not_start_without_a_directory_that_has_a_write_ahead_log() {
+    let mut cluster = Cluster::start::<3>(Options { log_dirs: 2, ..Options::default() });
+    let bootstrap = cluster.bootstrap();
+    create_topic(&bootstrap, TOPIC, 1, 3);
+    send(&producer(&bootstrap), TOPIC, 0, "before");
+    let node = cluster.node(1);
+    node.stop();
+    node.options_mut().log_dirs = 1;
+    let refused = node.try_restart().unwrap_err().to_string();
+    assert!(refused.contains("core 1 is in no directory of log.dirs; put its drive back"), "{refused}");
+    send(&producer(&bootstrap), TOPIC, 0, "meanwhile");
+    node.options_mut().log_dirs = 2;
+    node.restart();
+    await_metadata(node.bootstrap(), TOPIC, |answer| partitions(answer)[0].isr_nodes.len() == 3);
+    assert_eq!(read(&bootstrap, TOPIC, 0), ["before", "meanwhile"]);
 }

@@ -143,6 +143,66 @@ fn a_node_ends_when_a_write_or_sync_fails_and_goes_on_with_its_data() {
 }
 
 #[test]
+fn a_node_starts_itself_anew_without_a_drive_that_dies_under_it() {
+    if !is_root() {
+        return;
+    }
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let drive = FailingDrive::mount(dir.path());
+    let log_dirs = format!("log.dirs={},{}", dir.path().join("data").display(), drive.path().join("data").display());
+    // The second core has its write-ahead log on the drive.
+    let own = [log_dirs, "thalweg.cores=2".into(), "thalweg.wal.file.bytes=8388608".into()];
+    let mut nodes = Nodes::start_with::<3>(|node| if node == 1 { own.to_vec() } else { Vec::new() });
+    let bootstrap = nodes.bootstrap.clone();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    let write = |value| ["0", "1"].map(|partition| run(&["produce", "kept", "--partition", partition, value]).ok());
+    run(&["topic", "create", "kept", "-p", "2", "--replication-factor", "3"]).ok();
+    write("before");
+    await_health(&bootstrap, |report| report["healthy"] == json!(true));
+
+    drive.fail();
+    write("meanwhile");
+    await_that("the log does not tell", || nodes.log(1).contains("this drive is dead: starting anew without it"));
+    await_that("it does not serve again", || nodes.log(1).matches("serving clients").count() == 2);
+    await_health(&bootstrap, |report| {
+        report["nodes_with_dead_drives"] == json!([1]) && report["under_replicated"] == json!([])
+    });
+    await_that("the metric does not tell", || nodes.metric(1, "thalweg_dead_drives") == 1);
+    assert_eq!(nodes.exit_code(1), None);
+    assert_eq!(lines(&run(&["consume", "kept", "-e"]).ok()), ["before", "before", "meanwhile", "meanwhile"]);
+}
+
+#[test]
+fn a_vote_lost_with_the_only_drive_is_named_until_it_is_back() {
+    const TRIES_MAX: usize = 30;
+    let mut nodes = Nodes::start::<3>();
+    let bootstrap = nodes.bootstrap.clone();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    let lost_votes = |nodes: &Nodes| nodes.metric(1, "thalweg_metadata_lost_votes");
+    await_that("the cluster has no level", || nodes.log(1).contains("the cluster is at level"));
+    // The vote comes back within a second: the node has to die again before that.
+    let is_caught = (0..TRIES_MAX).any(|_| {
+        nodes.kill(3);
+        fs::remove_dir_all(nodes.data_dir(3)).unwrap();
+        nodes.restart(3);
+        nodes.kill(3);
+        let report = await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
+        let text = run(&["cluster", "health"]).text();
+        report["nodes_owed_votes"] == json!([3])
+            && text.contains("without their votes on the metadata: 3")
+            && lost_votes(&nodes) == 1
+    });
+    assert!(is_caught, "nothing tells of the lost vote");
+
+    nodes.restart(3);
+    await_health(&bootstrap, |report| report["healthy"] == json!(true));
+    await_that("the metric does not fall", || lost_votes(&nodes) == 0);
+    assert!((1..=2).any(|node| nodes.log(node).contains("the controller's members changed node=3 standing=Voter")));
+    nodes.kill(2);
+    run(&["topic", "create", "decided-with-its-vote"]).ok();
+}
+
+#[test]
 fn full_and_dead_drives_damage_and_lost_majorities_are_named() {
     if !is_root() {
         return;
