@@ -127,6 +127,7 @@ impl Machine {
     pub(super) fn start(&mut self) {
         let Some(joined_at) = self.joined_at else { return };
         self.starts += 1;
+        tracing::info!(node = %self.node, %joined_at, "a process starts");
         let birth = Birth {
             node: self.node,
             directory: self.directory,

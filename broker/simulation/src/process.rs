@@ -340,11 +340,11 @@ impl SimCore {
         if self.birth.fault == Fault::ForgottenVote {
             hard_state.vote = 0;
         }
-        let first = match group {
-            GROUP => self.first_controllers(),
-            _ => Membership { voters: descriptor.voters.clone(), ..Membership::default() },
+        let (first, votes_from) = match group {
+            GROUP => (self.first_controllers(), self.birth.joined_at),
+            _ => (Membership { voters: descriptor.voters.clone(), ..Membership::default() }, descriptor.votes_from),
         };
-        let mut restore = restore_of(&log.borrow(), hard_state, first, descriptor.votes_from).unwrap();
+        let mut restore = restore_of(&log.borrow(), hard_state, first, votes_from).unwrap();
         if self.birth.fault == Fault::ForgottenLog {
             restore.votes_from = RaftIndex::ZERO;
         }

@@ -209,12 +209,14 @@ impl Core {
     pub fn open_group(&self, recovered: RecoveredGroup) {
         let RecoveredGroup { group, descriptor, hard_state, log } = recovered;
         let cluster = (group == crate::controller::GROUP).then(|| self.shared.identity()).flatten();
-        let (voters, learners) = match cluster {
-            Some(cluster) => cluster.first_members(self.shared.config.node_id),
-            None => (descriptor.voters.clone(), Vec::new()),
+        let me = self.shared.config.node_id;
+        // A node that joined may have had an earlier replica of the controller's log, as any latecomer of a partition.
+        let ((voters, learners), votes_from) = match cluster {
+            Some(cluster) => (cluster.first_members(me), self.shared.generations.votes_from(me)),
+            None => ((descriptor.voters.clone(), Vec::new()), descriptor.votes_from),
         };
         let first = Membership { voters, learners, ..Membership::default() };
-        let restore = match restore_of(&log.borrow(), hard_state, first, descriptor.votes_from) {
+        let restore = match restore_of(&log.borrow(), hard_state, first, votes_from) {
             Ok(restore) => restore,
             Err(error) => fatal(&format!("the members of {}-{}: {error}", descriptor.topic, descriptor.partition)),
         };
