@@ -323,6 +323,26 @@ fn a_core_that_looks_late_takes_no_more_than_there_is_room_for() {
 }
 
 #[test]
+fn room_that_comes_during_a_long_flush_is_seen() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    let log = fill(&mut running, 1, 10, 500);
+    let store = running.store.clone();
+    sim.set_faults(SimFaults { capacity_bytes: Some(sim.used_bytes() + (1 << 20)), ..SimFaults::default() });
+    running.run(store.inner.look_for_space()).unwrap();
+    sim.set_faults(SimFaults::default());
+    let gate = log.borrow().writing.clone();
+    let _flushing = running.run(gate.pass());
+    for _ in 0..100 {
+        store.persist_entry(GroupId(1), batch(&log, 1, 1, 16 << 10));
+        let last = log.borrow().last_index();
+        log.borrow_mut().commit(last);
+        running.begin(10, async {});
+        assert!(!store.is_disk_full(), "after entry {last}");
+    }
+}
+
+#[test]
 fn the_write_ahead_log_does_not_grow_into_the_reserve() {
     let sim = SimDisk::new(1);
     let capacity: u64 = 20 << 20;
