@@ -21,8 +21,7 @@ pub fn run(java: &Path) {
 }
 
 fn step(broker: &Broker, java: &Path, name: &str) {
-    let mut program = crate::jvm::short_lived();
-    program.arg("-cp").arg(format!("{0}/classes:{0}/libs/*", java.display())).arg("thalweg.clients.ShareRestart");
+    let mut program = crate::jvm::Jars::in_folder(java).java("thalweg.clients.ShareRestart");
     program.args([broker.bootstrap(), name]);
     let suite = "share-restart";
     suite::run(

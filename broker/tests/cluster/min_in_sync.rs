@@ -1,14 +1,10 @@
 //! `min.insync.replicas` asks for no more replicas than a partition is to have.
 
-use thalweg_protocol::StrBytes;
-use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
-use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-
 use crate::cluster::client::{create_topic, producer, send};
 use crate::cluster::fenced::await_metadata;
 use crate::cluster::reassign::reassign_topic;
+use crate::cluster::recovery::{TOPIC_RESOURCE, configure};
 use crate::support::{Broker, Cluster, Options};
-use crate::wire::Client;
 
 #[test]
 fn a_topic_with_fewer_replicas_than_the_minimum_takes_records() {
@@ -41,13 +37,5 @@ pub(crate) fn add_missing_replica(cluster: &mut Cluster, topics: &[&str]) {
 
 /// Returns when every core of the node has the setting.
 pub(crate) fn set_minimum(node: &Broker, topic: &str, replicas: usize) {
-    let config = AlterableConfig::default()
-        .with_name(StrBytes::from_static_str("min.insync.replicas"))
-        .with_value(Some(StrBytes::from_string(replicas.to_string())));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name(StrBytes::from_string(topic.to_owned()))
-        .with_configs(vec![config]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    assert_eq!(Client::connect(node.bootstrap()).ask(1, &request).responses[0].error_code, 0);
+    configure(node, (TOPIC_RESOURCE, topic), "min.insync.replicas", Some(&replicas.to_string()));
 }

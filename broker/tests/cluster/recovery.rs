@@ -11,13 +11,13 @@ use crate::cluster::reassign::{TOPIC, await_replicas, reassign, under_way};
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
-const TOPIC_RESOURCE: i8 = 2;
+pub(super) const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 /// As `kafka-reassign-partitions.sh --throttle` sets it, and takes it away with `None`.
-fn configure(node: &Broker, resource: (i8, &str), name: &'static str, value: Option<&str>) {
+pub(super) fn configure(node: &Broker, resource: (i8, &str), name: &'static str, value: Option<&str>) {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(name))
         .with_config_operation(if value.is_some() { SET } else { DELETE })
