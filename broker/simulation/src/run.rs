@@ -373,7 +373,7 @@ fn may_delete(image: &ClusterImage, group: GroupId) -> bool {
 pub(super) fn run(seed: u64, fault: Fault) -> Result<Seen, String> {
     let mut run = Run::new(seed, fault);
     for _ in 0..STEPS {
-        run.step().map_err(|what| what + &run.standing())?;
+        run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
     let (acknowledged, transactions) = (run.model.acknowledged(), run.model.ended_wide());
