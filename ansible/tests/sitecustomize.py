@@ -12,7 +12,7 @@ import zipimport
 from hashlib import sha256
 from types import CodeType
 
-KEPT = "/var/tmp/compiled-modules"
+KEPT = os.environ.get("COMPILED_MODULES", "/var/tmp/compiled-modules")
 compile_source = zipimport._compile_source
 
 

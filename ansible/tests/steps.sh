@@ -24,7 +24,7 @@ secret=not-for-anybodys-eyes
 run_play() {
   local name=$1 playbook=$2
   shift 2
-  PYTHONPATH=$here PYTHONDONTWRITEBYTECODE=1 \
+  PYTHONPATH=$here PYTHONDONTWRITEBYTECODE=1 COMPILED_MODULES=$work/compiled-modules \
     timeout 600 ansible-playbook -i "$here/../inventory.yml" -i "$work/hosts.yml" "$here/../$playbook" --diff "$@" > "$work/$name.log" 2>&1
 }
 # play NAME PLAYBOOK [OPTION]…: it must succeed, and its output is shown when it does not.
