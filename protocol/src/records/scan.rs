@@ -31,7 +31,58 @@ impl From<io::Error> for ScanError {
 }
 
 /// Walks over the next record.
+#[inline]
 pub(super) fn scan_record<R: BufRead>(reader: &mut R) -> Result<Scanned, ScanError> {
+    let window = reader.fill_buf()?;
+    let mut rest = Fields(window);
+    let Some(record) = rest.record() else { return scan_bytewise(reader) };
+    let len = window.len() - rest.0.len();
+    reader.consume(len);
+    Ok(record)
+}
+
+/// The fast way, for a good record that lies in the window whole and has no number of more than four bytes. `None` for all others.
+struct Fields<'a>(&'a [u8]);
+
+impl Fields<'_> {
+    #[inline]
+    fn record(&mut self) -> Option<Scanned> {
+        let size_bytes = usize::try_from(self.varint()?).ok()?;
+        let mut record = Self(self.0.split_off(..size_bytes)?.get(1..)?);
+        let (timestamp_delta, offset_delta) = (i64::from(record.varint()?), record.varint()?);
+        let has_key = record.skip_nullable()?;
+        record.skip_nullable()?;
+        let headers = record.varint().filter(|count| *count >= 0)?;
+        for _ in 0..headers {
+            record.skip_nullable().filter(|has_key| *has_key)?;
+            record.skip_nullable()?;
+        }
+        record.0.is_empty().then_some(Scanned { size_bytes, timestamp_delta, offset_delta, has_key, headers })
+    }
+
+    #[inline(always)]
+    fn varint(&mut self) -> Option<i32> {
+        let mut raw = 0;
+        for shift in [0, 7, 14, 21] {
+            let byte = *self.0.split_off_first()?;
+            raw |= i32::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some((raw >> 1) ^ -(raw & 1));
+            }
+        }
+        None
+    }
+
+    #[inline(always)]
+    fn skip_nullable(&mut self) -> Option<bool> {
+        let Ok(size) = usize::try_from(self.varint()?) else { return Some(false) };
+        self.0.split_off(..size).map(|_| true)
+    }
+}
+
+/// Any record, across windows, with the reason where it is bad.
+#[cold]
+fn scan_bytewise<R: BufRead>(reader: &mut R) -> Result<Scanned, ScanError> {
     let mut record = Bounded { reader, left: 5 };
     let length = record.varint()?;
     let size_bytes = usize::try_from(length).map_err(|_| ScanError::Bad("its length is negative"))?;
@@ -116,5 +167,23 @@ impl<R: BufRead> Bounded<'_, R> {
             left -= skipped;
         }
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_ways_agree_on_a_record_with_any_byte_changed() {
+        // Timestamp 300, offset 1, key `k`, value `vv`, one header with a null value; then the next record's first byte.
+        let good = [26, 0, 0xd8, 4, 2, 2, b'k', 4, b'v', b'v', 2, 2, b'h', 1, 9];
+        assert!(Fields(&good).record().is_some_and(|record| record.timestamp_delta == 300));
+        for (at, value) in (0..good.len()).flat_map(|at| (0..=u8::MAX).map(move |value| (at, value))) {
+            let mut bytes = good;
+            bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte = value);
+            let (mut fast, mut slow) = (bytes.as_slice(), bytes.as_slice());
+            assert_eq!((scan_record(&mut fast).ok(), fast), (scan_bytewise(&mut slow).ok(), slow), "{bytes:?}");
+        }
     }
 }
