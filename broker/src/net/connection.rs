@@ -187,10 +187,11 @@ async fn read_requests(
             Some(prefix) => frame_len(prefix, &limits(&core.shared.config, peer))?,
             None => return Err(Ended::ByClient),
         };
-        frames.make_room(length);
+        frames.make_room(length.min(FRAME_ROOM_BYTES));
         // A frame takes memory from the budget only when its beginning is there: a length alone claims nothing.
         frames.buffer_up_to(length.min(READ_BUFFER_BYTES)).await?;
         let permit = admit(core, peer, length).await;
+        frames.make_room(length.min(LARGE_FRAME_BYTES));
         let frame = frames.body(length).await?;
         peer.frame_began.set(None);
         peer.touch();
@@ -336,7 +337,7 @@ impl Frames {
 
     /// Room for a frame of usual size at once: what was received need not be copied as it grows.
     fn make_room(&mut self, length: usize) {
-        self.buffer.reserve(length.min(FRAME_ROOM_BYTES).saturating_sub(self.buffer.len()));
+        self.buffer.reserve(length.saturating_sub(self.buffer.len()));
     }
 
     async fn body(&mut self, length: usize) -> Result<Bytes, Ended> {

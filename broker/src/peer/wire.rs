@@ -11,7 +11,7 @@ use thalweg_raft::MessageLimits;
 
 use super::frame::{Frame, FrameError, HEAD_BYTES, Head};
 use super::handshake::{self, HandshakeError, PREFIX_BYTES};
-use crate::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES};
+use crate::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES};
 use crate::net::Transport;
 
 /// Why nothing more comes from a connection.
@@ -53,7 +53,7 @@ impl Default for Progress {
     }
 }
 
-/// Bytes as they come. Memory follows what has arrived, not what is claimed.
+/// Bytes as they come. Beyond [`LARGE_FRAME_BYTES`] memory follows what has arrived, not what is claimed.
 pub(super) struct Wire {
     pub(super) transport: Transport,
     pub(super) buffer: BytesMut,
@@ -91,6 +91,11 @@ impl Wire {
         limits: &MessageLimits,
         progress: &Progress,
     ) -> Result<Frame, Ended> {
+        // Once its beginning is there a frame gets its room at once, and is not copied as it grows.
+        self.buffer_up_to(head.rest.min(IDLE_READ_BYTES), progress).await?;
+        if self.buffer.len() < head.rest {
+            self.buffer.reserve((head.rest - self.buffer.len()).min(LARGE_FRAME_BYTES) + IDLE_READ_BYTES);
+        }
         let rest = self.take(head.rest, progress).await?;
         progress.began.set(None);
         Ok(Frame::decode(head, rest, limits)?)
