@@ -97,7 +97,8 @@ impl Measured {
         let latency = self.flow(role).and_then(|flow| flow.latencies.get(name)).filter(|latency| latency.count > 0);
         let Some(latency) = latency else { return Metrics::new() };
         let us = latency.us;
-        let figures = [("p50_us", us.p50), ("p99_us", us.p99), ("p999_us", us.p999), ("max_us", us.max)];
+        let figures =
+            [("p50_us", us.p50), ("p90_us", us.p90), ("p99_us", us.p99), ("p999_us", us.p999), ("max_us", us.max)];
         figures.iter().map(|(name, value)| (format!("{prefix}{name}"), *value)).collect()
     }
 

@@ -4,6 +4,7 @@ mod about;
 mod admin;
 mod args;
 mod broker;
+mod device;
 mod interrupt;
 mod launch;
 mod load;

@@ -76,7 +76,7 @@ impl Programs {
         Ok(())
     }
 
-    /// From the name of its jar: `kafka_2.13-4.3.1`.
+    /// From the name of its jar: `kafka_2.13-4.4.0`.
     pub(super) fn kafka_version(&self) -> Option<String> {
         let names =
             std::fs::read_dir(&self.libs).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());

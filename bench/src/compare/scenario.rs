@@ -13,6 +13,11 @@ pub(super) fn keyed(size: u32, rate: Option<u64>) -> Produce {
     Produce { keys: Keys::Uniform, ..plain(size, rate) }
 }
 
+/// Records of 1 KiB from producers that are tuned for throughput.
+pub(super) fn large(rate: Option<u64>) -> Produce {
+    Produce { batch_bytes: 256 << 10, linger_ms: 20, ..plain(1024, rate) }
+}
+
 /// A reader of everything.
 pub(super) fn one_reader() -> Consume {
     Consume::default()

@@ -14,6 +14,7 @@ mod start;
 mod tail;
 mod throughput;
 mod transactions;
+mod writes;
 
 use anyhow::Result;
 
@@ -30,6 +31,8 @@ pub(crate) enum Phase {
     Idle,
     /// One record at a time, beside what device and loopback take
     Latency,
+    /// Bytes and requests to the device, with small requests and with large batches
+    Writes,
     /// As much as the broker takes, 1 KiB and 100 B
     Throughput,
     /// Produce latency at fixed rates
@@ -77,6 +80,7 @@ impl Phase {
             Self::Idle => idle::run(session),
             Self::Latency => latency::run(session),
             Self::Throughput => throughput::run(session),
+            Self::Writes => writes::run(session),
             Self::Rates => rates::run(session),
             Self::Small => small::run(session),
             Self::Tail => tail::run(session),

@@ -43,6 +43,7 @@ pub(crate) enum Stroke {
     Solid,
     Dashed,
     Dotted,
+    DashDotted,
 }
 
 impl Line {

@@ -58,15 +58,15 @@ fn by_percentile(runs: &[Named<'_>], role: Role, name: Option<&str>) -> Result<O
     Ok(plot.worthwhile())
 }
 
-/// Steps of the same number have the same colour, so that runs are compared at one rate; a run has its own stroke then.
-/// Without steps each run has its own colour. A second round of the palette is dashed.
+/// Of several runs each has its colour, the same in every plot, and strokes tell its steps apart. The steps of a single run have
+/// colours. A second round of the palette has the next stroke.
 fn look(runs: &[Named<'_>], at_run: usize, at_step: usize) -> (usize, Stroke) {
-    let steps = runs.len() > 1 && runs.iter().any(|run| run.result.steps.len() > 1);
-    let (colour, round) = if steps { (at_step, at_run) } else { (at_run + at_step, (at_run + at_step) / svg::COLOURS) };
-    let stroke = match round {
+    let (colour, step) = if runs.len() > 1 { (at_run, at_step) } else { (at_step, 0) };
+    let stroke = match (step + colour / svg::COLOURS) % 4 {
         0 => Stroke::Solid,
         1 => Stroke::Dashed,
-        _ => Stroke::Dotted,
+        2 => Stroke::Dotted,
+        _ => Stroke::DashDotted,
     };
     (colour, stroke)
 }
@@ -196,6 +196,15 @@ mod tests {
     use crate::report::plot::svg;
     use crate::report::sample;
     use crate::report::xml::malformed;
+
+    #[test]
+    fn a_run_has_one_colour_in_all_plots() {
+        let runs = ["a", "b"].map(|name| sample::steps(name, &[1000.0, 2000.0]));
+        let lines = plots(&named(&runs)).unwrap().into_iter().flat_map(|plot| plot.lines);
+        let colours: std::collections::BTreeSet<_> =
+            lines.map(|line| (line.label[..1].to_owned(), line.colour)).collect();
+        assert_eq!(colours, [("a".into(), 0), ("b".into(), 1), ("o".into(), svg::GREY)].into());
+    }
 
     fn stems(plots: &[Plot]) -> Vec<&str> {
         plots.iter().map(|plot| plot.stem.as_str()).collect()

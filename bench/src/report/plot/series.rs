@@ -66,9 +66,11 @@ impl Clock {
         thinned(&seen.collect::<Points>(), |values| values.iter().copied().fold(0.0, f64::max))
     }
 
-    /// Records per second; the mean of each point's seconds.
+    /// Records per second; the mean of each point's seconds. A second in which the load ended is left out: it is not a whole one.
     pub(super) fn rate(&self, result: &RunResult, role: Role) -> Points {
-        let points = self.seconds(result, role, |second| second.records as f64, |one, other| one + other);
+        let mut points = self.seconds(result, role, |second| second.records as f64, |one, other| one + other);
+        let end = self.0.last().map_or(0.0, |span| span.high);
+        points.retain(|point| point.is_none_or(|(at, _)| at + 1.0 <= end));
         thinned(&points, |values| values.iter().sum::<f64>() / values.len().max(1) as f64)
     }
 
@@ -167,6 +169,7 @@ mod tests {
         assert_eq!(clock.uncounted(&run)[1], (10.0, 12.0));
         run.steps[1].flows[0].seconds.push(Second { at_s: 11, ..late });
         assert_eq!(Clock::of(&run).uncounted(&run)[2], (22.0, 23.0));
+        assert_eq!(clock.rate(&run, Role::Produce).into_iter().flatten().last(), Some((21.0, 2000.0)));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::report::xml::escape;
 
 const WIDTH: f64 = 860.0;
 const LEFT: f64 = 74.0;
-const RIGHT: f64 = 24.0;
+const RIGHT: f64 = 36.0;
 const TOP: f64 = 62.0;
 const HEIGHT: f64 = 300.0;
 pub(super) const COLOURS: usize = 8;
@@ -24,7 +24,7 @@ pub(crate) const STYLE: &str = "\
 .plot text{fill:#444}.plot .title{font-size:15px;font-weight:600;fill:#111}\
 .plot .grid{stroke:#e3e3e3;stroke-width:1}.plot .axis{fill:none;stroke:#888;stroke-width:1}.plot .shade{fill:#f3f3f3}\
 .plot .line{fill:none;stroke-width:1.8;stroke-linejoin:round;stroke-linecap:round}.plot .dashed{stroke-dasharray:7 5}\
-.plot .dotted{stroke-dasharray:1.5 4}.plot .paper{fill:#fff}\
+.plot .dotted{stroke-dasharray:1.5 4}.plot .dash-dotted{stroke-dasharray:9 4 1.5 4}.plot .paper{fill:#fff}\
 .plot .c0{stroke:#0a6ebd}.plot .c1{stroke:#d55e00}.plot .c2{stroke:#009e73}.plot .c3{stroke:#b5469b}\
 .plot .c4{stroke:#b08900}.plot .c5{stroke:#38a3d8}.plot .c6{stroke:#6b4fbb}.plot .c7{stroke:#777}\
 @media(prefers-color-scheme:dark){.plot text{fill:#bbb}.plot .title{fill:#eee}.plot .grid{stroke:#333}\
@@ -89,6 +89,7 @@ fn axes(out: &mut String, plot: &Plot, x: Scale, y: Scale) {
         let (at, label) = (across(x, tick), escape(&plot.x.unit.label(tick)));
         let half = width(&label) / 2.0;
         let _ = writeln!(out, "<path class=\"grid\" d=\"M{at:.1} {TOP}V{bottom}\"/>");
+        let at = at.min(WIDTH - half);
         // A label that would run into the one before it is left out; its line stays.
         if at - half > free {
             let _ = writeln!(out, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{label}</text>", bottom + 18.0);
@@ -137,6 +138,7 @@ fn class(line: &Line) -> String {
         Stroke::Solid => "",
         Stroke::Dashed => " dashed",
         Stroke::Dotted => " dotted",
+        Stroke::DashDotted => " dash-dotted",
     };
     format!("c{}{stroke}", line.colour % COLOURS)
 }

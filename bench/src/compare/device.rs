@@ -1,0 +1,46 @@
+//! What the kernel has written to the block device below a directory, for all processes together.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use rustix::fs::{major, minor};
+
+/// The unit of the kernel's statistics, whatever the device's own.
+const SECTOR_BYTES: u64 = 512;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Written {
+    /// Flushes included.
+    pub(super) requests: u64,
+    pub(super) bytes: u64,
+}
+
+impl Written {
+    /// Since the host started, with the page cache written out first. `None` on a file system without one device.
+    pub(super) fn below(dir: &Path) -> Option<Self> {
+        let dir = std::fs::File::open(dir).ok()?;
+        rustix::fs::syncfs(&dir).ok()?;
+        let device = dir.metadata().ok()?.dev();
+        Self::parse(&std::fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device))).ok()?)
+    }
+
+    fn parse(stat: &str) -> Option<Self> {
+        let field = |at| stat.split_whitespace().nth(at)?.parse::<u64>().ok();
+        Some(Self { requests: field(4)?, bytes: field(6)? * SECTOR_BYTES })
+    }
+
+    pub(super) fn since(self, before: Self) -> Self {
+        Self { requests: self.requests.saturating_sub(before.requests), bytes: self.bytes.saturating_sub(before.bytes) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_are_the_fifth_and_seventh_field() {
+        assert_eq!(Written::parse("  1 2 3 4   50 6 70 8 0 10 11\n"), Some(Written { requests: 50, bytes: 70 * 512 }));
+        assert_eq!(Written::parse("1 2 3"), None);
+    }
+}
