@@ -34,7 +34,7 @@ pub const ELEMENT_SIZE_BYTES: usize = 128;
 /// Room that a frame gets when its length is known: a producer's usual request. It is not touched before it is filled.
 pub const FRAME_ROOM_BYTES: usize = 128 * 1024;
 
-/// How much the buffer of a large frame grows at a time: memory follows the bytes that arrived, not the length claimed.
+/// How much of a frame is received at a time. Beyond [`LARGE_FRAME_BYTES`] memory follows the bytes that arrived, not the length claimed.
 pub const FRAME_GROWTH_MAX_BYTES: usize = 256 * 1024;
 
 /// Frames above this take their memory from a budget of their own. Producers send at most 1 MiB unless told otherwise.
@@ -59,6 +59,12 @@ pub const STRANGERS_MEMORY_BYTES: usize = 4 << 20;
 /// the same time, each on a thread of its own; others wait for their turn.
 pub const TLS_HANDSHAKE_MAX_BYTES: usize = 128 * 1024;
 pub const TLS_HANDSHAKES_AT_ONCE_MAX: usize = 2;
+
+/// Produce requests from this size on are compressed on another thread, where their topic names another codec.
+pub const RECOMPRESSION_APART_MIN_BYTES: usize = 4 * 1024;
+/// Such requests of one core at the same time, and the results that each may hold.
+pub const RECOMPRESSIONS_AT_ONCE_MAX: usize = 2;
+pub const RECOMPRESSED_MAX_BYTES: usize = 8 * 1024 * 1024;
 
 /// How often it is looked whether certificates were replaced.
 pub const TLS_LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,15 +1,34 @@
 //! Counters and gauges that every core writes and the admin thread renders. Atomics, never waited for.
 
 use std::fmt::Write as _;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::peer::Traffic;
 use crate::quota::Kind;
 
-/// Only grows.
+/// Threads that count without sharing a cache line.
+const STRIPES: usize = 64;
+
+thread_local! {
+    static STRIPE: usize = {
+        static NEXT: AtomicUsize = AtomicUsize::new(0);
+        NEXT.fetch_add(1, Ordering::Relaxed) % STRIPES
+    };
+}
+
+/// Only grows. Each core adds to a cache line of its own, and a reader sums them.
+pub struct Counter(Box<[Stripe]>);
+
 #[derive(Default)]
-pub struct Counter(AtomicU64);
+#[repr(align(64))]
+struct Stripe(AtomicU64);
+
+impl Default for Counter {
+    fn default() -> Self {
+        Self((0..STRIPES).map(|_| Stripe::default()).collect())
+    }
+}
 
 /// A value as of now.
 #[derive(Default)]
@@ -17,11 +36,13 @@ pub struct Gauge(AtomicU64);
 
 impl Counter {
     pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.0.iter().map(|stripe| stripe.0.load(Ordering::Relaxed)).sum()
     }
 
     pub fn add(&self, count: u64) {
-        self.0.fetch_add(count, Ordering::Relaxed);
+        if let Some(stripe) = STRIPE.with(|stripe| self.0.get(*stripe)) {
+            stripe.0.fetch_add(count, Ordering::Relaxed);
+        }
     }
 }
 
@@ -50,6 +71,7 @@ pub struct CoreGauges {
     pub request_memory_bytes: Gauge,
     pub wal_used_bytes: Gauge,
     pub wal_gathered_bytes: Gauge,
+    pub direct_append_bytes: Gauge,
     pub awake_groups: Gauge,
     pub compaction_passes: Gauge,
     pub compaction_read_bytes: Gauge,
@@ -214,7 +236,10 @@ impl Metrics {
         self.peers.render(&mut text);
         self.throttled.render(&mut text);
         type Read = fn(&CoreGauges) -> &Gauge;
-        let counted: [(&str, &str, Read); 5] = [
+        let counted: [(&str, &str, Read); 6] = [
+            ("direct_append_bytes_total", "Bytes of batches written once, directly to their segments", |core| {
+                &core.direct_append_bytes
+            }),
             ("compaction_passes_total", "Passes over compacted partitions", |core| &core.compaction_passes),
             ("scrub_read_bytes_total", "Bytes of segments that were read only to check them", |core| {
                 &core.scrub_read_bytes

@@ -65,6 +65,7 @@ impl Config {
             open_files_max: (self.segment_files_max() / cores.max(1)).clamp(SEGMENT_FILES_LEAST, SEGMENT_FILES_MOST),
             log_config: self.log_config_unattached(),
             flush_bytes: self.segment_flush_bytes,
+            direct_min_bytes: self.segment_direct_min_bytes,
             read_ahead_bytes: self.read_ahead_bytes,
             producer_id_expiration_ms: self.producer_id_expiration_ms(),
             producer_id_expiration_check_interval_ms: milliseconds(self.producer_id_expiration_check_interval),

@@ -8,6 +8,7 @@ mod damaged;
 mod damaged_log;
 mod dead_drive;
 mod dead_letters;
+mod direct;
 mod failover;
 mod fenced;
 mod forming;

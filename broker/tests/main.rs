@@ -16,6 +16,7 @@ mod expected;
 mod placement;
 mod probe;
 mod quotas;
+mod recompression;
 mod sasl;
 mod share;
 mod state_memory;

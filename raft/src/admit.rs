@@ -40,7 +40,7 @@ impl Group {
         }
         let is_refused = match message.kind {
             K::Vote | K::PreVote => !self.may_elect(message.index, message.log_term),
-            K::TimeoutNow => self.is_mute(),
+            K::TimeoutNow => !self.may_stand(),
             _ => false,
         };
         if is_refused {

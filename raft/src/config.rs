@@ -85,6 +85,9 @@ pub struct GroupRestore {
     /// The term of the entry at `votes_from`, where this very replica had it and lost it: it votes for those who have as much, and stands for
     /// election when its own log goes as far again. Else zero.
     pub remembers: Term,
+    /// The last entry whose data this replica has lost. It stands for no election until that is committed or replaced: as a leader it
+    /// could bring no follower past it.
+    pub unreadable: Option<(RaftIndex, Term)>,
     /// Members as they were at `applied`, but for `changes`.
     pub voters: Vec<u64>,
     pub learners: Vec<u64>,

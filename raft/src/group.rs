@@ -46,6 +46,7 @@ pub(crate) struct Group {
     /// See [`crate::GroupRestore::votes_from`].
     votes_from: u64,
     remembers: u64,
+    unreadable: Option<(RaftIndex, Term)>,
     rest: rest::Rest,
     succession: succession::Succession,
     pub(crate) is_dirty: bool,
@@ -108,6 +109,14 @@ impl Group {
         log.committed < self.votes_from && !self.has_what_was_lost(RaftIndex(log.last_index()), Term(log.last_term()))
     }
 
+    pub(crate) fn may_stand(&self) -> bool {
+        let raft = &self.node.raft;
+        let blocks_followers = self.unreadable.is_some_and(|(index, term)| {
+            raft.raft_log.committed < index.0 && raft.raft_log.match_term(index.0, term.0) && !raft.prs().is_singleton()
+        });
+        !self.is_mute() && !blocks_followers
+    }
+
     /// Whether a candidate has all that this replica may have acknowledged. Who does not know that votes for nobody.
     pub(crate) fn may_elect(&self, last: RaftIndex, last_term: Term) -> bool {
         !self.is_mute() || self.has_what_was_lost(last, last_term)
@@ -134,7 +143,7 @@ impl Group {
 
     /// One tick of the clock.
     pub(crate) fn tick(&mut self) {
-        if self.is_mute() {
+        if !self.may_stand() {
             self.node.raft.election_elapsed += 1;
             return self.tick_rest();
         }

@@ -81,7 +81,7 @@ impl MultiRaft {
             if !it.log_is_persisted() {
                 return Err(RaftError::Unpersisted { group });
             }
-            if it.is_mute() {
+            if !it.may_stand() {
                 return Err(RaftError::Mute { group });
             }
             it.node.campaign().map_err(|error| library(group, &error))

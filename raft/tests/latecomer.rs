@@ -166,6 +166,25 @@ fn one_that_has_read_as_much_again_stands_before_that_is_committed() {
     }
 }
 
+#[test]
+fn one_with_an_unreadable_entry_stands_only_if_that_is_committed_or_it_votes_alone() {
+    for (commit, voters, stands) in [(2, vec![1, 2, 3], false), (3, vec![1, 2, 3], true), (2, vec![1], true)] {
+        let entry =
+            |index| LogEntry { index: RaftIndex(index), term: Term(2), kind: EntryKind::Noop, data: Bytes::new() };
+        let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
+        let restore = GroupRestore {
+            hard_state: HardState { term: Term(2), vote: 0, commit: RaftIndex(commit) },
+            unreadable: Some((RaftIndex(3), Term(2))),
+            voters,
+            first_index: RaftIndex(1),
+            entries: (1..=4).map(entry).collect(),
+            ..GroupRestore::default()
+        };
+        raft.open(GROUP, restore).unwrap();
+        assert_eq!(raft.campaign(GROUP).is_ok(), stands, "committed up to {commit}");
+    }
+}
+
 /// It cannot stand itself, which is how other voters end the lease of a silent leader.
 #[test]
 fn one_that_lost_its_log_hears_candidates_whenever_its_leader_is_silent() {

@@ -1,6 +1,7 @@
 //! Two tiny meeting points for tasks of one core: a signal, and a gate that one task at a time passes.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
@@ -36,7 +37,7 @@ impl Signal {
     }
 }
 
-/// Lets one task at a time through.
+/// Lets one task at a time through, in the order of their arrival.
 #[derive(Clone, Default)]
 pub(crate) struct Gate {
     inner: Rc<GateState>,
@@ -44,35 +45,42 @@ pub(crate) struct Gate {
 
 #[derive(Default)]
 struct GateState {
-    closed: Cell<bool>,
-    waiting: RefCell<Vec<Waker>>,
+    next_ticket: Cell<u64>,
+    /// The first is through.
+    queue: RefCell<VecDeque<(u64, Option<Waker>)>>,
 }
 
-/// Whoever holds this is through the gate; dropping it lets the next one through.
+/// A place in the queue, and from [`Gate::pass`] the first; dropping it lets the next one through.
 pub(crate) struct Passage {
     gate: Rc<GateState>,
+    ticket: u64,
 }
 
 impl Gate {
     pub(crate) async fn pass(&self) -> Passage {
+        let ticket = self.inner.next_ticket.replace(self.inner.next_ticket.get() + 1);
+        self.inner.queue.borrow_mut().push_back((ticket, None));
+        let passage = Passage { gate: Rc::clone(&self.inner), ticket };
         poll_fn(|context| {
-            if !self.inner.closed.replace(true) {
+            let mut queue = self.inner.queue.borrow_mut();
+            let Some((_, waker)) = queue.iter_mut().skip(1).find(|(waiting, _)| *waiting == ticket) else {
                 return Poll::Ready(());
-            }
-            self.inner.waiting.borrow_mut().push(context.waker().clone());
+            };
+            *waker = Some(context.waker().clone());
             Poll::Pending
         })
         .await;
-        Passage { gate: Rc::clone(&self.inner) }
+        passage
     }
 }
 
 impl Drop for Passage {
     fn drop(&mut self) {
-        self.gate.closed.set(false);
-        for waker in self.gate.waiting.take() {
-            waker.wake();
-        }
+        let mut queue = self.gate.queue.borrow_mut();
+        queue.retain(|(ticket, _)| *ticket != self.ticket);
+        let next = queue.front_mut().and_then(|(_, waker)| waker.take());
+        drop(queue);
+        next.into_iter().for_each(Waker::wake);
     }
 }
 
@@ -98,6 +106,7 @@ mod tests {
         let mut second = Box::pin(gate.pass());
         assert!((&mut second).now_or_never().is_none());
         drop(first);
+        assert!(gate.pass().now_or_never().is_none(), "a later one does not overtake");
         assert!((&mut second).now_or_never().is_some());
     }
 }

@@ -12,8 +12,8 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
-    CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef, LogStartError,
-    PartitionLog, Shipment, encode_installed, pack,
+    CompactionBudget, CoreLimits, CoreShared, Delivery, Held, LogConfig, LogDescriptor, LogPoint, LogRef,
+    LogStartError, PartitionLog, Shipment, encode_installed, pack,
 };
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -26,6 +26,7 @@ mod compaction;
 mod cores;
 mod damage;
 mod deleter;
+mod direct;
 mod move_log;
 mod open;
 mod rehome;
@@ -49,6 +50,7 @@ pub use self::scrub::ScrubBudget;
 
 use self::compaction::Compactor;
 use self::deleter::Deleter;
+use self::direct::DirectWriter;
 use self::scrub::Scrubber;
 
 /// What one core's store is told.
@@ -69,6 +71,8 @@ pub struct StoreConfig {
     pub log_config: LogConfig,
     /// Committed bytes of a log that make it worth flushing.
     pub flush_bytes: usize,
+    /// Batches from this size on are written directly to their segments, where their logs allow it.
+    pub direct_min_bytes: Option<usize>,
     /// The largest piece read ahead of a sequential reader.
     pub read_ahead_bytes: usize,
     /// `producer.id.expiration.ms`, until [`Store::set_producer_id_expiration`].
@@ -99,6 +103,7 @@ impl Default for StoreConfig {
             open_files_max: CoreLimits::default().open_files_max,
             log_config: LogConfig::default(),
             flush_bytes: CoreLimits::default().flush_bytes,
+            direct_min_bytes: None,
             read_ahead_bytes: CoreLimits::default().read_ahead_bytes,
             producer_id_expiration_ms: 86_400_000,
             producer_id_expiration_check_interval_ms: 600_000,
@@ -141,6 +146,7 @@ struct Inner {
     logs: RefCell<GroupMap<LogRef>>,
     /// One checkpoint at a time.
     checkpointing: Gate,
+    direct: DirectWriter,
     deleter: Deleter,
     /// Something for the deleter.
     removals: Signal,
@@ -191,9 +197,14 @@ impl Store {
     /// # Panics
     /// When there is no such group, or the entry cannot follow: both are bugs of the caller.
     pub fn persist_entry(&self, group: GroupId, entry: LogEntry) -> WalSequence {
-        let sequence = self.inner.wal.append(&WalRecord::Entry { group, entry: entry.clone() });
-        let bytes = entry.data.len();
-        self.existing(group).borrow_mut().append(entry);
+        let (log, index, bytes) = (self.existing(group), entry.index, entry.data.len());
+        log.borrow_mut().append(entry.clone());
+        let goes_direct = self.inner.goes_direct(&log.borrow(), &entry);
+        let (wal, record) = (&self.inner.wal, WalRecord::Entry { group, entry });
+        let sequence = if goes_direct { wal.append_held(&record) } else { wal.append(&record) };
+        if goes_direct {
+            self.inner.direct.hold(&log, Held { index, sequence });
+        }
         self.inner.note_appended(bytes);
         sequence
     }
@@ -419,7 +430,7 @@ impl Inner {
     }
 
     fn wants_checkpoint(&self) -> bool {
-        self.wal.is_full() || self.wal.used_bytes() > self.wal.capacity_bytes() / 2
+        self.wal.is_full() || self.wal.used_bytes() + self.direct.uncovered_bytes() > self.wal.capacity_bytes() / 2
     }
 
     fn note_error(&self, error: &StorageError) {

@@ -114,7 +114,9 @@ impl Client {
             builder = builder.transactional();
         }
         for record in 0..count {
-            let value = format!("{}-{}", self.id.0, sequence + record);
+            // Some are large enough for a direct append.
+            let times = if random.one_in(6) { 1000 } else { 1 };
+            let value = format!("{}-{}", self.id.0, sequence + record).repeat(times);
             builder.push(BEGIN, None, Some(value.as_bytes()), &[]).unwrap();
         }
         What::Batch { sequence, count, bytes: builder.build().unwrap().freeze() }
@@ -136,7 +138,7 @@ impl Client {
                 return Ok(appended.is_ok().then(|| (offset, partition.await_all())));
             }
             What::Batch { bytes, .. } => {
-                match partition.produce(host, Sent { records: bytes, acks: -1, guard: None }, now) {
+                match partition.produce(host, Sent { records: bytes, acks: -1, guard: None, checked: None }, now) {
                     Produced::Pending(appended, receiver) => {
                         host.store.wal().flush();
                         return Ok(Some((appended.base_offset.0, receiver)));
@@ -164,7 +166,17 @@ impl Client {
                 Ok(None)
             }
             ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas => Ok(None),
-            code => Err(format!("producer {} is refused by {}: {code:?}", self.id.0, self.group)),
+            code => {
+                let log = partition.log.borrow();
+                let (id, sequence, known) = (self.id.0, self.next_sequence, log.producers().get(self.id));
+                // A replica that began after its records were deleted knows it from a marker alone, and expects sequence 0. A real
+                // client aborts, and goes on with another epoch.
+                let is_forgotten = log.descriptor().start.index.0 > 0 && known.is_some_and(|it| it.batches.is_empty());
+                if is_forgotten && code == ErrorCode::OutOfOrderSequenceNumber {
+                    return Ok(None);
+                }
+                Err(format!("producer {id} is refused at sequence {sequence}: {code:?}; {log:?} knows {known:?}"))
+            }
         }
     }
 

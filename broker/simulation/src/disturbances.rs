@@ -23,6 +23,7 @@ impl Run {
         let (power_cut, polls) = (self.random.one_in(2), self.random.below(6));
         if let Some(process) = &mut self.machines[at].live {
             process.go_on(Some(polls));
+            self.seen.direct_crashes += usize::from(process.core.store.direct_bytes() > 0);
         }
         self.seen.late_writes += self.machines[at].crash(power_cut);
         Ok(())

@@ -87,7 +87,10 @@ impl Driver for SimCore {
     }
 
     fn applied(&self, group: GroupId, committed: &[LogEntry], _began_to_serve: bool) {
-        self.committed.borrow_mut().extend(committed.iter().map(|entry| (group, entry.clone())));
+        // A placeholder is no batch here. Sent to another replica, it would be found there.
+        let log = self.store.log(group);
+        let is_read = |entry: &&LogEntry| log.as_ref().is_none_or(|log| log.borrow().unread(entry.index).is_none());
+        self.committed.borrow_mut().extend(committed.iter().filter(is_read).map(|entry| (group, entry.clone())));
         self.advance_log_start(group);
         if group == GROUP {
             self.controller.apply(committed);
@@ -102,7 +105,7 @@ impl Driver for SimCore {
         let Some(log) = self.store.log(group) else { return };
         let core = self.clone();
         self.spawn(async move {
-            let read = read_entries(&log, low, high, 1 << 12).await;
+            let read = read_entries(&log, low, high, 1 << 14).await;
             tracing::debug!(%group, %low, %high, read = ?read.as_ref().map(Vec::len), "entries for a follower");
             let entries = read.unwrap_or_default();
             let (first, mut raft) = (log.borrow().first_index(), core.raft.borrow_mut());

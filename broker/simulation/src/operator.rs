@@ -81,7 +81,8 @@ impl Operator {
         let mut configs = BTreeMap::from([
             ("retention.ms".to_owned(), "-1".to_owned()),
             ("segment.ms".to_owned(), i64::MAX.to_string()),
-            ("internal.segment.bytes".to_owned(), "1000".to_owned()),
+            // Direct appends need segments of several blocks.
+            ("internal.segment.bytes".to_owned(), if random.one_in(2) { "1000" } else { "30000" }.to_owned()),
             // A whole run takes less than the minute after which files go elsewhere.
             ("file.delete.delay.ms".to_owned(), "0".to_owned()),
             ("min.insync.replicas".to_owned(), (1 + random.below(replicas_min.min(3))).to_string()),

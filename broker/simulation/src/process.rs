@@ -186,6 +186,8 @@ impl Process {
             touched: RefCell::default(),
         };
         let mut process = Self { pool, disk: disk.clone(), core: SimCore(Rc::new(core)) };
+        let core = process.core.clone();
+        process.core.spawn(async move { core.survive(core.store.run_direct_appends().await) });
         process.open_all(recovered);
         Ok(process)
     }
@@ -410,6 +412,7 @@ fn store_config(has_spare: bool) -> StoreConfig {
             block_size_max_bytes: 64 << 10,
             ..WalConfig::new(PathBuf::from("/data/thalweg/core-0/wal"))
         },
+        direct_min_bytes: Some(1000),
         ..StoreConfig::default()
     }
 }

@@ -6,6 +6,8 @@ pub(super) struct Seen {
     pub(super) crashes: usize,
     /// Writes that were still under way when the next process began.
     pub(super) late_writes: usize,
+    /// Processes that crashed after direct appends.
+    pub(super) direct_crashes: usize,
     /// Processes that ended as a sync failed.
     pub(super) failed_syncs: usize,
     /// Records that were refused as a drive was full, and drives on which retention made room.
@@ -36,6 +38,7 @@ impl Seen {
             acknowledged: self.acknowledged + one.acknowledged,
             crashes: self.crashes + one.crashes,
             late_writes: self.late_writes + one.late_writes,
+            direct_crashes: self.direct_crashes + one.direct_crashes,
             failed_syncs: self.failed_syncs + one.failed_syncs,
             refusals: self.refusals + one.refusals,
             rooms_made: self.rooms_made + one.rooms_made,
@@ -64,6 +67,7 @@ impl Seen {
         if runs >= 100 {
             assert!(self.wipes > runs / 20 && self.damages > runs / 10 && self.snapshots > 0, "{self:?}");
             assert!(self.late_writes > runs / 4 && self.failed_syncs > runs / 4, "{self:?}");
+            assert!(self.direct_crashes > runs, "{self:?}");
             assert!(self.refusals > runs && self.reliefs > runs / 10, "{self:?}");
             assert!(self.dead_drives > runs / 10 && self.remade > runs / 10, "{self:?}");
         }

@@ -75,10 +75,11 @@ pub struct Config {
     pub wal_file_bytes: u64,
     pub wal_files_max: usize,
     pub wal_writes_in_flight: usize,
-    pub wal_write_interval: Duration,
+    pub wal_write_interval: Option<Duration>,
     pub wal_block_bytes: usize,
     pub probe_file: Option<PathBuf>,
     pub segment_flush_bytes: usize,
+    pub segment_direct_min_bytes: Option<usize>,
     pub read_ahead_bytes: usize,
 
     /// Never empty.

@@ -54,9 +54,12 @@ impl Config {
             wal_file_bytes: from.blocks("thalweg.wal.file.bytes")?,
             wal_files_max: from.size("thalweg.wal.files.max")?,
             wal_writes_in_flight: from.wal_writes_in_flight(&machine)?,
-            wal_write_interval: Duration::from_micros(from.size("thalweg.wal.write.interval.us")? as u64),
+            wal_write_interval: from
+                .optional_size("thalweg.wal.write.interval.us")?
+                .map(|us| Duration::from_micros(us as u64)),
             wal_block_bytes: from.size("thalweg.wal.block.bytes")?,
             probe_file: from.optional_file("thalweg.probe.file")?,
+            segment_direct_min_bytes: from.positive("thalweg.segment.direct.min.bytes")?,
             segment_flush_bytes: from.size("thalweg.segment.flush.bytes")?,
             read_ahead_bytes: from.size("thalweg.read.ahead.bytes")?,
             log_dirs: from.log_dirs()?,
@@ -389,7 +392,7 @@ impl Reader<'_> {
         }
     }
 
-    fn optional_bytes(&self, name: &str) -> Built<Option<usize>> {
+    fn optional_size(&self, name: &str) -> Built<Option<usize>> {
         match self.value(name)? {
             Some(Value::Integer(bytes)) => Ok(Some(usize::try_from(bytes).unwrap_or(usize::MAX))),
             _ => Ok(None),
@@ -397,20 +400,20 @@ impl Reader<'_> {
     }
 
     fn memory_bytes(&self, machine: &Machine) -> Built<usize> {
-        match self.optional_bytes("thalweg.memory.bytes")? {
+        match self.optional_size("thalweg.memory.bytes")? {
             Some(bytes) => Ok(bytes),
             None => Ok(self.cores(machine)?.saturating_mul(MEMORY_PER_CORE_BYTES)),
         }
     }
 
     fn state_memory_bytes(&self, machine: &Machine) -> Built<usize> {
-        let own = self.optional_bytes("thalweg.state.memory.bytes")?;
-        let same = self.optional_bytes("thalweg.memory.bytes")?;
+        let own = self.optional_size("thalweg.state.memory.bytes")?;
+        let same = self.optional_size("thalweg.memory.bytes")?;
         Ok(own.or(same).unwrap_or(machine.memory_bytes / STATE_MEMORY_SHARE))
     }
 
     fn read_cache_bytes(&self, machine: &Machine) -> Built<usize> {
-        Ok(self.optional_bytes("thalweg.read.cache.bytes")?.unwrap_or(machine.memory_bytes / READ_CACHE_SHARE))
+        Ok(self.optional_size("thalweg.read.cache.bytes")?.unwrap_or(machine.memory_bytes / READ_CACHE_SHARE))
     }
 
     /// `node.id`, or its older name.

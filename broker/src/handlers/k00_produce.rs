@@ -5,6 +5,7 @@
 //!   connection pipelines and each partition still sees its batches in order. The answer comes when all are committed.
 //! - What belongs to a transaction is first vouched for by its coordinator (`produce_transactional`); the connection's next
 //!   request starts when that is done and the batches are with their owners.
+//! - Batches that their topic compresses anew wait for another thread in the same way (`produce_recompress`).
 //! - The broker's own topics are refused: what stands in them is the coordinators' (`ReplicaManager.appendRecords`).
 //! - acks=0 has no answer; acks=1 is answered when the leader has the batch on its device, acks=all when it is committed.
 //!
@@ -30,9 +31,10 @@ use thalweg_protocol::records::{ProduceRejection, check_produce_version};
 use thalweg_protocol::request::ProduceBody;
 use thalweg_storage::types::GroupId;
 
+use super::produce_recompress::{Recompression, rules_of};
 use super::{produce_transactional, topics};
 use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
-use crate::partition::{Appended, Beginning, Guard, Produced, Sent};
+use crate::partition::{Appended, Beginning, Checked, Guard, Produced, Sent};
 use crate::reactor::{Core, CoreId, Stopping, within};
 use crate::security::acl::Operation;
 
@@ -49,6 +51,7 @@ pub struct Item {
     pub(super) transactional: Option<Beginning>,
     /// Under which the coordinator vouched for it.
     pub(super) guard: Option<Guard>,
+    pub(super) checked: Option<Box<Checked>>,
 }
 
 /// Items by the core that owns their partitions. There are few cores, and mostly one.
@@ -77,7 +80,7 @@ pub fn start(context: Context, body: Bytes) -> Starting {
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let transactional_id = request.transactional_id.clone();
-    let Plan { mut response, mut items, is_transactional } = plan(&context, request);
+    let Plan { mut response, mut items, is_transactional, recompression } = plan(&context, request, body.len());
     let refused = if (-1..=1).contains(&acks) {
         produce_transactional::check(&context, transactional_id.as_ref(), is_transactional, &items).err()
     } else {
@@ -89,15 +92,19 @@ pub fn start(context: Context, body: Bytes) -> Starting {
         return Starting::Ordered(finish(context, acks, response, none).boxed_local());
     }
     context.peer.asks(items.iter().map(|(owner, _)| *owner));
-    let Some(transaction) = produce_transactional::Transaction::of(transactional_id, &items) else {
+    let transaction = produce_transactional::Transaction::of(transactional_id, &items);
+    if transaction.is_none() && recompression.is_empty() {
         return Starting::Ordered(append(context, acks, timeout, response, items));
-    };
+    }
     // The answer is not waited for here: only until the batches are with their owners.
-    let vouched = async move {
-        transaction.vouch(&context, &mut response, &mut items).await;
+    let prepared = async move {
+        if let Some(transaction) = transaction {
+            transaction.vouch(&context, &mut response, &mut items).await;
+        }
+        recompression.run(&context.core, &mut items).await;
         (context, response, items)
     };
-    let ordering = vouched.map(move |(context, response, items)| append(context, acks, timeout, response, items));
+    let ordering = prepared.map(move |(context, response, items)| append(context, acks, timeout, response, items));
     Starting::Ordering(ordering.boxed_local())
 }
 
@@ -116,22 +123,25 @@ struct Plan {
     items: Items,
     /// Whether any batch is of a transaction, also of those that are refused.
     is_transactional: bool,
+    recompression: Recompression,
 }
 
-fn plan(context: &Context, request: ProduceBody) -> Plan {
-    let mut items = Items::new();
+fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
+    let image = context.core.image.borrow();
+    let (mut items, mut recompression) = (Items::new(), Recompression::default());
     let mut is_transactional = false;
     let mut responses = Vec::with_capacity(request.topics.len());
     for (topic_slot, data) in request.topics.into_iter().enumerate() {
-        let topic = topics::find(context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
-            .and_then(|topic| if topic.internal { Err(ErrorCode::InvalidTopicException) } else { Ok(topic) });
+        let topic =
+            topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
+                .and_then(|topic| if topic.internal { Err(ErrorCode::InvalidTopicException) } else { Ok(topic) });
+        let rules =
+            topic.ok().filter(|_| Recompression::pays_for(size_bytes)).and_then(|it| rules_of(&context.core, it));
         let mut partitions = Vec::with_capacity(data.partitions.len());
         for (slot, partition) in data.partitions.into_iter().enumerate() {
             let mut result = PartitionProduceResponse::default().with_index(partition.index.0).with_base_offset(-1);
-            let info = topic
-                .as_ref()
-                .map_err(|code| *code)
-                .and_then(|topic| topic.partition(partition.index).ok_or(ErrorCode::UnknownTopicOrPartition));
+            let info =
+                topic.and_then(|topic| topic.partition(partition.index).ok_or(ErrorCode::UnknownTopicOrPartition));
             let records = partition.records;
             let transactional =
                 records.as_ref().and_then(|records| produce_transactional::beginning(context.version, records));
@@ -139,8 +149,15 @@ fn plan(context: &Context, request: ProduceBody) -> Plan {
             match (info, records) {
                 (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
                 (Ok(info), Some(records)) => {
-                    let item =
-                        Item { slot: (topic_slot, slot), group: info.group, transactional, records, guard: None };
+                    rules.iter().for_each(|rules| recompression.consider((topic_slot, slot), &records, rules));
+                    let item = Item {
+                        slot: (topic_slot, slot),
+                        group: info.group,
+                        transactional,
+                        records,
+                        guard: None,
+                        checked: None,
+                    };
                     let owner = context.core.owner(info.group);
                     match items_of(&mut items, owner) {
                         Some(items) => items.push(item),
@@ -159,7 +176,7 @@ fn plan(context: &Context, request: ProduceBody) -> Plan {
                 .with_partition_responses(partitions),
         );
     }
-    Plan { response: ProduceResponse::default().with_responses(responses), items, is_transactional }
+    Plan { response: ProduceResponse::default().with_responses(responses), items, is_transactional, recompression }
 }
 
 /// Refuses zstd from clients whose version of Produce cannot know it; says whether it did.
@@ -181,9 +198,9 @@ fn execute(
 ) -> impl Future<Output = Vec<Outcome>> + use<> {
     let now = core.wall_clock();
     let mut pending = Vec::with_capacity(items.len());
-    for Item { slot, group, records, guard, .. } in items {
+    for Item { slot, group, records, guard, checked, .. } in items {
         let produced = core.with_partition(group, |partition| {
-            let sent = Sent { records: &records, acks, guard };
+            let sent = Sent { records: &records, acks, guard, checked };
             partition.produce(core, sent, now)
         });
         let produced = produced.ok_or_else(|| core.why_missing(group));
@@ -217,7 +234,7 @@ pub(super) async fn append_own(
     records: Bytes,
     timeout: Duration,
 ) -> Result<Appended, ProduceRejection> {
-    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None };
+    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
     let appended = core.on(core.owner(group), move |core| execute(&core, vec![item], ACKS_ALL, timeout)).await;
     let outcome = appended.ok().and_then(|mut outcomes| outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
@@ -228,12 +245,13 @@ async fn committed(
     mut commit: futures::channel::oneshot::Receiver<Result<(), ErrorCode>>,
     deadline: std::time::Instant,
 ) -> Result<(), ErrorCode> {
+    // Batches of one request mostly share a write: after the first, none needs a clock.
+    if let Ok(Some(result)) = commit.try_recv() {
+        return result;
+    }
     let left = deadline.saturating_duration_since(std::time::Instant::now());
     if left.is_zero() {
-        return match commit.try_recv() {
-            Ok(Some(result)) => result,
-            _ => Err(ErrorCode::RequestTimedOut),
-        };
+        return Err(ErrorCode::RequestTimedOut);
     }
     match within(left, commit).await {
         Some(Ok(result)) => result,

@@ -13,6 +13,7 @@ pub mod fetch_read;
 pub mod fetch_session;
 pub mod groups;
 pub mod produce_own;
+mod produce_recompress;
 pub mod produce_transactional;
 pub mod room;
 pub mod sasl;

@@ -23,14 +23,25 @@ pub fn find(
     name: &TopicName,
     id: Uuid,
 ) -> Result<Arc<Topic>, ErrorCode> {
-    let image = context.core.image.borrow();
+    find_in(&context.core.image.borrow(), context, needed, by_id, name, id).cloned()
+}
+
+/// The same without counting a reference, which is a write to memory that all cores share.
+pub fn find_in<'a>(
+    image: &'a ClusterImage,
+    context: &Context,
+    needed: Option<Operation>,
+    by_id: bool,
+    name: &TopicName,
+    id: Uuid,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
     let check = |name: &str| needed.map_or(Ok(()), |needed| context.check_topic(needed, name));
     if by_id {
         let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
-        return check(&topic.name).map(|()| Arc::clone(topic));
+        return check(&topic.name).map(|()| topic);
     }
     check(&name.0)?;
-    image.topic(name.0.as_str()).cloned().ok_or(ErrorCode::UnknownTopicOrPartition)
+    image.topic(name.0.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// A name as the wire's type.

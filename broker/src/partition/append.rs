@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::{BatchHeader, ProduceRejection, TimestampType, stamp, validate_produced};
+use thalweg_protocol::records::{BatchHeader, ProduceRejection, TimestampType, ValidBatch, stamp, validate_produced};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::types::{EntryKind, LogEntry, RaftIndex, Term, WalSequence};
@@ -16,13 +16,16 @@ pub(super) const ALL: i16 = -1;
 const LEADER: i16 = 1;
 
 /// One partition's part of a produce request.
-#[derive(Clone, Copy)]
 pub struct Sent<'a> {
     pub records: &'a Bytes,
     pub acks: i16,
     /// Under which the coordinator vouched for the batch, if it was asked.
     pub guard: Option<Guard>,
+    /// Where another thread has checked the records already.
+    pub checked: Option<Box<Checked>>,
 }
+
+pub type Checked = Result<ValidBatch, ProduceRejection>;
 
 /// Where a batch came to lie.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +55,7 @@ pub enum AppendError {
 impl Partition {
     /// Takes one partition's records of a produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: TimestampMs) -> Produced {
-        let Sent { records, acks, guard } = sent;
+        let Sent { records, acks, guard, checked } = sent;
         if let Err(rejection) = self.check_writable(core, acks) {
             return self.turn_away(records, now, rejection);
         }
@@ -60,7 +63,8 @@ impl Partition {
             let why = "leadership changed while the coordinator was asked";
             return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, why));
         }
-        let valid = match validate_produced(records, &self.rules, now) {
+        let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now)));
+        let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now)) {
             Ok(valid) => valid,
             Err(rejection) => return Produced::Rejected(rejection),
         };

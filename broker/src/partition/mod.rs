@@ -25,14 +25,14 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft::Membership;
-use thalweg_storage::log::LogRef;
+use thalweg_storage::log::{DirectAppends, LogRef};
 use thalweg_storage::types::{GroupId, RaftIndex, Term, WalSequence};
 
 use crate::config::{Config, TopicConfig};
 use crate::metadata::{Leader, Leadership, Topic};
 use crate::reactor::Signal;
 
-pub use append::{AppendError, Appended, Produced, Sent};
+pub use append::{AppendError, Appended, Checked, Produced, Sent};
 use followers::Followers;
 pub use followers::Moment;
 pub use host::Host;
@@ -205,6 +205,16 @@ impl Partition {
             [] => 0,
             outgoing => majority(outgoing),
         });
+        let allowed = if self.group == crate::controller::GROUP {
+            // Its entries are applied from memory, so all of them must be there after a start.
+            DirectAppends::Never
+        } else if members.voters.len() == 2 || !members.voters_outgoing.is_empty() {
+            // Of two voters, one with a reference to a dead drive could neither lead nor vote for the other's shorter log.
+            DirectAppends::BesideWal
+        } else {
+            DirectAppends::OnAnyDrive
+        };
+        self.log.borrow_mut().allow_direct_appends(allowed);
     }
 
     /// How far each member's log goes, where [`Self::asks_for_more_than_majority`].

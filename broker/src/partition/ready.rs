@@ -42,6 +42,17 @@ pub fn propose_members(
     Ok(index)
 }
 
+/// An append ends before the first batch that a damaged log could not read back.
+fn without_unread(store: &Store, group: GroupId, mut message: PeerMessage) -> PeerMessage {
+    if !message.entries.is_empty()
+        && let Some(log) = store.log(group)
+        && let Some(first) = message.entries.iter().position(|entry| log.borrow().unread(entry.index).is_some())
+    {
+        message.entries.truncate(first);
+    }
+    message
+}
+
 /// See the module.
 pub fn act(driver: &impl Driver, ready: GroupReady) {
     let GroupReady {
@@ -60,7 +71,7 @@ pub fn act(driver: &impl Driver, ready: GroupReady) {
         snapshot_wanted,
     } = ready;
     let (store, partition) = (driver.store(), driver.replica(group));
-    messages.into_iter().for_each(|message| driver.send(group, message));
+    messages.into_iter().for_each(|message| driver.send(group, without_unread(store, group, message)));
     if let Some(snapshot) = snapshot {
         driver.install_snapshot(group, &snapshot);
     }

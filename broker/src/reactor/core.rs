@@ -140,6 +140,8 @@ pub struct Core {
     pub strangers_memory: Budget,
     /// One for each TLS handshake that is computed.
     pub(crate) handshakes: Budget,
+    /// One for each request that another thread compresses.
+    pub(crate) recompressions: Budget,
     /// The same for requests of more than [`crate::limits::LARGE_FRAME_BYTES`].
     pub large_request_memory: Budget,
     /// What requests of more than [`crate::limits::READ_BUFFER_BYTES`] are decoded to.

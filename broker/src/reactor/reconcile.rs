@@ -357,6 +357,7 @@ pub fn restore_of(
         hard_state,
         votes_from,
         remembers: log.descriptor().remembers,
+        unreadable: log.last_unread(),
         voters: members.voters,
         learners: members.learners,
         voters_outgoing: members.voters_outgoing,

@@ -25,8 +25,8 @@ use super::{fatal, stop, within};
 use crate::config::Config;
 use crate::controller::{Command, Controller, ControllerError, GROUP, LOG_TOPIC};
 use crate::limits::{
-    CONTROLLER_SEARCH_INTERVAL, PROVIDER_KEYS_LOOK_INTERVAL, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
-    TLS_LOOK_INTERVAL,
+    CONTROLLER_SEARCH_INTERVAL, PROVIDER_KEYS_LOOK_INTERVAL, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES,
+    TLS_HANDSHAKES_AT_ONCE_MAX, TLS_LOOK_INTERVAL,
 };
 use crate::metadata::{ClusterImage, ClusterLevel};
 use crate::{drives, net, peer};
@@ -189,6 +189,7 @@ fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core 
         waiting_memory: Budget::new(config.waiting_memory_bytes_per_core(shared.cores)),
         counted: RefCell::default(),
         strangers_memory: Budget::new(STRANGERS_MEMORY_BYTES),
+        recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
         handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
         fetch_memory: crate::handlers::fetch_memory::FetchMemory::new(config.fetch_memory_bytes_per_core(shared.cores)),
         large_request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 4),

@@ -136,6 +136,7 @@ impl Core {
         gauges.wal_used_bytes.set(self.store.wal().used_bytes());
         gauges.awake_groups.set(self.raft.borrow().awake() as u64);
         gauges.wal_gathered_bytes.set(self.store.wal().gathered_bytes() as u64);
+        gauges.direct_append_bytes.set(self.store.direct_bytes());
         gauges.scrub_read_bytes.set(self.store.scrubbed_bytes());
         let compaction = self.store.compaction_stats();
         gauges.compaction_passes.set(compaction.passes);

@@ -79,7 +79,7 @@ pub(crate) fn lead(node: &Broker, bootstrap: &str, topic: &str) {
     }
 }
 
-fn await_repaired(node: &Broker, topic: &str) {
+pub(crate) fn await_repaired(node: &Broker, topic: &str) {
     let begins = format!("a damaged replica begins anew topic={topic} ");
     let until = Instant::now() + PATIENCE;
     while node.metric("thalweg_damaged_partitions") > 0 || !node.log().contains(&begins) {

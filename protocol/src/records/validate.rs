@@ -71,6 +71,17 @@ pub struct ValidBatch {
     pub header: BatchHeader,
 }
 
+impl ValidBatch {
+    /// A batch that was checked earlier gets the time of its append, where its topic has LogAppendTime.
+    #[must_use]
+    pub fn appended_at(mut self, now: TimestampMs) -> Self {
+        if self.header.attributes.timestamp_type() == TimestampType::LogAppendTime && self.header.max_timestamp != now {
+            set_max_timestamp(&mut self.bytes, &mut self.header, TimestampType::LogAppendTime, now);
+        }
+        self
+    }
+}
+
 /// Why a partition's part of a produce request is refused, as its response says it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProduceRejection {

@@ -38,7 +38,7 @@ impl Group {
         let durable_commit = bounds.commit;
         check_changes(&restore.changes, applied).map_err(bad)?;
         let changes = std::mem::take(&mut restore.changes);
-        let (votes_from, remembers) = (restore.votes_from.0, restore.remembers.0);
+        let (votes_from, remembers, unreadable) = (restore.votes_from.0, restore.remembers.0, restore.unreadable);
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)
             .map_err(|error| RaftError::Library { group: id, reason: error.to_string() })?;
@@ -59,6 +59,7 @@ impl Group {
             promised,
             votes_from,
             remembers,
+            unreadable,
             rest: Default::default(),
             is_dirty: false,
         };

@@ -107,9 +107,9 @@ impl Group {
     /// The clock moved. Who hears nothing and must not stand for election, a learner above all, makes itself heard.
     pub(super) fn tick_rest(&mut self) {
         self.rest.news = Some(News::Ticked);
-        let is_mute = self.is_mute();
+        let may_stand = self.may_stand();
         let raft = &mut self.node.raft;
-        let is_silent = raft.prs().get(raft.id).is_some() && (!raft.promotable() || is_mute);
+        let is_silent = raft.prs().get(raft.id).is_some() && (!raft.promotable() || !may_stand);
         if is_silent && raft.election_elapsed >= raft.randomized_election_timeout() {
             raft.election_elapsed = 0;
             // With a leader and a fresh clock Raft would renew that leader's lease, and ignore candidates who need this vote.

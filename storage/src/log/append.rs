@@ -93,6 +93,9 @@ impl PartitionLog {
     /// Forgets the entries from `index` on, none of which is committed.
     fn truncate(&mut self, index: RaftIndex) {
         assert!(index > self.commit, "{}: truncating committed entry {index}", self.group);
+        if self.last_index() >= index {
+            self.direct.truncate(index);
+        }
         while self.last_index() >= index {
             let Some(gone) = self.tail.pop_back() else { break };
             subtract(&self.shared.memory.unflushed_bytes, gone.size_bytes());

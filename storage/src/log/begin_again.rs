@@ -14,8 +14,13 @@ impl PartitionLog {
     /// no entries of Raft's any more.
     pub fn beginning(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
         let start = self.compacted;
-        let has_older = self.segments.front().is_some_and(|segment| segment.base_offset < start.next_offset);
-        (start.index > RaftIndex::ZERO && !has_older).then(|| (start, self.members_at(start.index)))
+        (start.index > RaftIndex::ZERO && !self.has_records_before_entries())
+            .then(|| (start, self.members_at(start.index)))
+    }
+
+    /// Whether compaction left records before Raft's first entry.
+    pub(super) fn has_records_before_entries(&self) -> bool {
+        self.segments.front().is_some_and(|segment| segment.base_offset < self.compacted.next_offset)
     }
 
     /// The log that takes this one's place, in the same directory. This one is over: its files go before the first segment of
@@ -57,6 +62,7 @@ impl PartitionLog {
     pub(super) fn give_way(&mut self, log: &mut Self) {
         // A flush of the old one that is under way ends first.
         log.writing = self.writing.clone();
+        log.direct.allowed = self.direct.allowed;
         log.disk_state.incomplete = true;
         self.disk_state.removed = true;
         // Whoever waits for the disk to read the old one must leave nothing of it in the caches.

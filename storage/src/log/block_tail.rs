@@ -6,8 +6,8 @@
 use std::io;
 use std::rc::Rc;
 
-use bytes::{Bytes, BytesMut};
-use futures::future::try_join_all;
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures::future::join_all;
 
 use crate::io::{BLOCK_SIZE_BYTES, Disk, DiskFile, DmaBuffer};
 
@@ -40,21 +40,25 @@ impl BlockTail {
 
     /// Appends `parts`: whole blocks are to be written, the rest becomes the fragment.
     pub(super) fn stage(&self, disk: &dyn Disk, parts: &[Bytes]) -> Staged {
+        self.stage_after(disk, parts, 0)
+    }
+
+    /// The same for a file whose first `present_bytes` are right already.
+    pub(super) fn stage_after(&self, disk: &dyn Disk, parts: &[Bytes], present_bytes: u64) -> Staged {
         let total = self.fragment.len() + parts.iter().map(Bytes::len).sum::<usize>();
         let whole = total - total % BLOCK_SIZE_BYTES;
         let mut source = Source { parts: std::iter::once(&self.fragment).chain(parts).cloned().collect() };
-        let writes = buffers(disk, self.written, whole, &mut source);
+        let skipped = present_bytes.saturating_sub(self.written).min(whole as u64);
+        source.skip(skipped as usize);
+        let writes = buffers(disk, self.written + skipped, whole - skipped as usize, &mut source);
         let written = self.written + whole as u64;
         Staged { writes, next: BlockTail { written, fragment: source.rest() }, truncate_to: None }
     }
 
     /// Writes the fragment as well: the block is padded, then the file cut to its exact length.
     pub(super) fn stage_fragment(&self, disk: &dyn Disk) -> Staged {
-        if self.fragment.is_empty() {
-            return Staged { writes: Vec::new(), next: self.clone(), truncate_to: None };
-        }
         let mut source = Source { parts: [self.fragment.clone()].into() };
-        let writes = buffers(disk, self.written, BLOCK_SIZE_BYTES, &mut source);
+        let writes = buffers(disk, self.written, self.fragment.len().next_multiple_of(BLOCK_SIZE_BYTES), &mut source);
         Staged { writes, next: self.clone(), truncate_to: Some(self.len()) }
     }
 }
@@ -67,7 +71,9 @@ impl Staged {
     /// Writes everything; pieces are in flight together.
     pub(super) async fn write(&mut self, file: &Rc<dyn DiskFile>) -> io::Result<()> {
         let writes = std::mem::take(&mut self.writes);
-        try_join_all(writes.into_iter().map(|(position, buffer)| file.write_at(position, buffer))).await?;
+        // All to their ends, also beside one that fails: an abandoned write could land on a later one.
+        let written = join_all(writes.into_iter().map(|(position, buffer)| file.write_at(position, buffer))).await;
+        written.into_iter().collect::<io::Result<()>>()?;
         match self.truncate_to {
             Some(len) => file.truncate(len).await,
             None => Ok(()),
@@ -93,6 +99,14 @@ struct Source {
 }
 
 impl Source {
+    fn skip(&mut self, mut len: usize) {
+        for part in &mut self.parts {
+            let skipped = len.min(part.len());
+            part.advance(skipped);
+            len -= skipped;
+        }
+    }
+
     /// Moves as much as there is, and gives back what of the target is left.
     fn fill<'a>(&mut self, mut target: &'a mut [u8]) -> &'a mut [u8] {
         while !target.is_empty() {

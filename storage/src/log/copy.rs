@@ -289,6 +289,7 @@ impl PartitionLog {
         self.shared.windows.forget(self.group, |_| true);
         self.shared.indexes.forget(self.group, |_| true);
         self.forget_merged();
+        self.direct.moved();
         // What was to be deleted goes with the old directory.
         self.disk_state.doomed.clear();
         self.disk_state.unsynced = Unsynced::default();

@@ -4,24 +4,24 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 
 use self::complete::complete_files;
-pub(super) use self::prepare::tidy_directory;
-use self::prepare::{file_for_writing, write_staged};
+use self::layout::Layout;
+pub(super) use self::prepare::{file_for_writing, tidy_directory, write_staged};
 pub(super) use self::roll::roll;
 use super::block_tail::Staged;
-use super::segment::{Active, Content, FileKind, IndexEntries, Segment};
+use super::segment::{Content, FileKind, Segment};
 use super::shared::{add, subtract};
-use super::transactions::{AbortedTransaction, Control, Part};
+use super::transactions::{Control, Part};
 use super::{LogPoint, LogRef, PartitionLog, Unsynced};
 use crate::error::StorageError;
-use crate::types::LogEntry;
+use crate::types::{LogEntry, RaftIndex};
 
 mod aids;
 mod complete;
+mod layout;
 mod prepare;
 mod roll;
 
@@ -47,7 +47,7 @@ pub enum FlushMode {
 pub async fn flush(log: &LogRef, mode: FlushMode) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
-    write_committed(log).await?;
+    write_committed_so_far(log).await?;
     if mode != FlushMode::FullBlocks {
         sync_files(log).await?;
     }
@@ -57,19 +57,30 @@ pub async fn flush(log: &LogRef, mode: FlushMode) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// The caller is through the log's gate.
+/// Returns at a moment in which nothing committed is left. The caller is through the log's gate.
 pub(super) async fn write_committed(log: &LogRef) -> Result<(), StorageError> {
-    match write_steps(log).await {
+    write_up_to(log, RaftIndex(u64::MAX)).await
+}
+
+/// Leaves later commits to the next flush: a busy log would be followed in small writes while the others wait. The caller is through
+/// the log's gate.
+pub(crate) async fn write_committed_so_far(log: &LogRef) -> Result<(), StorageError> {
+    let commit = log.borrow().commit;
+    write_up_to(log, commit).await
+}
+
+async fn write_up_to(log: &LogRef, index: RaftIndex) -> Result<(), StorageError> {
+    match write_steps(log, index).await {
         // Its replica was removed meanwhile, or another log took its place: nothing of it is needed.
         Err(_) if log.borrow().disk_state.removed => Ok(()),
         written => written,
     }
 }
 
-async fn write_steps(log: &LogRef) -> Result<(), StorageError> {
+async fn write_steps(log: &LogRef, up_to: RaftIndex) -> Result<(), StorageError> {
     log.borrow().check_drive()?;
     loop {
-        let step = log.borrow().plan_flush();
+        let step = log.borrow().plan_flush(up_to);
         match step {
             Step::Done => {
                 log.borrow_mut().disk_state.unwritable = false;
@@ -97,9 +108,8 @@ async fn write_piece(log: &LogRef, mut piece: Piece) -> Result<(), StorageError>
     Ok(())
 }
 
-/// Makes durable what was written since the last time.
-///
-/// What is to be synced is taken off the list first: a flush that goes on meanwhile puts its files there anew.
+/// Makes durable what was written since the last time. The caller is through the log's gate: a second sync would return before the
+/// first, and Linux reports a failure to only one of them.
 pub(crate) async fn sync_files(log: &LogRef) -> Result<(), StorageError> {
     let shared = Rc::clone(&log.borrow().shared);
     shared.check_trust()?;
@@ -172,16 +182,6 @@ struct Batches {
     bytes: usize,
 }
 
-/// Batches while they are being gathered.
-struct Gathering {
-    segment: Segment,
-    is_fresh: bool,
-    parts: Vec<Bytes>,
-    indexes: IndexEntries,
-    produced: Vec<(BatchHeader, Option<Control>)>,
-    bytes: usize,
-}
-
 impl PartitionLog {
     fn has_segment(&self, base: KafkaOffset) -> bool {
         self.segments.iter().any(|segment| segment.base_offset == base)
@@ -200,85 +200,36 @@ impl PartitionLog {
         self.segments.back().filter(|segment| segment.active.is_some())
     }
 
-    fn plan_flush(&self) -> Step {
-        if self.disk_state.removed {
+    fn plan_flush(&self, up_to: RaftIndex) -> Step {
+        if self.disk_state.removed || self.flushed.index >= up_to.min(self.commit) {
             return Step::Done;
         }
-        let mut gathering: Option<Gathering> = None;
+        let (mut layout, mut fresh) = (self.lay_out_active(), None);
         let mut raft_only = Vec::new();
         let mut flushed = self.flushed;
         let committed = self.tail.from(self.flushed.index.next()).take_while(|entry| entry.entry.index <= self.commit);
         for entry in committed {
             if entry.is_batch() {
-                let header = self.header_of(&entry.entry);
-                let into = gathering.get_or_insert_with(|| self.gather_into(&entry.entry, &header));
-                if into.must_roll(&header, self) {
-                    if flushed == self.flushed {
-                        return Step::Roll;
-                    }
+                let into = layout.get_or_insert_with(|| {
+                    let segment = Segment::new(entry.base_offset, entry.entry.index, self.shared.now());
+                    Layout::new(fresh.insert(segment).clone())
+                });
+                if into.bytes >= PIECE_SIZE_MAX_BYTES || !into.add(&entry.entry, self) {
                     break;
                 }
-                let aborted = self.transactions.unflushed_at(header.base_offset);
-                into.add(&header, &entry.entry.data, self.config.index_interval_bytes, aborted);
             } else {
                 raft_only.push((entry.entry.clone(), entry.base_offset));
             }
             flushed = LogPoint { index: entry.entry.index, term: entry.entry.term, next_offset: entry.next_offset };
-            if gathering.as_ref().is_some_and(|gathering| gathering.bytes >= PIECE_SIZE_MAX_BYTES) {
-                break;
-            }
         }
         if flushed == self.flushed {
-            return Step::Done;
+            return Step::Roll;
         }
-        Step::Write(Box::new(self.piece(gathering, raft_only, flushed)))
-    }
-
-    fn header_of(&self, entry: &LogEntry) -> BatchHeader {
-        match BatchHeader::parse(&entry.data) {
-            Ok(header) => header,
-            Err(error) => {
-                unreachable!("group {}: entry {} was a batch when appended: {error}", self.group, entry.index)
-            }
-        }
-    }
-
-    fn gather_into(&self, entry: &LogEntry, header: &BatchHeader) -> Gathering {
-        let fresh = || Segment::new(header.base_offset, entry.index, self.shared.now());
-        let (segment, is_fresh) = match self.active_segment() {
-            Some(active) => (active.clone(), false),
-            None => (fresh(), true),
-        };
-        Gathering {
-            segment,
-            is_fresh,
-            parts: Vec::new(),
-            indexes: IndexEntries::default(),
-            produced: Vec::new(),
-            bytes: 0,
-        }
-    }
-
-    fn piece(&self, gathering: Option<Gathering>, raft_only: Vec<(LogEntry, KafkaOffset)>, flushed: LogPoint) -> Piece {
-        let Some(gathering) = gathering.filter(|gathering| gathering.bytes > 0) else {
-            return Piece { fresh: None, batches: None, raft_only, flushed };
-        };
-        let disk = self.shared.disk.as_ref();
-        let active = gathering.active();
-        let offsets = Bytes::from(gathering.indexes.offsets);
-        let times = Bytes::from(gathering.indexes.times);
-        let aborted = Bytes::from(gathering.indexes.aborted);
-        let staged = [
-            active.file(FileKind::Log).stage(disk, &gathering.parts),
-            active.file(FileKind::OffsetIndex).stage(disk, &[offsets]),
-            active.file(FileKind::TimeIndex).stage(disk, &[times]),
-            active.file(FileKind::TransactionIndex).stage(disk, &[aborted]),
-        ];
-        let content = gathering.segment.content.clone();
-        let batches = Batches { staged, produced: gathering.produced, content, bytes: gathering.bytes };
-        let empty =
-            || Segment::new(gathering.segment.base_offset, gathering.segment.base_index, gathering.segment.created);
-        Piece { fresh: gathering.is_fresh.then(empty), batches: Some(batches), raft_only, flushed }
+        let batches = layout.filter(|layout| layout.bytes > 0).map(|mut layout| {
+            let staged = layout.stage(self);
+            Batches { staged, produced: layout.produced, content: layout.segment.content, bytes: layout.bytes }
+        });
+        Step::Write(Box::new(Piece { fresh, batches, raft_only, flushed }))
     }
 
     fn finish_flush(&mut self, piece: Piece) {
@@ -296,6 +247,7 @@ impl PartitionLog {
         subtract(&self.shared.memory.unflushed_bytes, moved);
         add(&self.shared.memory.cached_bytes, moved);
         self.flushed = piece.flushed;
+        self.direct.flushed(self.flushed.index);
         self.transactions.flushed(self.flushed.next_offset);
         self.shared.flushed(self.group, self.flushed.index);
         self.assert_order();
@@ -314,7 +266,8 @@ impl PartitionLog {
         let Some(active) = &mut segment.active else { return };
         let [log, offsets, times, aborted] = batches.staged;
         let grows = |staged: &Staged, kind| staged.next.written > active.file(kind).written;
-        if grows(&log, FileKind::Log) || grows(&aborted, FileKind::TransactionIndex) {
+        let is_durable = log.next.written <= self.direct.file_bytes(segment.base_offset);
+        if grows(&log, FileKind::Log) && !is_durable || grows(&aborted, FileKind::TransactionIndex) {
             self.disk_state.unsynced.note(segment.base_offset);
         }
         active.files = [log.next, offsets.next, times.next, aborted.next];
@@ -324,33 +277,5 @@ impl PartitionLog {
             segment.content.size_bytes,
             "every byte is written or in the fragment"
         );
-    }
-}
-
-impl Gathering {
-    fn active(&self) -> Active {
-        self.segment.active.as_deref().cloned().unwrap_or_default()
-    }
-
-    fn must_roll(&self, header: &BatchHeader, log: &PartitionLog) -> bool {
-        let active = self.segment.active.as_deref();
-        let len = |kind| active.map_or(0, |active| active.file(kind).len());
-        let offsets = len(FileKind::OffsetIndex) + self.indexes.offsets.len() as u64;
-        let times = len(FileKind::TimeIndex) + self.indexes.times.len() as u64;
-        let segment = (self.segment.base_offset, self.segment.created);
-        self.segment.content.must_roll(segment, header, (offsets, times), &log.config, log.shared.now())
-    }
-
-    fn add(&mut self, header: &BatchHeader, data: &Bytes, interval: u64, aborted: Option<AbortedTransaction>) {
-        self.segment.content.add(self.segment.base_offset, header, interval, &mut self.indexes);
-        if let Some(aborted) = aborted {
-            self.segment.content.add_aborted(&aborted, &mut self.indexes);
-        }
-        if header.has_producer_id() {
-            // It was read when it was appended.
-            self.produced.push((*header, Control::of(header, data).unwrap_or(Some(Control::Other))));
-        }
-        self.bytes += data.len();
-        self.parts.push(data.clone());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! This file says what a log is; what it does is one file per flow, each with its own `impl PartitionLog`.
 //!
-//! - **Invariant:** segments hold committed entries only.
+//! - **Invariant:** segments hold committed entries only. A file may have more after the segment's end ([`direct`]).
 //! - **Invariant:** Raft-only entries take no Kafka offset.
 //! - **Invariant:** positions are ordered: `compacted <= flushed <= commit <= last`.
 
@@ -24,6 +24,7 @@ mod config;
 mod copy;
 mod damage;
 mod descriptor;
+mod direct;
 mod disk_state;
 mod entries;
 mod file_names;
@@ -58,6 +59,7 @@ pub use self::compact::{Compacted, CompactionBudget};
 pub use self::config::LogConfig;
 pub use self::copy::Moving;
 pub use self::descriptor::{LogDescriptor, LogPoint};
+pub use self::direct::DirectAppends;
 pub use self::entries::read_entries;
 pub use self::flush::{FlushMode, flush};
 // Public for the microbenchmarks alone: readers come to them through `read` and `lookup_timestamp`, and then the disk.
@@ -78,8 +80,9 @@ pub(crate) use self::compact::plan::Cleanable;
 pub(crate) use self::compact::{Pace, Swaps, compact, settle_swaps};
 pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
+pub(crate) use self::direct::{Held, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
-pub(crate) use self::flush::sync_files;
+pub(crate) use self::flush::{sync_files, write_committed_so_far};
 pub(crate) use self::members::Members;
 pub(crate) use self::offset_map::{OffsetMap, RaftOnly};
 pub(crate) use self::scrub::Scrub;
@@ -129,6 +132,7 @@ pub struct PartitionLog {
     /// One flush, roll or deletion at a time.
     pub(crate) writing: Gate,
     pub(crate) disk_state: DiskState,
+    pub(crate) direct: direct::Direct,
     compaction: compact::CompactionState,
     /// Held by whoever ships this log's segments to a replica.
     shipped: Rc<()>,
@@ -170,6 +174,7 @@ impl PartitionLog {
             flushable_bytes: 0,
             writing: Gate::default(),
             disk_state: DiskState::default(),
+            direct: direct::Direct::default(),
             compaction: compact::CompactionState::default(),
             shipped: Rc::default(),
         }

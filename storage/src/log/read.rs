@@ -52,7 +52,8 @@ impl PartitionLog {
         if from >= up_to {
             return MemoryRead::Hit(Vec::new());
         }
-        if self.tail.covers(from) {
+        let up_to = self.next_unread(from).map_or(up_to, |unread| unread.header.base_offset.min(up_to));
+        if from < up_to && self.tail.covers(from) {
             return MemoryRead::Hit(self.tail.read(from, up_to, size_max_bytes));
         }
         if from >= self.next_offset() { MemoryRead::Hit(Vec::new()) } else { MemoryRead::Miss }
@@ -90,6 +91,9 @@ pub async fn read(
             let wanted = Wanted { group: log.group, from, up_to, size_max_bytes };
             (log.read_from_memory(from, up_to, size_max_bytes), log.segment_for(from), wanted)
         };
+        if memory == MemoryRead::Miss {
+            log.borrow().check_read(from)?;
+        }
         match (memory, segment) {
             (MemoryRead::Hit(batches), _) => return Ok(ReadResult { batches, out_of_range: false }),
             (MemoryRead::OutOfRange, _) | (MemoryRead::Miss, None) => {

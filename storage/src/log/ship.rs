@@ -68,8 +68,8 @@ impl Shipment {
     }
 }
 
-/// Packs all that is committed; the active segment is sealed for it. `None` while a change of members is being taken up, and
-/// when the replica is removed.
+/// Packs all that is committed; the active segment is sealed for it. `None` while a change of members is being taken up or
+/// direct appends are uncommitted, and when the replica is removed.
 ///
 /// # Errors
 /// When the disk fails, is full, or has lost a segment.
@@ -77,6 +77,9 @@ pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError>
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
     write_committed(log).await?;
+    if !log.borrow().may_seal() {
+        return Ok(None);
+    }
     // Nothing was waited for since: all that is committed is in segments. Later this is true no more.
     let (producers, is_active) = {
         let log = log.borrow();

@@ -13,6 +13,7 @@ use super::{Active, Content, LogConfig, LogDescriptor, LogPoint, PartitionLog, P
 use super::{Members, OffsetMap, TermStart, Terms};
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
+use crate::wal::BatchReference;
 
 /// The first version of the checkpoint that knows of transactions.
 const WITH_TRANSACTIONS: u16 = 2;
@@ -29,13 +30,21 @@ const REWRITTEN: u8 = 2;
 /// The same, and all before its end was compared with it.
 const CLEANED: u8 = 3;
 
+/// Among the kinds of unflushed entries: a batch that could not be read back, and may be when its drive returns.
+const REFERENCE: u8 = 3;
+
 impl PartitionLog {
     /// Everything but the bytes that are in files: fragments and the entries behind them are here.
     pub(crate) fn encode_state(&self, out: &mut BytesMut) {
         self.encode_without_tail(&self.committed_producers(), self.commit, out);
         let unflushed = self.tail.from(self.flushed.index.next());
         out.put_count(self.tail.len_from(self.flushed.index.next()));
-        unflushed.for_each(|entry| encode_entry(&entry.entry, out));
+        for entry in unflushed.map(|entry| &entry.entry) {
+            match self.unread(entry.index) {
+                Some(reference) => encode_as(entry, REFERENCE, &reference.encode(), out),
+                None => encode_entry(entry, out),
+            }
+        }
     }
 
     /// All but the entries that no segment holds. The producers are as of `commit`.
@@ -121,7 +130,7 @@ impl PartitionLog {
         log.transactions = log.flushed_transactions.clone();
         log.commit = log.flushed.index;
         log.high_watermark = log.flushed.next_offset;
-        let tail = list(reader, 21, "entries", decode_entry)?;
+        let tail = list(reader, 21, "entries", decode_unflushed)?;
         if log.compacted.index > log.flushed.index {
             return Err(CodecError::BadValue { what: "first entry", found: log.compacted.index.0 });
         }
@@ -138,19 +147,22 @@ impl PartitionLog {
     /// The snapshot of the producers is as of the commit index; what lies behind is recorded again.
     fn restore_tail(
         &mut self,
-        tail: Vec<LogEntry>,
+        tail: Vec<(LogEntry, Option<BatchReference>)>,
         commit: RaftIndex,
         producers: ProducerState,
     ) -> Result<(), CodecError> {
         self.producers = producers.clone();
         let mut is_committed = true;
-        for entry in tail {
+        for (entry, reference) in tail {
             let index = entry.index;
             if is_committed && index > commit {
                 is_committed = false;
                 self.producers = producers.clone();
             }
             self.try_append(entry).map_err(|_| CodecError::BadValue { what: "entry", found: index.0 })?;
+            if let Some(reference) = reference {
+                self.note_unread(reference);
+            }
         }
         if commit > self.last_index() || commit < self.flushed.index {
             return Err(CodecError::BadValue { what: "commit index", found: commit.0 });
@@ -285,19 +297,31 @@ fn decode_term(reader: &mut Reader) -> Result<TermStart, CodecError> {
 }
 
 fn encode_entry(entry: &LogEntry, out: &mut BytesMut) {
+    encode_as(entry, entry.kind as u8, &entry.data, out);
+}
+
+fn encode_as(entry: &LogEntry, kind: u8, data: &[u8], out: &mut BytesMut) {
     out.put_u64_le(entry.index.0);
     out.put_u64_le(entry.term.0);
-    out.put_u8(entry.kind as u8);
-    out.put_prefixed(&entry.data);
+    out.put_u8(kind);
+    out.put_prefixed(data);
+}
+
+fn decode_unflushed(reader: &mut Reader) -> Result<(LogEntry, Option<BatchReference>), CodecError> {
+    let (index, term) = (RaftIndex(reader.u64("entry index")?), Term(reader.u64("entry term")?));
+    let (kind, data) = (reader.u8("entry kind")?, bytes::Bytes::copy_from_slice(&reader.bytes("entry data")?));
+    if kind == REFERENCE {
+        let reference = BatchReference::decode(index, term, data)?;
+        return Ok((reference.placeholder(), Some(reference)));
+    }
+    Ok((LogEntry { index, term, kind: decode_kind(kind)?, data }, None))
 }
 
 fn decode_entry(reader: &mut Reader) -> Result<LogEntry, CodecError> {
-    Ok(LogEntry {
-        index: RaftIndex(reader.u64("entry index")?),
-        term: Term(reader.u64("entry term")?),
-        kind: decode_kind(reader.u8("entry kind")?)?,
-        data: bytes::Bytes::copy_from_slice(&reader.bytes("entry data")?),
-    })
+    match decode_unflushed(reader)? {
+        (entry, None) => Ok(entry),
+        (_, Some(_)) => Err(CodecError::BadValue { what: "entry kind", found: u64::from(REFERENCE) }),
+    }
 }
 
 fn decode_kind(kind: u8) -> Result<EntryKind, CodecError> {

@@ -24,7 +24,7 @@ pub async fn lookup_timestamp(log: &LogRef, at: TimestampMs) -> Result<Option<Ti
             let log = log.borrow();
             (log.first_segment_as_new_as(at), log.log_start)
         };
-        let Some(base) = segment else { return Ok(log.borrow().lookup_in_memory(at)) };
+        let Some(base) = segment else { return log.borrow().lookup_in_memory(at) };
         match search_segment(log, base, log_start, at).await {
             // Compaction or retention took the segment meanwhile.
             Err(StorageError::SegmentReplaced { .. }) => {}
@@ -56,7 +56,7 @@ async fn search_behind(
             return Ok(Some(found));
         }
     }
-    Ok(log.borrow().lookup_in_memory(at))
+    log.borrow().lookup_in_memory(at)
 }
 
 /// `LogSegment.findOffsetByTimestamp`: the time index narrows it down, then batches and records are looked at.
@@ -202,12 +202,14 @@ impl PartitionLog {
         batches.filter_map(|entry| BatchHeader::parse(&entry.entry.data).ok().map(|header| (header, &entry.entry.data)))
     }
 
-    fn lookup_in_memory(&self, at: TimestampMs) -> Option<TimestampedOffset> {
-        let candidates = self.committed_batches().filter(|(header, _)| header.max_timestamp >= at);
-        // They were checked before they were appended.
-        let mut found = candidates.filter_map(|(header, batch)| {
-            first_record(&header, batch, self.log_start, |time| time >= at).ok().flatten()
-        });
-        found.next()
+    fn lookup_in_memory(&self, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
+        for (header, batch) in self.committed_batches().filter(|(header, _)| header.max_timestamp >= at) {
+            self.check_read(header.base_offset)?;
+            // The others were checked before they were appended.
+            if let Ok(Some(found)) = first_record(&header, batch, self.log_start, |time| time >= at) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 }

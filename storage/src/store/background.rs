@@ -28,6 +28,7 @@ impl Store {
             Ok(())
         };
         futures::try_join!(
+            self.run_direct_appends(),
             self.run_writing(),
             self.run_looking(),
             self.run_tidying(),

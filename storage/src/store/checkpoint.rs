@@ -3,15 +3,15 @@
 //! Logs go on while one is taken, so each is remembered as of its own moment. That is sound because replay over a
 //! newer state ends in the same place: committed entries are skipped, and what replaced others comes again.
 
-use bytes::Bytes;
+use std::cell::RefCell;
+
 use futures::{Stream, StreamExt as _, stream};
 
 use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::io::yield_now;
-use crate::log::{FlushMode, LogRef, Swaps, contain, flush, settle_swaps, sync_files};
-use crate::types::WalSequence;
+use crate::log::{FlushMode, LogRef, Swaps, contain, flush, settle_swaps, sync_files, write_committed_so_far};
 
 /// Logs that are flushed or synced at the same time.
 const IN_FLIGHT_MAX: usize = 4;
@@ -41,21 +41,21 @@ impl Inner {
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
         let _passage = self.checkpointing.pass().await;
         // Not what was appended last: a full write-ahead log can write nothing before this checkpoint frees it.
-        let sequence = self.wal.durable();
+        let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
-        let mut logs = self.all_logs();
-        flush_all(&logs, FlushMode::FullBlocks).await?;
-        logs.extend(self.deleter.pending());
-        let (file, swaps) = self.encode(sequence, &logs).await;
-        for some in logs.chunks(LOGS_PER_TURN) {
-            finish_all(stream::iter(some).map(|log| contain(log, sync_files(log))), IN_FLIGHT_MAX).await?;
-            yield_now().await;
-        }
+        let logs = self.all_logs();
+        let draft = RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), swaps: Vec::new() });
+        add_all(&draft, &logs).await?;
+        add_all(&draft, &self.deleter.pending()).await?;
+        let Draft { file, swaps } = draft.into_inner();
+        let file = file.finish();
         let path = self.config.checkpoint_path();
         let size_bytes = file.len();
         self.shared.check_trust()?;
         self.shared.disk.replace_file(&path, file).await.map_err(StorageError::io("write", &path))?;
         self.wal.trim(sequence);
+        self.direct.covered_bytes.set(direct_bytes);
+        logs.iter().for_each(|log| log.borrow_mut().direct.checkpointed(sequence));
         for (log, swaps) in &swaps {
             settle_swaps(log, swaps).await?;
             self.deleter.delete_merged(self, log, &swaps.merged).await?;
@@ -64,24 +64,33 @@ impl Inner {
         tracing::debug!(core = self.config.core, %sequence, groups = logs.len(), size_bytes, "checkpoint");
         Ok(())
     }
+}
 
-    /// The file, and the compacted segments that may take their places once it is durable.
-    async fn encode(&self, sequence: WalSequence, logs: &[LogRef]) -> (Bytes, Vec<(LogRef, Swaps)>) {
-        let mut swaps = Vec::new();
-        let mut writer = CheckpointWriter::new(sequence, self.config.core);
-        for (at, log) in logs.iter().enumerate() {
-            if at % LOGS_PER_TURN == LOGS_PER_TURN - 1 {
-                yield_now().await;
-            }
-            let held = log.borrow();
-            writer.add(&held);
-            let waiting = held.swaps();
-            if !waiting.is_empty() {
-                swaps.push((LogRef::clone(log), waiting));
-            }
-        }
-        (writer.finish(), swaps)
+struct Draft {
+    file: CheckpointWriter,
+    /// Compacted segments that may take their places once the file is durable.
+    swaps: Vec<(LogRef, Swaps)>,
+}
+
+async fn add_all(draft: &RefCell<Draft>, logs: &[LogRef]) -> Result<(), StorageError> {
+    for some in logs.chunks(LOGS_PER_TURN) {
+        finish_all(stream::iter(some).map(|log| add(draft, log)), IN_FLIGHT_MAX).await?;
+        yield_now().await;
     }
+    Ok(())
+}
+
+/// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
+async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
+    let gate = log.borrow().writing.clone();
+    let _passage = gate.pass().await;
+    contain(log, write_committed_so_far(log)).await?;
+    draft.borrow_mut().file.add(&log.borrow());
+    let swaps = log.borrow().swaps();
+    if !swaps.is_empty() {
+        draft.borrow_mut().swaps.push((LogRef::clone(log), swaps));
+    }
+    contain(log, sync_files(log)).await
 }
 
 /// All of them, some at the same time.

@@ -23,6 +23,7 @@ impl Store {
         let inner = &self.inner;
         inner.closing.set(true);
         inner.shared.work.give();
+        inner.direct.wanted.give();
         inner.removals.give();
         inner.look_wanted.give();
         inner.compactor.wake();

@@ -121,11 +121,12 @@ impl Deleter {
         Ok(())
     }
 
-    /// Segments that retention took out of a log whose new start is durable.
+    /// Segments that retention took out of a log whose new start is durable. Those that recovery may read stay until a checkpoint.
     pub(super) async fn delete_segments(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
         let (dir, gone, delay_ms) = {
             let mut log = log.borrow_mut();
-            let gone = std::mem::take(&mut log.disk_state.doomed);
+            let log = &mut *log;
+            let gone: Vec<_> = log.disk_state.doomed.extract_if(.., |(base, _)| !log.direct.pins(*base)).collect();
             (log.descriptor().dir.clone(), gone, log.config().file_delete_delay_ms)
         };
         for (base, generation) in gone {

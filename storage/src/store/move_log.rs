@@ -168,6 +168,8 @@ impl Inner {
         future: &Path,
         token: u64,
     ) -> Result<bool, StorageError> {
+        // Direct appends have stopped. The checkpoint that names the new directory must cover their references to the old one.
+        self.wait_durable(self.wal.last_required()).await?;
         let mut copy = LogCopy::begin(LogRef::clone(log), future.to_path_buf(), token).await?;
         for _ in 0..PASSES_MAX {
             let copied_bytes = copy.pass().await?;

@@ -12,14 +12,15 @@ use thalweg_protocol::TimestampMs;
 use super::checkpoint_file::{self, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
+use super::direct::DirectWriter;
 use super::scrub::Scrubber;
 use super::{Inner, Store, StoreConfig};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
-use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog};
+use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, load_referenced};
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
-use crate::wal::{Wal, WalRecord};
+use crate::wal::{BatchReference, Wal, WalRecord};
 
 /// A replica found at start.
 #[derive(Clone)]
@@ -42,6 +43,8 @@ impl Store {
         let wal =
             Wal::open(Rc::clone(&shared.disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
         let replayed = replay.finish(&config)?;
+        let direct = DirectWriter::default();
+        direct.written_bytes.set(replayed.load_referenced().await?);
         let now = shared.now();
         let inner = Inner {
             compactor: Compactor::new(config.compaction),
@@ -58,6 +61,7 @@ impl Store {
             wal,
             logs: RefCell::new(replayed.logs),
             checkpointing: Gate::default(),
+            direct,
             deleter: Deleter::default(),
             scrubber: Scrubber::default(),
             removals: Signal::default(),
@@ -115,6 +119,17 @@ pub(super) struct Replay {
 pub(super) struct Replayed {
     pub(super) logs: GroupMap<LogRef>,
     pub(super) removed: Vec<LogRef>,
+}
+
+impl Replayed {
+    /// Reads the batches of direct appends back, and gives their size.
+    pub(super) async fn load_referenced(&self) -> Result<u64, StorageError> {
+        let mut bytes = 0;
+        for log in self.logs.values() {
+            bytes += load_referenced(log).await?;
+        }
+        Ok(bytes)
+    }
 }
 
 impl Replay {
@@ -176,7 +191,8 @@ impl Replay {
                 self.removed.retain(|log| log.borrow().group() != group);
                 Ok(())
             }
-            WalRecord::Entry { group, entry } => self.append(group, entry),
+            WalRecord::Entry { group, entry } => self.append(group, entry, None),
+            WalRecord::Reference { group, reference } => self.append(group, reference.placeholder(), Some(reference)),
             WalRecord::HardState { group, state } => {
                 if let Some(log) = self.logs.get_mut(&group) {
                     log.replay_hard_state(state);
@@ -246,7 +262,7 @@ impl Replay {
 
     /// Entries of a group that is gone, or that are committed in the checkpoint, are skipped. So are those that were replaced
     /// before the checkpoint was taken, by a leader whose entry before them it has: what replaced them comes later, or never.
-    fn append(&mut self, group: GroupId, entry: LogEntry) -> Result<(), String> {
+    fn append(&mut self, group: GroupId, entry: LogEntry, reference: Option<BatchReference>) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group).filter(|log| entry.index > log.commit) else { return Ok(()) };
         let before = log.term_at(entry.index.previous());
         let is_replaced = before.is_some_and(|before| entry.term < before);
@@ -267,7 +283,11 @@ impl Replay {
                 self.replaced.insert(group);
                 Ok(())
             }
-            appended => appended.map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+            Ok(()) => {
+                reference.into_iter().for_each(|reference| log.note_unread(reference));
+                Ok(())
+            }
         }
     }
 

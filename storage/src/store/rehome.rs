@@ -131,7 +131,9 @@ pub(super) async fn recover(
     let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
     let from = replay.load_checkpoint(&config).await?;
     Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
-    replay.finish(&config)
+    let replayed = replay.finish(&config)?;
+    replayed.load_referenced().await?;
+    Ok(replayed)
 }
 
 /// Writes the new checkpoints, and then the marker that makes them count.

@@ -22,8 +22,22 @@ impl Store {
     /// # Errors
     /// As [`Store::run`].
     pub async fn check_retention(&self, now: TimestampMs) -> Result<(), StorageError> {
-        for log in self.logs() {
-            match contain(&log, self.check_retention_of(&log, now)).await {
+        let mut logs = self.logs();
+        self.check_retention_of_all(&logs, now).await?;
+        logs.retain(|log| {
+            let log = log.borrow();
+            log.disk_state.doomed.iter().any(|(base, _)| log.direct.pins(*base))
+        });
+        if logs.is_empty() {
+            return Ok(());
+        }
+        self.checkpoint().await?;
+        self.check_retention_of_all(&logs, now).await
+    }
+
+    async fn check_retention_of_all(&self, logs: &[LogRef], now: TimestampMs) -> Result<(), StorageError> {
+        for log in logs {
+            match contain(log, self.check_retention_of(log, now)).await {
                 Err(error) if error.is_disk_full() => self.inner.note_error(&error),
                 result => result?,
             }

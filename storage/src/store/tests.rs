@@ -19,6 +19,7 @@ use crate::types::{EntryKind, Term};
 mod compaction;
 mod crash;
 mod damage;
+mod direct;
 mod failed_sync;
 mod golden;
 mod late_writes;

@@ -60,7 +60,7 @@ pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
 
 fn next_task(shared: &Shared) -> Task {
     let mut state = shared.state.borrow_mut();
-    if state.closed && state.gather.is_empty() {
+    if state.is_drained() {
         return Task::End;
     }
     let unfinished = |file: &Rc<WalFile>| file.zeroed_bytes.get() < shared.config.file_size_bytes;

@@ -9,7 +9,7 @@
 //! **Invariant:** `durable <= last taken into a block <= last appended`, and durable never moves back.
 //! **Invariant:** a file number is used once; blocks carry it, so a block left over from before is never replayed.
 
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::future::poll_fn;
 use std::io;
 use std::path::PathBuf;
@@ -29,8 +29,10 @@ mod frame;
 mod gather;
 pub mod inspect;
 mod open;
+mod pace;
 pub mod record;
 pub mod recovery;
+mod reference;
 mod replay;
 mod scan;
 mod state;
@@ -42,6 +44,7 @@ mod writer;
 
 pub use gather::RECORD_LEN_MAX;
 pub use record::WalRecord;
+pub use reference::BatchReference;
 
 use state::State;
 use wait::Bell;
@@ -54,8 +57,8 @@ pub struct WalConfig {
     /// Files together, used and spare. When all are used, records gather until [`Wal::trim`] frees one.
     pub files_max: usize,
     pub writes_in_flight_max: usize,
-    /// Between the beginnings of two writes, at least.
-    pub write_interval: Duration,
+    /// Between the beginnings of two writes, at least. `None`: chosen from load and device.
+    pub write_interval: Option<Duration>,
     pub block_size_max_bytes: usize,
 }
 
@@ -66,7 +69,7 @@ impl WalConfig {
             file_size_bytes: 64 << 20,
             files_max: 8,
             writes_in_flight_max: 4,
-            write_interval: Duration::ZERO,
+            write_interval: Some(Duration::ZERO),
             block_size_max_bytes: 1 << 20,
         }
     }
@@ -122,10 +125,40 @@ impl Wal {
     /// # Panics
     /// When the record is larger than [`RECORD_LEN_MAX`], or the log was closed.
     pub fn append(&self, record: &WalRecord) -> WalSequence {
+        self.push(record, false).require_all()
+    }
+
+    /// The same for a record that may yet be replaced. Neither it nor later ones are written before [`Wal::release`].
+    pub(crate) fn append_held(&self, record: &WalRecord) -> WalSequence {
+        self.push(record, true).require_all()
+    }
+
+    pub(crate) fn replace_held(&self, sequence: WalSequence, record: &WalRecord) {
+        self.shared.state.borrow_mut().gather.replace_held(sequence, record);
+    }
+
+    /// Asks for held records to be written.
+    pub(crate) fn release(&self, sequences: impl IntoIterator<Item = WalSequence>) {
+        let mut state = self.shared.state.borrow_mut();
+        for sequence in sequences {
+            if state.gather.release(sequence) {
+                state.last_required_ready = state.last_required;
+            }
+        }
+        drop(state);
+        self.flush();
+    }
+
+    pub(crate) fn release_all(&self) {
+        let held = self.shared.state.borrow().gather.all_held();
+        self.release(held);
+    }
+
+    fn push(&self, record: &WalRecord, is_held: bool) -> RefMut<'_, State> {
         let mut state = self.shared.state.borrow_mut();
         assert!(!state.closed, "append to a closed write-ahead log");
-        state.last_required = state.gather.push(record);
-        state.last_required
+        state.gather.push(record, is_held);
+        state
     }
 
     /// The same for a record that nobody waits for, and that recovery can do without: it goes with the next write that is made for
@@ -134,9 +167,7 @@ impl Wal {
     /// # Panics
     /// As [`Wal::append`].
     pub fn append_hint(&self, record: &WalRecord) {
-        let mut state = self.shared.state.borrow_mut();
-        assert!(!state.closed, "append to a closed write-ahead log");
-        state.gather.push(record);
+        self.push(record, false);
     }
 
     /// Asks for what was gathered to be written as soon as a write slot is free, unless it is hints only. Cheap; call once per turn.
@@ -170,9 +201,7 @@ impl Wal {
 
     /// Makes what was gathered required, hints too, and asks for it to be written.
     pub fn flush_all(&self) {
-        let mut state = self.shared.state.borrow_mut();
-        state.last_required = state.gather.last_sequence();
-        drop(state);
+        self.shared.state.borrow_mut().require_all();
         self.flush();
     }
 

@@ -6,7 +6,8 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
 
-use crate::codec::WriteExt as _;
+use super::BatchReference;
+use crate::codec::{CodecError, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 
 /// One fact about one group. Records of a group take effect in the order in which they were appended.
@@ -20,6 +21,8 @@ pub enum WalRecord {
     Cleared { group: GroupId },
     /// An entry of the Raft log. An index already present, and all after it, are replaced: that is how a conflict truncates.
     Entry { group: GroupId, entry: LogEntry },
+    /// The same for a batch that was written directly to its segment.
+    Reference { group: GroupId, reference: BatchReference },
     /// Term, vote and commit hint.
     HardState { group: GroupId, state: HardState },
     /// DeleteRecords or retention moved the partition's first readable offset.
@@ -44,6 +47,8 @@ pub enum RecordError {
     Short { len: usize },
     #[error("record of kind {kind} has {left} bytes too many")]
     TrailingBytes { kind: u8, left: usize },
+    #[error("reference to a batch: {0}")]
+    Reference(#[from] CodecError),
 }
 
 const CREATE: u8 = 1;
@@ -55,6 +60,7 @@ const SNAPSHOT: u8 = 6;
 const MEMBERS: u8 = 7;
 const INSTALLED: u8 = 8;
 const CLEARED: u8 = 9;
+const REFERENCE: u8 = 10;
 
 impl WalRecord {
     pub fn group(&self) -> GroupId {
@@ -63,6 +69,7 @@ impl WalRecord {
             | Self::Remove { group }
             | Self::Cleared { group }
             | Self::Entry { group, .. }
+            | Self::Reference { group, .. }
             | Self::HardState { group, .. }
             | Self::LogStart { group, .. }
             | Self::Snapshot { group, .. }
@@ -93,6 +100,12 @@ impl WalRecord {
                 head.put_u64_le(entry.term.0);
                 head.put_u8(entry.kind as u8);
                 entry.data.clone()
+            }
+            Self::Reference { group, reference } => {
+                put_head(&mut head, REFERENCE, *group);
+                head.put_u64_le(reference.index.0);
+                head.put_u64_le(reference.term.0);
+                reference.encode()
             }
             Self::HardState { group, state } => {
                 put_head(&mut head, HARD_STATE, *group);
@@ -142,6 +155,10 @@ impl WalRecord {
             REMOVE => Self::Remove { group },
             CLEARED => Self::Cleared { group },
             ENTRY => Self::Entry { group, entry: decode_entry(&mut fields)? },
+            REFERENCE => {
+                let (index, term) = (RaftIndex(fields.u64()?), Term(fields.u64()?));
+                Self::Reference { group, reference: BatchReference::decode(index, term, fields.take_rest())? }
+            }
             HARD_STATE => {
                 let (term, vote, commit) = (Term(fields.u64()?), fields.u64()?, RaftIndex(fields.u64()?));
                 Self::HardState { group, state: HardState { term, vote, commit } }

@@ -19,6 +19,8 @@ pub(crate) struct State {
     pub(crate) gather: Gather,
     /// What is gathered behind it are hints, which alone are not written.
     pub(crate) last_required: WalSequence,
+    /// The same among the records that are ready for a block: hints before a held record wait for it.
+    pub(crate) last_required_ready: WalSequence,
     pub(crate) durable: WalSequence,
     pub(crate) waiters: Waiters,
     pub(crate) flush_wanted: bool,
@@ -75,6 +77,7 @@ pub(crate) struct BlockWrite {
     pub(crate) file: Rc<WalFile>,
     pub(crate) position: u64,
     pub(crate) buffer: DmaBuffer,
+    pub(crate) payload_len: usize,
 }
 
 /// What recovery found, and where the log goes on.
@@ -97,6 +100,7 @@ impl State {
         Self {
             gather: Gather::new(last_sequence),
             last_required: last_sequence,
+            last_required_ready: last_sequence,
             durable: last_sequence,
             waiters: Waiters::default(),
             flush_wanted: false,
@@ -127,7 +131,21 @@ impl State {
 
     /// Whether something that is no hint was gathered and is in no block yet.
     pub(crate) fn has_required(&self) -> bool {
-        self.gather.first_sequence().is_some_and(|first| first <= self.last_required)
+        self.gather.first_sequence().is_some_and(|first| first <= self.last_required_ready)
+    }
+
+    /// All that was gathered is to be written with the next flush.
+    pub(crate) fn require_all(&mut self) -> WalSequence {
+        self.last_required = self.gather.last_sequence();
+        if self.gather.blocked_bytes() == 0 {
+            self.last_required_ready = self.last_required;
+        }
+        self.last_required
+    }
+
+    /// Closed, with every record in a block.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.closed && self.gather.is_empty() && self.gather.blocked_bytes() == 0
     }
 
     /// Whether more would not share the next write anyway.
@@ -136,7 +154,7 @@ impl State {
     }
 
     pub(crate) fn gathered_bytes(&self) -> usize {
-        self.gather.payload_len() + self.in_flight_bytes
+        self.gather.payload_len() + self.gather.blocked_bytes() + self.in_flight_bytes
     }
 
     pub(crate) fn used_bytes(&self, config: &WalConfig) -> u64 {
@@ -242,7 +260,7 @@ impl State {
         self.current.last_sequence = self.current.last_sequence.max(taken.last_sequence);
         self.in_flight_bytes += buffer.len();
         self.in_flight.push_back(InFlight { block, complete: taken.complete, len: buffer.len(), done: false });
-        BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer }
+        BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer, payload_len: taken.payload_len }
     }
 
     /// A block is on the device. Acknowledges it and those behind it that were done before, in order.

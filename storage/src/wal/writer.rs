@@ -4,41 +4,49 @@ use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 
 use super::Shared;
+use super::pace::{Pace, Written};
 use super::state::BlockWrite;
 use crate::StorageError;
 
-type Writes = FuturesUnordered<LocalBoxFuture<'static, (u64, io::Result<()>)>>;
+/// A block's number, and how its write went.
+type Done = (u64, io::Result<Written>);
+type Writes = FuturesUnordered<LocalBoxFuture<'static, Done>>;
 
 /// Since the last write began. While it lasts none begins, and what is gathered shares the next.
 type Pause<'a> = Option<LocalBoxFuture<'a, ()>>;
 
 pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
     let (mut writes, mut pause) = (Writes::new(), None);
+    let (mut pace, mut interval) = (Pace::default(), shared.config.write_interval.unwrap_or_default());
     loop {
-        start_writes(shared, &mut writes, &mut pause);
+        start_writes(shared, &mut writes, &mut pause, interval);
         if writes.is_empty() && finished(shared, &mut writes) {
             shared.filler.ring();
             return Ok(());
         }
         if let Some((block, result)) = next_event(shared, &mut writes, &mut pause).await {
-            acknowledge(shared, block, result)?;
+            if let (Ok(written), None) = (&result, shared.config.write_interval) {
+                interval = pace.note(*written, shared.disk.wall_clock());
+            }
+            acknowledge(shared, block, result.map(|_| ()))?;
         }
     }
 }
 
-fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'a>) {
-    let (mut state, interval) = (shared.state.borrow_mut(), shared.config.write_interval);
+fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'a>, interval: Duration) {
+    let mut state = shared.state.borrow_mut();
     let before = state.current.file.number;
     while (pause.is_none() || state.closed || state.fills_a_block(&shared.config))
         && let Some(write) = state.next_write(&*shared.disk, &shared.config)
     {
-        writes.push(Box::pin(write_block(write)));
+        writes.push(Box::pin(write_block(write, !writes.is_empty())));
         *pause = (!interval.is_zero()).then(|| shared.disk.sleep(interval));
     }
     // On a full disk the filler is woken by flush and trim only: it would fail at once, and wake the writer.
@@ -52,24 +60,25 @@ fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'
 /// All is written and the log was closed. The closing mark, if one is needed, is started here.
 fn finished(shared: &Shared, writes: &mut Writes) -> bool {
     let mut state = shared.state.borrow_mut();
-    if !state.closed || !state.gather.is_empty() {
+    if !state.is_drained() {
         return false;
     }
     match state.closing_mark(&*shared.disk, &shared.config) {
-        Some(mark) => writes.push(Box::pin(write_block(mark))),
+        Some(mark) => writes.push(Box::pin(write_block(mark, false))),
         None => return true,
     }
     false
 }
 
-async fn write_block(write: BlockWrite) -> (u64, io::Result<()>) {
-    let BlockWrite { block, file, position, buffer } = write;
-    let handle = Rc::clone(&file.handle);
-    (block, handle.write_at(position, buffer).await)
+async fn write_block(write: BlockWrite, overlapped: bool) -> Done {
+    let BlockWrite { block, file, position, buffer, payload_len } = write;
+    let (handle, began) = (Rc::clone(&file.handle), Instant::now());
+    let result = handle.write_at(position, buffer).await;
+    (block, result.map(|()| Written { payload_bytes: payload_len as u64, time: began.elapsed(), overlapped }))
 }
 
 /// A finished write, or `None` when there may be something to start.
-async fn next_event(shared: &Shared, writes: &mut Writes, pause: &mut Pause<'_>) -> Option<(u64, io::Result<()>)> {
+async fn next_event(shared: &Shared, writes: &mut Writes, pause: &mut Pause<'_>) -> Option<Done> {
     poll_fn(|context| {
         if pause.as_mut().is_some_and(|rest| rest.poll_unpin(context).is_ready()) {
             *pause = None;

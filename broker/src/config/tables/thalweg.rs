@@ -43,14 +43,16 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Most files of a core's write-ahead log. As they fill, partitions are flushed to their segments and files are used again."
     "thalweg.wal.writes.in.flight": Int = Unset, Between(1, 64), Medium, ReadOnly, Used;
         "Writes to a core's write-ahead log that may be on their way to the device at once. Not given: what `thalweg-bench probe` found best (see `thalweg.probe.file`), or 4."
-    "thalweg.wal.write.interval.us": Int = Is("0"), Between(0, 100_000), Medium, ReadOnly, Used;
-        "Least time between the beginnings of two writes to a core's write-ahead log; what comes meanwhile shares the next. 0 writes as soon as there is something: what is produced one at a time then takes no longer than the device does. More spares devices, and virtual machines, that pay for each write rather than for its bytes."
+    "thalweg.wal.write.interval.us": Int = Unset, Between(0, 100_000), Medium, ReadOnly, Used;
+        "Least time between the beginnings of two writes to a core's write-ahead log; records that arrive meanwhile share the next. 0 never waits. Not given: up to 1 ms while many small writes overlap on a device that takes 100 µs or more for each, and 0 otherwise."
     "thalweg.wal.block.bytes": Int = Is("1048576"), Between(65_536, 16_777_216), Medium, ReadOnly, Used;
         "Largest single write to a core's write-ahead log."
     "thalweg.probe.file": String = Unset, Any, Low, ReadOnly, Used;
         "What `thalweg-bench probe` wrote about the drive below the data directories. Not given: `thalweg-probe.json` in each of them, where there is one. A file that is bad or of another drive is named in the log and not used."
     "thalweg.segment.flush.bytes": Int = Is("1048576"), Between(4_096, 67_108_864), Medium, ReadOnly, Used;
         "Bytes of a partition that gather in memory, behind the write-ahead log, before they are written to its segment."
+    "thalweg.segment.direct.min.bytes": Int = Is("60000"), AtLeast(0), Medium, ReadOnly, Used;
+        "Batches of this size or more are written once, directly to their segment, and the write-ahead log takes a reference. 0 sends every batch through the write-ahead log."
     "thalweg.read.cache.bytes": Long = Unset, AtLeast(0), High, ReadOnly, Used;
         "Bytes of segments that all cores together keep after consumers that are behind have read them, beside `thalweg.memory.bytes`. Reads are direct: the host's page cache keeps nothing. Not given: an eighth of the memory that the process may use."
     "thalweg.read.ahead.bytes": Int = Is("1048576"), Between(4_096, 16_777_216), Medium, ReadOnly, Used;

@@ -17,6 +17,7 @@ pub(super) async fn complete_files(log: &LogRef) -> Result<(), StorageError> {
         return Ok(());
     }
     tidy_directory(log).await?;
+    log.borrow_mut().direct.forget_ahead();
     write_fragments(log).await?;
     write_epochs(log).await;
     write_producer_snapshot(log).await;

@@ -16,13 +16,17 @@ use crate::log::{FileKind, LogRef, file_path, parse_file_name};
 
 /// The file, ending where this log believes it to end.
 ///
-/// A crash can leave more in it than the checkpoint knew: that is cut. Less means that it was damaged.
-pub(super) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
+/// A crash can leave more in it than the checkpoint knew: that is cut, unless direct appends rely on it. Less means that it was damaged.
+pub(in crate::log) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
     tidy_directory(log).await?;
-    let (shared, path) = {
+    let (shared, path, is_pinned) = {
         let log = log.borrow();
         let base = log.segments.back().map_or(log.flushed.next_offset, |segment| segment.base_offset);
-        (Rc::clone(&log.shared), file_path(&log.descriptor.dir, base, kind))
+        (
+            Rc::clone(&log.shared),
+            file_path(&log.descriptor.dir, base, kind),
+            kind == FileKind::Log && log.direct.pins(base),
+        )
     };
     let opened = shared.files.open_or_create(shared.disk.as_ref(), &path).await;
     let (file, existed) = opened.map_err(StorageError::io("open", &path))?;
@@ -47,7 +51,7 @@ pub(super) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Result<Rc<
         let problem = format!("the file ends here, {written} bytes were written");
         return Err(StorageError::SegmentDamaged { file: path, position: len, problem });
     }
-    if len > written {
+    if len > written && !is_pinned {
         file.truncate(written).await.map_err(StorageError::io("truncate", &path))?;
     }
     if let Some(active) = active(&mut log.borrow_mut()) {
@@ -67,7 +71,7 @@ fn unprepared_len(log: &LogRef, kind: FileKind) -> Option<u64> {
     (!active.is_prepared(kind)).then(|| active.file(kind).written)
 }
 
-pub(super) async fn write_staged(
+pub(in crate::log) async fn write_staged(
     log: &LogRef,
     kind: FileKind,
     file: &Rc<dyn DiskFile>,
@@ -98,7 +102,11 @@ pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageEr
     for name in &names {
         if !is_known(log, name) {
             let path = dir.join(name);
-            disk.remove_file(&path).await.map_err(StorageError::io("remove", &path))?;
+            match disk.remove_file(&path).await {
+                // Retention deletes beside this.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed.map_err(StorageError::io("remove", &path))?,
+            }
         }
     }
     // Anew each time: a directory of an earlier topic of this name may have been left behind.
@@ -129,6 +137,7 @@ fn is_known(log: &LogRef, name: &Path) -> bool {
     let has_aborts = |base| log.segment_at(base).is_some_and(|segment| segment.content.aborted > 0);
     parse_file_name(name).is_none_or(|(base, kind)| match kind {
         FileKind::TransactionIndex => has_aborts(base),
+        FileKind::Log => is_segment(base) || log.direct.pins(base),
         _ => is_segment(base),
     })
 }

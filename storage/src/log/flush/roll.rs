@@ -58,7 +58,8 @@ impl PartitionLog {
     fn stage_fragment(&self, kind: FileKind) -> Option<crate::log::block_tail::Staged> {
         let active = self.active_segment()?.active.as_ref()?;
         let staged = active.file(kind).stage_fragment(self.shared.disk.as_ref());
-        staged.needs_file().then_some(staged)
+        // Direct appends of replaced entries may have made the file longer.
+        (staged.needs_file() || kind == FileKind::Log).then_some(staged)
     }
 
     /// The files that the active segment has once they are whole: without aborted transactions, no index of them.

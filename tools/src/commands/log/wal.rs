@@ -84,6 +84,14 @@ fn describe(record: &WalRecord) -> String {
         WalRecord::Entry { entry, .. } => {
             format!("entry {} of term {}, {:?}, {} B", entry.index.0, entry.term.0, entry.kind, entry.data.len())
         }
+        WalRecord::Reference { reference, .. } => format!(
+            "entry {} of term {}, Batch, {} B at byte {} of segment {}",
+            reference.index.0,
+            reference.term.0,
+            reference.size_bytes(),
+            reference.position,
+            reference.segment
+        ),
         WalRecord::HardState { state, .. } => {
             format!("hard state: term {}, vote {}, commit {}", state.term.0, state.vote, state.commit.0)
         }

@@ -1,0 +1,139 @@
+//! Direct appends: a large batch is written once, to its place in the active segment, and the write-ahead log gets a reference
+//! (docs/adr/0025).
+//!
+//! Such bytes lie past the segment's logical end until they are committed. A flush then skips the blocks that are there.
+//!
+//! - **Invariant:** a reference is written after its bytes are durable, so a mismatch at recovery is damage, never a torn write.
+//! - **Invariant:** a reference covers only blocks that end within its batch. Later entries never rewrite those.
+//! - **Invariant:** referenced bytes stay until a checkpoint covers the reference, or their entry is durably replaced.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use thalweg_protocol::KafkaOffset;
+
+use super::PartitionLog;
+use crate::types::{RaftIndex, WalSequence};
+use crate::wal::BatchReference;
+
+mod recover;
+mod write;
+
+pub(crate) use self::recover::load_referenced;
+pub(crate) use self::write::{Held, write_direct};
+
+/// Where a log may take direct appends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum DirectAppends {
+    #[default]
+    Never,
+    /// Only on the drive of the core's write-ahead log, where a dead drive takes a batch and its reference together.
+    BesideWal,
+    OnAnyDrive,
+}
+
+/// The direct appends of one log.
+#[derive(Default)]
+pub(crate) struct Direct {
+    pub(crate) allowed: DirectAppends,
+    /// Entries whose records wait in the write-ahead log's queue.
+    pub(crate) held: Vec<Held>,
+    /// Unflushed entries that are in a segment's file, in order.
+    ahead: VecDeque<Ahead>,
+    /// Segments by base offset, each with its last reference that no checkpoint covers.
+    referenced: BTreeMap<KafkaOffset, WalSequence>,
+    /// The last entry that replaced another. Until it is committed, recovery may need the bytes of the replaced one.
+    replacement: RaftIndex,
+    /// The last checkpoint names another directory, and recovery would look there.
+    has_moved: bool,
+    /// Entries whose bytes could not be read back after a start. The tail has zeros in their place, which nobody may be given.
+    unread: BTreeMap<RaftIndex, BatchReference>,
+}
+
+#[derive(Clone, Copy)]
+struct Ahead {
+    index: RaftIndex,
+    segment: KafkaOffset,
+    /// The segment's file is durable and right up to here.
+    file_bytes: u64,
+}
+
+impl Direct {
+    fn note(&mut self, reference: &BatchReference, sequence: WalSequence) {
+        let BatchReference { index, segment, .. } = *reference;
+        self.ahead.push_back(Ahead { index, segment, file_bytes: reference.in_file().end });
+        self.referenced.insert(segment, sequence);
+    }
+
+    fn last_in(&self, segment: KafkaOffset) -> Option<&Ahead> {
+        let after = self.ahead.partition_point(|ahead| ahead.segment <= segment);
+        self.ahead.get(after.checked_sub(1)?).filter(|ahead| ahead.segment == segment)
+    }
+
+    /// Bytes at the start of a segment's file that a flush must not write again.
+    pub(super) fn file_bytes(&self, segment: KafkaOffset) -> u64 {
+        self.last_in(segment).map_or(0, |ahead| ahead.file_bytes)
+    }
+
+    /// Whether a batch rolls the active segment, where direct appends have settled that: settings and clock may say otherwise by now.
+    pub(super) fn rolls(&self, active: KafkaOffset, index: RaftIndex, base_offset: KafkaOffset) -> Option<bool> {
+        if base_offset != active && self.last_in(base_offset).is_some() {
+            return Some(true);
+        }
+        self.last_in(active).is_some_and(|last| index <= last.index).then_some(false)
+    }
+
+    /// Whether a segment's file must be neither cut nor deleted.
+    pub(crate) fn pins(&self, segment: KafkaOffset) -> bool {
+        self.referenced.contains_key(&segment) || self.last_in(segment).is_some()
+    }
+
+    /// Entries from `index` on are replaced.
+    pub(super) fn truncate(&mut self, index: RaftIndex) {
+        self.replacement = index;
+        self.ahead.truncate(self.ahead.partition_point(|ahead| ahead.index < index));
+        self.unread.split_off(&index);
+    }
+
+    pub(super) fn flushed(&mut self, index: RaftIndex) {
+        self.ahead.drain(..self.ahead.partition_point(|ahead| ahead.index <= index));
+    }
+
+    /// A checkpoint has the unflushed entries, and the file is cut to its logical end.
+    pub(super) fn forget_ahead(&mut self) {
+        self.ahead.clear();
+    }
+
+    /// The log went to another directory, with its files up to their logical ends.
+    pub(super) fn moved(&mut self) {
+        self.ahead.clear();
+        self.referenced.clear();
+        self.has_moved = true;
+    }
+
+    /// A durable checkpoint has this log, and covers the write-ahead log up to `covered`.
+    pub(crate) fn checkpointed(&mut self, covered: WalSequence) {
+        self.referenced.retain(|_, last| *last > covered);
+        self.has_moved = false;
+    }
+}
+
+impl PartitionLog {
+    pub fn allow_direct_appends(&mut self, allowed: DirectAppends) {
+        self.direct.allowed = allowed;
+    }
+
+    /// Compacted logs take none: shipping one seals its active segment at the commit index.
+    pub(crate) fn takes_direct_appends(&self) -> bool {
+        let state = &self.disk_state;
+        let is_usable = !(state.removed || state.lost || state.unwritable) && self.direct.unread.is_empty();
+        let stays = state.moving.is_none() && !self.direct.has_moved;
+        let is_compacted = self.config.compact_enabled || self.has_records_before_entries();
+        is_usable && stays && !is_compacted && self.commit >= self.direct.replacement
+    }
+
+    /// Whether the active segment's file has nothing of use past its logical end.
+    pub(super) fn may_seal(&self) -> bool {
+        let direct = &self.direct;
+        direct.ahead.is_empty() && (direct.referenced.is_empty() || self.commit >= direct.replacement)
+    }
+}

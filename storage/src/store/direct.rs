@@ -1,0 +1,130 @@
+//! Direct appends of all logs of a core: which entries are held, and the loop that writes them (`log/direct.rs`).
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::pin::pin;
+
+use futures::StreamExt as _;
+use futures::future::{Either, select};
+use futures::stream::FuturesUnordered;
+
+use super::{Inner, Store};
+use crate::error::StorageError;
+use crate::event::Signal;
+use crate::log::{DirectAppends, Held, LogRef, PartitionLog, write_direct};
+use crate::types::{EntryKind, LogEntry};
+use crate::wal::WalRecord;
+
+/// Logs that are written at the same time.
+const IN_FLIGHT_MAX: usize = 16;
+
+#[derive(Default)]
+pub(super) struct DirectWriter {
+    /// Entries are held only while the loop runs.
+    runs: Cell<bool>,
+    /// Logs with held entries and no write in flight.
+    waiting: RefCell<VecDeque<LogRef>>,
+    pub(super) wanted: Signal,
+    /// Of all batches with a reference, and how many of them the last checkpoint covers.
+    pub(super) written_bytes: Cell<u64>,
+    pub(super) covered_bytes: Cell<u64>,
+}
+
+impl DirectWriter {
+    /// What a recovery would read back now.
+    pub(super) fn uncovered_bytes(&self) -> u64 {
+        self.written_bytes.get() - self.covered_bytes.get()
+    }
+
+    pub(super) fn hold(&self, log: &LogRef, held: Held) {
+        let mut borrowed = log.borrow_mut();
+        if borrowed.direct.held.is_empty() {
+            self.waiting.borrow_mut().push_back(LogRef::clone(log));
+            self.wanted.give();
+        }
+        borrowed.direct.held.push(held);
+    }
+}
+
+impl Store {
+    /// Writes held entries until the store closes; part of [`Store::run`].
+    ///
+    /// # Errors
+    /// When a sync fails.
+    pub async fn run_direct_appends(&self) -> Result<(), StorageError> {
+        let (inner, writer) = (&self.inner, &self.inner.direct);
+        let _running = Running::begin(inner);
+        let mut writes = FuturesUnordered::new();
+        while !inner.closing.get() || !writes.is_empty() {
+            let waiting = std::iter::from_fn(|| writer.waiting.borrow_mut().pop_front());
+            writes.extend(waiting.take(IN_FLIGHT_MAX - writes.len()).map(|log| inner.write_held(log)));
+            if writes.is_empty() {
+                writer.wanted.wait().await;
+            } else if let Either::Left((Some(written), _)) = select(writes.next(), pin!(writer.wanted.wait())).await {
+                written?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Bytes of batches that were written once, directly to their segments.
+    pub fn direct_bytes(&self) -> u64 {
+        self.inner.direct.written_bytes.get()
+    }
+}
+
+impl Inner {
+    pub(super) fn goes_direct(&self, log: &PartitionLog, entry: &LogEntry) -> bool {
+        let is_large = self.config.direct_min_bytes.is_some_and(|min_bytes| entry.data.len() >= min_bytes);
+        if !is_large || entry.kind != EntryKind::Batch || !self.direct.runs.get() {
+            return false;
+        }
+        let is_allowed = match log.direct.allowed {
+            DirectAppends::Never => false,
+            DirectAppends::BesideWal => {
+                log.descriptor.dir.parent().is_some_and(|it| self.config.wal.dir.starts_with(it))
+            }
+            DirectAppends::OnAnyDrive => true,
+        };
+        // Where checkpoints fall behind, the write-ahead log fills and holds producers back.
+        is_allowed && log.takes_direct_appends() && self.direct.uncovered_bytes() < self.wal.capacity_bytes()
+    }
+
+    /// One write for all that a log has held so far.
+    async fn write_held(&self, log: LogRef) -> Result<(), StorageError> {
+        let (group, held) = (log.borrow().group(), log.borrow().direct.held.clone());
+        let references = write_direct(&log, &held).await.unwrap_or_else(|error| {
+            // The next flush meets the same error, and knows what it means.
+            tracing::debug!(%group, %error, "a direct append failed; the write-ahead log takes the batches");
+            Vec::new()
+        });
+        self.shared.check_trust()?;
+        for (sequence, reference) in references {
+            self.direct.written_bytes.update(|bytes| bytes + reference.size_bytes() as u64);
+            self.wal.replace_held(sequence, &WalRecord::Reference { group, reference });
+        }
+        self.wal.release(held.iter().map(|held| held.sequence));
+        log.borrow_mut().direct.held.drain(..held.len());
+        if !log.borrow().direct.held.is_empty() {
+            self.direct.waiting.borrow_mut().push_back(log);
+        }
+        Ok(())
+    }
+}
+
+/// However the loop ends, no record stays held.
+struct Running<'a>(&'a Inner);
+
+impl<'a> Running<'a> {
+    fn begin(inner: &'a Inner) -> Self {
+        inner.direct.runs.set(true);
+        Self(inner)
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.direct.runs.set(false);
+        self.0.wal.release_all();
+    }
+}

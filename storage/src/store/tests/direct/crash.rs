@@ -1,0 +1,131 @@
+//! Direct appends beside all that cuts, moves or deletes a segment's file, with crashes between any two operations of the disk.
+//! Recovery must find no damage, every durable entry, and only entries that were written.
+
+use std::collections::BTreeMap;
+
+use thalweg_protocol::records::BatchHeader;
+
+use super::*;
+
+struct Model {
+    random: SimRandom,
+    /// Rises with each start and each conflict, so that index and term name an entry.
+    term: u64,
+    committed: u64,
+    written: BTreeMap<(RaftIndex, Term), LogEntry>,
+    /// The log, with each entry's record.
+    entries: Vec<(WalSequence, LogEntry)>,
+}
+
+fn next_offset(entry: &LogEntry) -> KafkaOffset {
+    BatchHeader::parse(&entry.data).unwrap().next_offset()
+}
+
+impl Model {
+    fn durable(&self, store: &Store) -> usize {
+        self.entries.partition_point(|(sequence, _)| *sequence <= store.wal().durable())
+    }
+
+    fn append(&mut self, store: &Store) {
+        let base = self.entries.last().map_or(KafkaOffset::ZERO, |(_, entry)| next_offset(entry));
+        let len_max = if self.random.one_in(4) { 500 } else { 12_000 };
+        let (index, len) = (RaftIndex(self.entries.len() as u64 + 1), self.random.below(len_max) as usize);
+        let entry = batch_at(index, base, self.term, 1, len);
+        self.written.insert((index, entry.term), entry.clone());
+        self.entries.push((store.persist_entry(GROUP, entry.clone()), entry));
+        store.wal().flush();
+    }
+
+    fn next_term(&mut self, store: &Store, commit: RaftIndex) {
+        self.term += 1;
+        store.persist_hard_state(GROUP, HardState { term: Term(self.term), vote: 1, commit });
+    }
+
+    fn log_config(&mut self) -> LogConfig {
+        let retention_bytes = if self.random.one_in(3) { 20_000 } else { -1 };
+        LogConfig { segment_bytes: 20_000 + self.random.below(100_000), retention_bytes, ..log_config() }
+    }
+
+    fn step(&mut self, running: &mut Running, log: &LogRef) {
+        let (store, commit) = (running.store.clone(), log.borrow().commit_index());
+        match self.random.below(60) {
+            0..25 => self.append(&store),
+            25..45 => {
+                let reach = (self.durable(&store) as u64).saturating_sub(self.random.below(3));
+                log.borrow_mut().commit(RaftIndex(reach));
+            }
+            45..49 => {
+                self.next_term(&store, commit);
+                self.entries.truncate((commit.0 + self.random.below(3)) as usize);
+                self.append(&store);
+            }
+            49..52 => log.borrow_mut().set_config(self.log_config()),
+            52 => {
+                let start = log.borrow().high_watermark();
+                store.persist_log_start(GROUP, start).unwrap();
+            }
+            53..56 => running.begin(0, async move { store.check_retention(NOW).await.unwrap() }),
+            56 => running.begin(0, async move { store.checkpoint().await.unwrap() }),
+            57 => {
+                let dir = if self.random.one_in(2) { "/data" } else { "/more" };
+                if let MoveAsked::Begun(token) = store.ask_move(GROUP, Path::new(dir)) {
+                    running.begin(0, async move { store.carry_out_move(GROUP, token).await.map(drop).unwrap() });
+                }
+            }
+            _ => running.begin(0, async move { store.ship(GROUP).await.map(drop).unwrap() }),
+        }
+        running.begin(self.random.below(20), async {});
+    }
+
+    /// `entries` has the durable ones. Takes over what else was recovered.
+    fn check_recovered(&mut self, running: &mut Running, log: &LogRef) {
+        assert!(running.store.damaged().is_empty(), "{:?}", running.store.damaged());
+        let (first, last) = (log.borrow().first_index(), log.borrow().last_index());
+        assert!(last.0 >= self.entries.len() as u64, "the log ends at {last}");
+        for index in (self.entries.len() as u64 + 1..=last.0).map(RaftIndex) {
+            let term = log.borrow().term_at(index).unwrap();
+            self.entries.push((WalSequence::ZERO, self.written[&(index, term)].clone()));
+        }
+        self.entries.iter_mut().for_each(|(sequence, _)| *sequence = WalSequence::ZERO);
+        let found = running.run(crate::log::read_entries(log, first, last.next(), usize::MAX)).unwrap();
+        let expected = self.entries.iter().skip(first.previous().0 as usize).map(|(_, entry)| entry);
+        assert!(found.iter().eq(expected), "entries {first} to {last}");
+    }
+}
+
+/// Gives the bytes of direct appends that recoveries read back.
+fn simulate(seed: u64) -> u64 {
+    let sim = SimDisk::new(seed);
+    let mut model =
+        Model { random: SimRandom::new(!seed), term: 0, committed: 0, written: BTreeMap::new(), entries: Vec::new() };
+    let mut recovered_bytes = 0;
+    for _ in 0..8 {
+        let write_delay_polls_max = model.random.below(12);
+        sim.set_faults(SimFaults { write_delay_polls_max, one_at_a_time: true, ..SimFaults::default() });
+        let mut running =
+            Running::try_open(&sim, StoreConfig { log_config: model.log_config(), ..direct_config() }).unwrap();
+        let log = running.store.log(GROUP).unwrap_or_else(|| running.create(1));
+        log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
+        recovered_bytes += running.store.direct_bytes();
+        let commit = RaftIndex(model.committed);
+        model.check_recovered(&mut running, &log);
+        log.borrow_mut().commit(commit);
+        model.next_term(&running.store, commit);
+        for _ in 0..model.random.below(80) {
+            model.step(&mut running, &log);
+        }
+        assert!(running.store.damaged().is_empty(), "{:?}", running.store.damaged());
+        model.committed = log.borrow().commit_index().0;
+        model.entries.truncate(model.durable(&running.store));
+        drop(running);
+        if model.random.one_in(2) { sim.power_cut() } else { sim.kill() }
+    }
+    recovered_bytes
+}
+
+#[test]
+fn recovery_finds_what_was_durable() {
+    let seeds = std::env::var("DIRECT_SEEDS").map_or(300, |count| count.parse().unwrap());
+    let recovered_bytes: u64 = (0..seeds).inspect(|seed| println!("seed {seed}")).map(simulate).sum();
+    assert!(recovered_bytes > seeds * 50_000, "only {recovered_bytes} bytes were read back from segments");
+}
