@@ -123,6 +123,7 @@ pub struct Metrics {
     /// What clients asked for that no access rule allows them.
     pub requests_denied: Counter,
     pub connections_moved: Counter,
+    pub migrations: Counter,
     /// Clients that proved by SASL who they are, again or for the first time, and those that could not.
     pub authentications: Counter,
     pub authentications_failed: Counter,
@@ -157,6 +158,7 @@ impl Metrics {
             connections_refused: Counter::default(),
             requests_denied: Counter::default(),
             connections_moved: Counter::default(),
+            migrations: Counter::default(),
             authentications: Counter::default(),
             authentications_failed: Counter::default(),
             dead_letters: Counter::default(),
@@ -191,6 +193,7 @@ impl Metrics {
                 &self.connections_throttled,
             ),
             ("connections_moved_total", "Moves of connections to the core they ask", &self.connections_moved),
+            ("migrations_total", "Migrations of replicas from a busy core to an idle one", &self.migrations),
             ("authentications_total", "Clients authenticated by SASL", &self.authentications),
             ("authentications_failed_total", "Clients that failed to authenticate", &self.authentications_failed),
             ("dead_letters_total", "Records written to dead-letter queues of share groups", &self.dead_letters),

@@ -22,6 +22,7 @@ mod lost_majority;
 mod maintenance;
 mod members;
 mod metadata;
+mod migration;
 pub mod min_in_sync;
 mod quorum;
 mod reassign;

@@ -27,8 +27,10 @@ mod cores;
 mod damage;
 mod deleter;
 mod direct;
+mod migrate;
 mod move_log;
 mod open;
+mod owners;
 mod rehome;
 mod retention;
 mod returned;
@@ -41,9 +43,11 @@ mod tests;
 pub use self::checkpoint_file::{CheckpointHead, inspect_checkpoint};
 pub use self::compaction::CompactionStats;
 pub use self::cores::{BEGIN_ANEW, LostCores};
+pub use self::migrate::ParkedLog;
 pub use self::move_log::MoveAsked;
 use self::move_log::UnfinishedMove;
 pub use self::open::RecoveredGroup;
+pub use self::owners::Owners;
 pub use self::rehome::{Lost, missing_cores, rehome};
 pub use self::returned::{forget_returned, put_aside, want_returned, with_returned};
 pub use self::scrub::ScrubBudget;
@@ -144,6 +148,9 @@ struct Inner {
     shared: Rc<CoreShared>,
     wal: Wal,
     logs: RefCell<GroupMap<LogRef>>,
+    /// Logs on their way to or from another core.
+    parked: RefCell<GroupMap<migrate::Parked>>,
+    owners_at_start: Owners,
     /// One checkpoint at a time.
     checkpointing: Gate,
     direct: DirectWriter,
@@ -181,6 +188,10 @@ const FILL_CHECK_BYTES: usize = 256 << 10;
 impl Store {
     pub fn wal(&self) -> &Wal {
         &self.inner.wal
+    }
+
+    pub fn owners_at_start(&self) -> &Owners {
+        &self.inner.owners_at_start
     }
 
     pub fn log(&self, group: GroupId) -> Option<LogRef> {
@@ -332,7 +343,7 @@ impl Store {
         descriptor: LogDescriptor,
         config: LogConfig,
     ) -> Result<LogRef, StorageError> {
-        assert!(self.log(group).is_none(), "group {group} exists");
+        assert!(self.log(group).is_none() && !self.inner.parked.borrow().contains_key(&group), "group {group} exists");
         // A deleted topic of the same name may still have its directory here.
         self.finish_removals().await?;
         let dir = descriptor.dir.clone();

@@ -69,6 +69,8 @@ pub struct Config {
     pub cores: usize,
     pub cpu_pin: bool,
     pub cpu_poll: Duration,
+    pub migration_interval: Option<Duration>,
+    pub migration_busy_percent: u64,
     pub memory_bytes: usize,
     pub state_memory_bytes: usize,
     pub read_cache_bytes: usize,

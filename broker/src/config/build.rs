@@ -47,6 +47,8 @@ impl Config {
             admin_listener: from.host_port("thalweg.admin.listener")?,
             cores: from.cores(&machine)?,
             cpu_pin: from.boolean("thalweg.cpu.pin")?,
+            migration_interval: Some(from.millis("thalweg.migration.interval.ms")?).filter(|time| !time.is_zero()),
+            migration_busy_percent: from.size("thalweg.migration.busy.percent")? as u64,
             cpu_poll: Duration::from_micros(from.size("thalweg.cpu.poll.us")? as u64),
             memory_bytes: from.memory_bytes(&machine)?,
             state_memory_bytes: from.state_memory_bytes(&machine)?,

@@ -74,6 +74,9 @@ pub enum Command {
         /// Group `g` was on core `g % cores`.
         cores: usize,
         lost: Vec<usize>,
+        /// The exceptions: group and core.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        migrated: Vec<(u64, usize)>,
     },
     /// Most replicas of a partition are lost: this one goes on without them. Nothing happens if the target is another one by now.
     KeepReplica {

@@ -81,6 +81,11 @@ pub fn start(context: Context, body: Bytes) -> Starting {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let transactional_id = request.transactional_id.clone();
     let Plan { mut response, mut items, is_transactional, recompression } = plan(&context, request, body.len());
+    if let Some(group) = context.core.migrations.under_way()
+        && items.iter().flat_map(|(_, items)| items).any(|item| item.group == group)
+    {
+        return Starting::Ordering(start_after_migration(context, body).boxed_local());
+    }
     let refused = if (-1..=1).contains(&acks) {
         produce_transactional::check(&context, transactional_id.as_ref(), is_transactional, &items).err()
     } else {
@@ -106,6 +111,15 @@ pub fn start(context: Context, body: Bytes) -> Starting {
     };
     let ordering = prepared.map(move |(context, response, items)| append(context, acks, timeout, response, items));
     Starting::Ordering(ordering.boxed_local())
+}
+
+/// A partition of the request is on its way to another core.
+async fn start_after_migration(context: Context, body: Bytes) -> Pending {
+    context.core.migrations.await_end().await;
+    match start(context, body) {
+        Starting::Ordered(answer) => answer,
+        Starting::Ordering(ordering) => ordering.await,
+    }
 }
 
 /// Hands each owner its part before returning.

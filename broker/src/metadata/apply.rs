@@ -32,9 +32,10 @@ impl ClusterImage {
             Command::OweVote { node_id, is_owed } => {
                 self.change_broker(node_id, |broker| broker.is_owed_vote = is_owed)
             }
-            Command::LoseCores { node_id, directory_id, cores, lost } => {
+            Command::LoseCores { node_id, directory_id, cores, lost, migrated } => {
+                let migrated: BTreeMap<u64, usize> = migrated.into_iter().collect();
                 self.lose_cores(node_id, directory_id, |group| {
-                    lost.iter().any(|core| *core as u64 == group.0 % cores.max(1) as u64)
+                    lost.contains(migrated.get(&group.0).unwrap_or(&((group.0 % cores.max(1) as u64) as usize)))
                 })
             }
             Command::UnregisterBroker { node_id } if self.replica_count(node_id) > 0 => {
@@ -397,7 +398,13 @@ mod tests {
             register(&mut image, 0, seated);
             create(&mut image, vec![vec![0, 1, 2]; 4]).unwrap();
             register(&mut image, 0, registered);
-            let lose = Command::LoseCores { node_id: 0, directory_id: new, cores: 2, lost: vec![1] };
+            let lose = Command::LoseCores {
+                node_id: 0,
+                directory_id: new,
+                cores: 2,
+                lost: vec![1],
+                migrated: vec![(1, 0), (2, 1)],
+            };
             image.apply(lose.clone()).unwrap();
             // Whoever does not hear that it was heard says it again.
             image.apply(lose).unwrap();
@@ -407,7 +414,7 @@ mod tests {
                     image.topic("t").unwrap().partition(PartitionIndex(partition)).unwrap().clone()
                 };
                 let before = info(&image);
-                let is_lost = before.group.0 % 2 == 1;
+                let is_lost = [2, 3].contains(&before.group.0);
                 assert_eq!(image.is_lost(&before, NodeId(0)), is_lost, "{before:?}");
                 assert!(!image.is_lost(&before, NodeId(1)), "{before:?}");
                 if !is_lost {

@@ -74,6 +74,8 @@ pub struct Partition {
     watchers: Vec<Weak<Signal>>,
     /// Bytes that clients wrote and read here, and in how many requests.
     traffic: (u64, u64),
+    /// See [`Self::take_work`].
+    work: u64,
     /// Producers whose transactions are about to begin here.
     verifications: verification::Verifications,
     /// New producers whose first batch has to come again.
@@ -128,6 +130,7 @@ impl Partition {
             written_acks: VecDeque::new(),
             watchers: Vec::new(),
             traffic: (0, 0),
+            work: 0,
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
         }))
@@ -250,6 +253,23 @@ impl Partition {
     pub(crate) fn note_traffic(&mut self, bytes: usize) {
         let (all, requests) = self.traffic;
         self.traffic = (all + bytes as u64, requests + 1);
+        self.note_work(bytes);
+    }
+
+    fn note_work(&mut self, bytes: usize) {
+        /// A batch or a read costs about as much CPU as so many of its bytes.
+        const OVERHEAD_BYTES: u64 = 16 << 10;
+        self.work += bytes as u64 + OVERHEAD_BYTES;
+    }
+
+    /// What this replica cost its core since the last call, as leader or follower, in bytes.
+    pub(crate) fn take_work(&mut self) -> u64 {
+        std::mem::take(&mut self.work)
+    }
+
+    pub(crate) fn has_uncommitted(&self) -> bool {
+        let log = self.log.borrow();
+        log.commit_index() < log.last_index()
     }
 
     /// Bytes and requests since this replica was opened.

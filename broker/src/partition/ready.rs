@@ -80,6 +80,7 @@ pub fn act(driver: &impl Driver, ready: GroupReady) {
         // A leader put its own proposals into the log when it made them; of what Raft adds by itself it hears here.
         let held = log.as_ref().is_some_and(|log| log.borrow().term_at(entry.index) == Some(entry.term));
         if !held {
+            partition.iter().for_each(|partition| partition.borrow_mut().note_work(entry.data.len()));
             store.persist_entry(group, entry);
         }
     }

@@ -73,6 +73,8 @@ struct Inner {
     lanes: RefCell<BTreeMap<(NodeId, usize), Running>>,
     /// How many cores the others have, where they have said it.
     cores: RefCell<HashMap<NodeId, usize>>,
+    /// Replicas of this core's groups that have migrated on their nodes, with the cores that their messages came from.
+    migrated: RefCell<BTreeMap<(GroupId, NodeId), usize>>,
     /// Who is up, as this core was told.
     up: RefCell<HashMap<NodeId, Life>>,
     /// And who is known not to be.
@@ -121,6 +123,7 @@ impl Peers {
                 me,
                 lanes: RefCell::default(),
                 cores: RefCell::default(),
+                migrated: RefCell::default(),
                 up: RefCell::default(),
                 down: RefCell::default(),
                 unreachable: RefCell::default(),
@@ -152,7 +155,23 @@ impl Peers {
     /// on what is not its own.
     fn owner_at(&self, node: NodeId, group: GroupId) -> usize {
         let cores = self.inner.cores.borrow().get(&node).copied().unwrap_or(1);
-        usize::try_from(group.0 % cores as u64).unwrap_or(0)
+        self.owner_among(node, group, cores)
+    }
+
+    fn owner_among(&self, node: NodeId, group: GroupId, cores: usize) -> usize {
+        let migrated = self.inner.migrated.borrow().get(&(group, node)).copied();
+        migrated.filter(|core| *core < cores).unwrap_or(CoreId::of(group, cores).0)
+    }
+
+    /// A message of the group came from this core of another node: answers go there.
+    fn heard_from(&self, node: NodeId, group: GroupId, core: usize) {
+        if self.owner_at(node, group) != core && self.inner.cores.borrow().contains_key(&node) {
+            self.inner.migrated.borrow_mut().insert((group, node), core);
+        }
+    }
+
+    pub(crate) fn forget_group(&self, group: GroupId) {
+        self.inner.migrated.borrow_mut().retain(|(of, _), _| *of != group);
     }
 
     /// The end of a turn: every lane that has something begins to write.
@@ -168,7 +187,7 @@ impl Peers {
         if !broken.is_empty() {
             let groups = groups();
             for (node, core, cores) in broken {
-                let over_it = groups.iter().filter(|group| group.0 % cores as u64 == core as u64);
+                let over_it = groups.iter().filter(|group| self.owner_among(node, **group, cores) == core);
                 unreachable.extend(over_it.map(|group| (*group, raft_id(node))));
             }
         }

@@ -167,7 +167,7 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
         }
         // Those who voted before the metadata went on without them are not heard, nor is anybody by them.
         if group != GROUP || core.shared.generations.is_shared_with(caller.facts.generation) {
-            take_message(core, group, message)?;
+            take_message(core, caller, group, message)?;
         }
         if number % MESSAGES_BEFORE_YIELD == MESSAGES_BEFORE_YIELD - 1 {
             yield_now().await;
@@ -176,15 +176,22 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
     Ok(())
 }
 
-fn take_message(core: &Rc<Core>, group: GroupId, message: PeerMessage) -> Result<(), Closed> {
+fn take_message(core: &Rc<Core>, caller: &Caller, group: GroupId, message: PeerMessage) -> Result<(), Closed> {
+    let (sender, lane) = (caller.facts.id(), caller.lane);
+    let step = move |core: &Rc<Core>, message| {
+        if let Some((from_core, _)) = lane.filter(|_| core.partition(group).is_some()) {
+            core.peers.heard_from(sender, group, from_core);
+        }
+        is_in_order(core.peer_message(group, message))
+    };
     let owner = core.owner(group);
     if owner == core.id {
-        return is_in_order(core.peer_message(group, message)).map_err(Closed::Raft);
+        return step(core, message).map_err(Closed::Raft);
     }
-    // The other node did not know how many cores this one has.
+    // The other node did not know how many cores this one has, or that the replica has migrated.
     let (here, node) = (core.id, message.from);
     core.tell(owner, move |core| {
-        if let Err(error) = is_in_order(core.peer_message(group, message)) {
+        if let Err(error) = step(&core, message) {
             tracing::warn!(%group, %error, "closing the connections of a node: a Raft message makes no sense");
             core.tell(here, move |core| core.peers.inner.callers.cut_node(node));
         }

@@ -50,7 +50,7 @@ impl CoreId {
     /// The core that accepts connections and owns group 0.
     pub const FIRST: Self = Self(0);
 
-    /// The core that owns a group on this node.
+    /// The core that owns a group on this node, unless it has migrated: see [`Core::owner`].
     pub fn of(group: GroupId, cores: usize) -> Self {
         Self((group.0 % cores as u64) as usize)
     }
@@ -148,6 +148,7 @@ pub struct Core {
     pub decoded_memory: Budget,
     /// Bytes of answers to fetches that were not taken by their clients yet.
     pub fetch_memory: FetchMemory,
+    pub(crate) migrations: super::migration::Migrations,
     pub(crate) mesh: Mesh,
     /// What runs for the whole life of this core, and may append to its log.
     pub(crate) background: RefCell<Vec<Task<()>>>,
@@ -202,7 +203,7 @@ impl Core {
     }
 
     pub fn owner(&self, group: GroupId) -> CoreId {
-        CoreId::of(group, self.shared.cores)
+        CoreId(self.migrations.owners.borrow().of(group, self.shared.cores))
     }
 
     /// The settings that hold now.

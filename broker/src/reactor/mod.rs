@@ -15,6 +15,7 @@ mod hand_over;
 mod markers;
 mod members;
 mod mesh;
+mod migration;
 mod moves;
 mod producer_ids;
 mod reconcile;

@@ -59,6 +59,7 @@ impl Core {
         let mut seen = 0;
         loop {
             seen = self.adopted.wait(seen).await;
+            let _turn = self.migrations.turn.take(1).await;
             let image = self.image();
             self.reconcile(&done, &image).await;
             self.settled_version.set(image.version);
@@ -305,6 +306,7 @@ impl Core {
     /// Ends a replica's part in its group; its log stays.
     pub(crate) fn close_group(self: &Rc<Self>, group: GroupId) {
         self.drop_shards(group);
+        self.peers.forget_group(group);
         self.raft.borrow_mut().close(group);
         // Its number counts anew if it is opened again.
         self.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);

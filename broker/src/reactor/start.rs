@@ -154,6 +154,7 @@ fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core 
     let raft = MultiRaft::new(config.raft_config(id.0));
     Core {
         id,
+        migrations: super::migration::Migrations::new(store.owners_at_start().clone()),
         store,
         image: RefCell::new(Arc::new(ClusterImage::default())),
         live_config: RefCell::new(Arc::new(config.clone())),
@@ -260,6 +261,7 @@ impl Core {
             self.in_background(Rc::clone(self).run_owed_votes());
             self.in_background(Rc::clone(self).run_unclean_elections());
             self.in_background(Rc::clone(self).run_balancer());
+            self.in_background(Rc::clone(self).run_migrations());
             self.in_background(Rc::clone(self).run_metadata_watch());
         }
         self.in_background(Rc::clone(self).run_member_changes());
@@ -403,13 +405,15 @@ impl Core {
     /// are taken into their groups anew, as their node has another directory.
     async fn introduce(self: &Rc<Self>, register: Command) -> Result<u64, ControllerError> {
         let mut commands = vec![register];
-        if let Some(LostCores { of, lost }) = &self.shared.lost_cores {
+        if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {
             let (_, version) = self.command(vec![Command::nothing()]).await?;
             self.await_metadata(version).await;
             let level = self.controller.as_ref().map(|controller| controller.image().level);
             if level >= Some(ClusterLevel::FULL_NODES) {
                 let (node_id, directory_id) = (self.shared.config.node_id.0, self.shared.directory_id);
-                commands.insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone() });
+                let migrated = migrated.iter().map(|(group, core)| (group.0, *core)).collect();
+                commands
+                    .insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone(), migrated });
             }
         }
         self.command(commands).await.map(|(_, version)| version)

@@ -64,6 +64,11 @@ impl PartitionLog {
         log.writing = self.writing.clone();
         log.direct.allowed = self.direct.allowed;
         log.disk_state.incomplete = true;
+        self.end();
+    }
+
+    /// Nothing is read or written through this log any more. Its files stay.
+    pub(crate) fn end(&mut self) {
         self.disk_state.removed = true;
         // Whoever waits for the disk to read the old one must leave nothing of it in the caches.
         self.segments.iter().for_each(|segment| segment.identity.retire(Files::Over));

@@ -28,6 +28,10 @@ impl Damages {
         self.by_group.borrow_mut().remove(&group);
     }
 
+    pub(crate) fn has(&self, group: GroupId) -> bool {
+        self.by_group.borrow().contains_key(&group)
+    }
+
     pub(crate) fn all(&self) -> Vec<(GroupId, StorageError)> {
         self.by_group.borrow().iter().map(|(group, error)| (*group, error.clone())).collect()
     }

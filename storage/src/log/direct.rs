@@ -110,6 +110,12 @@ impl Direct {
         self.has_moved = true;
     }
 
+    /// For a log that goes on from this one's state. Held entries stay with their writer.
+    pub(crate) fn hand_on(&mut self) -> Self {
+        let held = std::mem::take(&mut self.held);
+        std::mem::replace(self, Self { held, ..Self::default() })
+    }
+
     /// A durable checkpoint has this log, and covers the write-ahead log up to `covered`.
     pub(crate) fn checkpointed(&mut self, covered: WalSequence) {
         self.referenced.retain(|_, last| *last > covered);
@@ -124,11 +130,16 @@ impl PartitionLog {
 
     /// Compacted logs take none: shipping one seals its active segment at the commit index.
     pub(crate) fn takes_direct_appends(&self) -> bool {
+        self.is_append_only() && self.commit >= self.direct.replacement
+    }
+
+    /// Whether the log is usable, stays in its directory, and is not compacted.
+    pub(crate) fn is_append_only(&self) -> bool {
         let state = &self.disk_state;
         let is_usable = !(state.removed || state.lost || state.unwritable) && self.direct.unread.is_empty();
         let stays = state.moving.is_none() && !self.direct.has_moved;
         let is_compacted = self.config.compact_enabled || self.has_records_before_entries();
-        is_usable && stays && !is_compacted && self.commit >= self.direct.replacement
+        is_usable && stays && !is_compacted
     }
 
     /// Whether the active segment's file has nothing of use past its logical end.

@@ -80,7 +80,7 @@ pub(crate) use self::compact::plan::Cleanable;
 pub(crate) use self::compact::{Pace, Swaps, compact, settle_swaps};
 pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
-pub(crate) use self::direct::{Held, load_referenced, write_direct};
+pub(crate) use self::direct::{Direct, Held, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
 pub(crate) use self::flush::{sync_files, write_committed_so_far};
 pub(crate) use self::members::Members;
@@ -132,7 +132,7 @@ pub struct PartitionLog {
     /// One flush, roll or deletion at a time.
     pub(crate) writing: Gate,
     pub(crate) disk_state: DiskState,
-    pub(crate) direct: direct::Direct,
+    pub(crate) direct: Direct,
     compaction: compact::CompactionState,
     /// Held by whoever ships this log's segments to a replica.
     shipped: Rc<()>,
@@ -174,7 +174,7 @@ impl PartitionLog {
             flushable_bytes: 0,
             writing: Gate::default(),
             disk_state: DiskState::default(),
-            direct: direct::Direct::default(),
+            direct: Direct::default(),
             compaction: compact::CompactionState::default(),
             shipped: Rc::default(),
         }

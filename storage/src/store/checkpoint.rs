@@ -27,17 +27,27 @@ impl Store {
     /// # Errors
     /// When the disk fails. A full disk is not an error: the write-ahead log is then kept, see [`Store::is_disk_full`].
     pub async fn checkpoint(&self) -> Result<(), StorageError> {
-        match self.inner.checkpoint().await {
-            Err(error) if error.is_disk_full() => {
-                self.inner.note_error(&error);
-                Ok(())
-            }
-            result => result,
-        }
+        self.inner.try_checkpoint().await.map(|_| ())
+    }
+
+    /// The same, after which recovery knows nothing of the logs that were removed or have migrated. False on a full disk.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn checkpoint_removals(&self) -> Result<bool, StorageError> {
+        self.inner.wait_durable(self.inner.wal.last_appended()).await?;
+        self.inner.try_checkpoint().await
     }
 }
 
 impl Inner {
+    /// False on a full disk.
+    pub(super) async fn try_checkpoint(&self) -> Result<bool, StorageError> {
+        let taken = self.checkpoint().await;
+        let is_durable = taken.is_ok();
+        self.tolerate_full_disk(taken).map(|()| is_durable)
+    }
+
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
         let _passage = self.checkpointing.pass().await;
         // Not what was appended last: a full write-ahead log can write nothing before this checkpoint frees it.
@@ -45,6 +55,7 @@ impl Inner {
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
         let draft = RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), swaps: Vec::new() });
+        self.parked.borrow().values().for_each(|parked| draft.borrow_mut().file.add_encoded(&parked.state.0));
         add_all(&draft, &logs).await?;
         add_all(&draft, &self.deleter.pending()).await?;
         let Draft { file, swaps } = draft.into_inner();

@@ -47,6 +47,15 @@ impl CheckpointWriter {
 
     pub(super) fn add(&mut self, log: &PartitionLog) {
         log.encode_state(&mut self.out);
+        self.count_group();
+    }
+
+    pub(super) fn add_encoded(&mut self, state: &[u8]) {
+        self.out.put_slice(state);
+        self.count_group();
+    }
+
+    fn count_group(&mut self) {
         if let Some(field) = self.out.get_mut(GROUPS_AT..GROUPS_AT + 4)
             && let Some(count) = field.first_chunk_mut::<4>()
         {

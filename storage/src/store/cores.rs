@@ -1,13 +1,16 @@
 //! Which cores have their state in the directories of `log.dirs`, and whether one is missing.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use super::Owners;
 use crate::error::StorageError;
 use crate::io::Disk;
+use crate::types::GroupId;
 
 /// Beside the cores' directories, on every drive: how many cores there are. What a core knew must not be missing unnoticed.
 const COUNT: &str = "cores";
@@ -19,9 +22,10 @@ pub const BEGIN_ANEW: &str =
 /// Cores whose write-ahead logs are in no directory: what their groups promised is forgotten.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LostCores {
-    /// Group `g` was on core `g % of`.
+    /// Group `g` was on core `g % of`, unless it had migrated.
     pub of: usize,
     pub lost: Vec<usize>,
+    pub migrated: BTreeMap<GroupId, usize>,
 }
 
 impl fmt::Display for LostCores {
@@ -71,7 +75,8 @@ pub(super) async fn find_missing(
             // A directory that was out of use for a while may have an old number.
             return Ok(None);
         }
-        let before = missing.get_or_insert(LostCores { of, lost }).of;
+        let migrated = Owners::read(disk, log_dirs).await?.migrated;
+        let before = missing.get_or_insert(LostCores { of, lost, migrated }).of;
         if before != of {
             // Which groups were on the lost ones cannot be known.
             let problem =

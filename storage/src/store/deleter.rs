@@ -267,9 +267,9 @@ impl Deleter {
             for name in names {
                 let text = name.to_str().unwrap_or_default();
                 let unfinished = UnfinishedMove::parse(log_dir, text);
-                let core = unfinished.as_ref().map_or(0, |it| it.group.0 % inner.config.cores.max(1) as u64);
+                let core = unfinished.as_ref().map_or(0, |it| inner.owners_at_start.of(it.group, inner.config.cores));
                 let is_leftover = text.ends_with("-delete") || text.ends_with(FUTURE_SUFFIX);
-                if is_leftover && core == inner.config.core as u64 {
+                if is_leftover && core == inner.config.core {
                     self.doom(inner, log_dir.join(&name), true, 0);
                     inner.unfinished_moves.borrow_mut().extend(unfinished);
                 }

@@ -13,8 +13,9 @@ use super::checkpoint_file::{self, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
 use super::direct::DirectWriter;
+use super::owners::{self, Owners};
 use super::scrub::Scrubber;
-use super::{Inner, Store, StoreConfig};
+use super::{BEGIN_ANEW, Inner, Store, StoreConfig};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
@@ -42,7 +43,10 @@ impl Store {
         let from = replay.load_checkpoint(&config).await?;
         let wal =
             Wal::open(Rc::clone(&shared.disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
+        let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
+        replay.forget_migrated(&owners, config.core);
         let replayed = replay.finish(&config)?;
+        check_owned(&replayed, &owners, &config)?;
         let direct = DirectWriter::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
         let now = shared.now();
@@ -60,6 +64,8 @@ impl Store {
             shared,
             wal,
             logs: RefCell::new(replayed.logs),
+            parked: RefCell::default(),
+            owners_at_start: owners,
             checkpointing: Gate::default(),
             direct,
             deleter: Deleter::default(),
@@ -81,7 +87,7 @@ impl Store {
     }
 }
 
-fn recovered(log: LogRef) -> RecoveredGroup {
+pub(super) fn recovered(log: LogRef) -> RecoveredGroup {
     let held = log.borrow();
     let (group, hard_state) = (held.group(), held.hard_state());
     let descriptor = held.descriptor().as_ref().clone();
@@ -291,6 +297,12 @@ impl Replay {
         }
     }
 
+    /// Groups that another core owns now: their files are that core's.
+    pub(super) fn forget_migrated(&mut self, owners: &Owners, core: usize) {
+        self.logs.retain(|group, _| !owners.is_elsewhere(*group, core));
+        self.failed.retain(|group, _| !owners.is_elsewhere(*group, core));
+    }
+
     /// What was known to be committed is so again; the rest is for Raft to say.
     pub(super) fn finish(self, config: &StoreConfig) -> Result<Replayed, StorageError> {
         if let Some((group, problem)) = self.failed.into_iter().next() {
@@ -315,6 +327,15 @@ impl Replay {
         let removed = self.removed.into_iter().filter(|log| !in_use(&log.borrow().descriptor().dir)).collect();
         Ok(Replayed { logs, removed })
     }
+}
+
+/// Without the list of owners another core would create a migrated replica again, in the same directory.
+fn check_owned(replayed: &Replayed, owners: &Owners, config: &StoreConfig) -> Result<(), StorageError> {
+    let is_foreign = |group: &&GroupId| config.cores > 1 && owners.of(**group, config.cores) != config.core;
+    let Some(group) = replayed.logs.keys().find(is_foreign) else { return Ok(()) };
+    let file = config.log_dirs.first().map(|log_dir| owners::path_in(log_dir)).unwrap_or_default();
+    let problem = format!("it is missing or out of date, as core {} has group {group}; {BEGIN_ANEW}", config.core);
+    Err(StorageError::io("use", &file)(io::Error::other(problem)))
 }
 
 fn check_core(head: &CheckpointHead, config: &StoreConfig, path: &Path) -> Result<(), StorageError> {

@@ -10,11 +10,11 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::StoreConfig;
 use super::checkpoint_file::CheckpointWriter;
 use super::cores::{BEGIN_ANEW, LostCores, core_dir, find_cores, find_missing, note_count, parse_count, write_count};
 use super::open::{Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
+use super::{Owners, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::log::{CoreLimits, CoreShared, LogConfig, LogRef, remove_dir};
@@ -60,14 +60,19 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     let old = find_cores(disk.as_ref(), log_dirs).await?;
     check_whole(disk.as_ref(), log_dirs, &old, lost).await?;
     let back = take_wanted(&disk, log_dirs, lost).await?;
+    let owners = Owners::read(disk.as_ref(), log_dirs).await?;
     let places = (0..cores).map(|core| (core, core_dir(log_dirs, core)));
     if back.is_empty() && (old.is_empty() || old.iter().cloned().eq(places)) {
-        return note_count(disk.as_ref(), log_dirs, cores).await;
+        note_count(disk.as_ref(), log_dirs, cores).await?;
+        if old.is_empty() {
+            return Owners::reset(disk.as_ref(), log_dirs).await;
+        }
+        return owners.spread(disk.as_ref(), log_dirs).await;
     }
     tracing::info!(from = old.len(), to = cores, "the cores or log.dirs changed: moving every group to its new core");
     let (mut logs, mut removed) = (Vec::new(), Vec::new());
     for (core, dir) in &old {
-        let replayed = recover(&disk, *core, dir, log_dirs, lost).await?;
+        let replayed = recover(&disk, *core, dir, log_dirs, lost, &owners).await?;
         logs.extend(replayed.logs.into_values());
         removed.extend(replayed.removed);
     }
@@ -119,6 +124,7 @@ pub(super) async fn recover(
     dir: &Path,
     log_dirs: &[PathBuf],
     lost: &Lost,
+    owners: &Owners,
 ) -> Result<Replayed, StorageError> {
     let config = StoreConfig {
         core,
@@ -131,6 +137,7 @@ pub(super) async fn recover(
     let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
     let from = replay.load_checkpoint(&config).await?;
     Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
+    replay.forget_migrated(owners, core);
     let replayed = replay.finish(&config)?;
     replayed.load_referenced().await?;
     Ok(replayed)
@@ -178,6 +185,7 @@ async fn put_in_place(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> 
     }
     // Should this drive die now, it is known which groups were on cores that have not come.
     write_count(disk, log_dirs, cores).await?;
+    Owners::reset(disk, log_dirs).await?;
     for core in 0..cores {
         let from = staging.join(core.to_string());
         let checkpoint = disk.read_file(&from).await.map_err(StorageError::io("read", &from))?;

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::cores::{core_named, count_path, find_cores};
+use super::owners::{self, Owners};
 use super::rehome::{Lost, recover, staging_in};
 use crate::error::StorageError;
 use crate::io::Disk;
@@ -34,6 +35,12 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
         remove_dir(disk, &to).await?;
         disk.create_dir_all(&aside).await.map_err(StorageError::io("create", &aside))?;
         disk.rename(&from, &to).await.map_err(StorageError::io("rename", &from))?;
+        disk.sync_dir(&aside).await.map_err(StorageError::sync(&aside))?;
+    }
+    let list = owners::path_in(log_dir);
+    if disk.read_file(&list).await.is_ok() {
+        disk.create_dir_all(&aside).await.map_err(StorageError::io("create", &aside))?;
+        disk.rename(&list, &aside.join(owners::FILE_NAME)).await.map_err(StorageError::io("rename", &list))?;
         disk.sync_dir(&aside).await.map_err(StorageError::sync(&aside))?;
     }
     let count = count_path(log_dir);
@@ -113,9 +120,10 @@ pub(super) async fn take_wanted(
             }
         };
         let names = disk.read_dir(&aside).await.map_err(StorageError::io("list", &aside))?;
+        let owners = Owners::read_file(disk.as_ref(), &aside.join(owners::FILE_NAME)).await?;
         for name in names {
             let Some(core) = core_named(&name) else { continue };
-            let replayed = recover(disk, core, &aside.join(&name), log_dirs, lost).await?;
+            let replayed = recover(disk, core, &aside.join(&name), log_dirs, lost, &owners).await?;
             logs.extend(replayed.logs.into_values().filter(|log| wanted.contains(&log.borrow().group().0)));
         }
     }

@@ -25,6 +25,7 @@ mod golden;
 mod late_writes;
 mod life;
 mod members;
+mod migration;
 mod moving;
 mod reader;
 mod reading;

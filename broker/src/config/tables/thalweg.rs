@@ -37,6 +37,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Budget of all cores together for requests in progress and for records kept in memory. When it is spent, connections are not read until there is room. Not given: 256 MiB per core."
     "thalweg.state.memory.bytes": Long = Unset, AtLeast(16_777_216), High, ReadOnly, Used;
         "Bytes that all cores together have for what clients make this node remember or wait for: members of groups, committed offsets, transactional ids, idempotent producers, sessions, requests that wait. When they are spent, clients are refused who want more; what is there goes on. Not given: as much as `thalweg.memory.bytes`, or, where that is not given either, an eighth of the memory that the process may use."
+    "thalweg.migration.interval.ms": Int = Is("30000"), AtLeast(0), Medium, ReadOnly, Used;
+        "Time over which a node compares the load of its cores. After two uneven intervals one replica migrates from a busy core to the idlest. 0 leaves replicas where they are."
+    "thalweg.migration.busy.percent": Int = Is("70"), Between(0, 100), Low, ReadOnly, Used;
+        "Share of a CPU that a core must use before replicas migrate away from it."
     "thalweg.wal.file.bytes": Long = Is("67108864"), Between(4_194_304, 1_073_741_824), Medium, ReadOnly, Used;
         "Size of one file of a core's write-ahead log, rounded up to whole 4 KiB blocks."
     "thalweg.wal.files.max": Int = Is("8"), Between(3, 1024), Medium, ReadOnly, Used;

@@ -493,7 +493,7 @@ fn a_lost_write_ahead_log_costs_only_its_own_groups_and_may_come_back() {
     let (core_1, gone) = (Path::new("/more/thalweg/core-1"), Path::new("/gone"));
     block_on(disk().rename(core_1, gone)).unwrap();
     let missing = block_on(missing_cores(disk(), &both[..1])).unwrap();
-    assert_eq!(missing, Some(LostCores { of: 2, lost: vec![1] }));
+    assert_eq!(missing, Some(LostCores { of: 2, lost: vec![1], migrated: [].into() }));
     assert!(block_on(rehome(disk(), &both[..1], 2, &whole)).is_err());
     let lost = Lost { dirs: both[1..].to_vec(), cores: missing };
     block_on(rehome(disk(), &both[..1], 2, &lost)).unwrap();

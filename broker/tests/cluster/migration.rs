@@ -1,0 +1,74 @@
+//! Replicas of a busy core migrate to an idle one, under load, and are found there after a crash.
+
+use std::time::Instant;
+
+use rdkafka::producer::FutureProducer;
+
+use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
+use crate::cluster::damaged::lead;
+use crate::cluster::reassign::{await_replicas_of, reassign_topic};
+use crate::support::{Broker, Cluster, Options};
+
+/// Groups 1 to 3: the first and the last are on core 1.
+const TOPICS: [&str; 3] = ["a", "b", "c"];
+const BUSY: [&str; 2] = ["a", "c"];
+
+fn options() -> Options {
+    let options = Options::default().cores(2).property("thalweg.balance.enable", false);
+    options.property("thalweg.migration.interval.ms", 500).property("thalweg.migration.busy.percent", 0)
+}
+
+/// Writes the same to both busy topics until a replica of this node has migrated, and once more.
+fn write_until_migrated(node: &Broker, producer: &FutureProducer) -> Vec<String> {
+    let (mut values, until) = (Vec::new(), Instant::now() + PATIENCE);
+    loop {
+        let has_migrated = node.metric("thalweg_migrations_total") > 0;
+        for _ in 0..20 {
+            let value = values.len().to_string();
+            assert_eq!(BUSY.map(|topic| send(producer, topic, 0, &value)), [i64::try_from(values.len()).unwrap(); 2]);
+            values.push(value);
+        }
+        if has_migrated {
+            return values;
+        }
+        assert!(Instant::now() < until, "nothing migrates:\n{}", node.log_tail());
+    }
+}
+
+#[test]
+fn a_sole_replica_migrates_without_an_error_for_its_producer() {
+    let mut node = Broker::start(options());
+    TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    let never_retries = config(node.bootstrap()).set("retries", "0").set("linger.ms", "0").create().unwrap();
+    let values = write_until_migrated(&node, &never_retries);
+    for cores in [2, 3] {
+        node.kill9();
+        *node.options_mut() = options().cores(cores);
+        node.restart();
+        BUSY.iter().for_each(|topic| assert!(read(node.bootstrap(), topic, 0) == values, "{topic}, {cores} cores"));
+    }
+}
+
+#[test]
+fn a_follower_migrates_and_is_replaced_when_its_new_core_is_lost() {
+    let mut cluster = Cluster::start::<3>(options());
+    let bootstrap = cluster.bootstrap();
+    for topic in TOPICS {
+        create_topic(&bootstrap, topic, 1, 3);
+        assert_eq!(reassign_topic(cluster.node(1), topic, Some(&[1, 2, 3])), 0);
+        await_replicas_of(cluster.node(1), topic, &[1, 2, 3]);
+        lead(cluster.node(1), &bootstrap, topic);
+    }
+    let node = cluster.node(2);
+    let values = write_until_migrated(node, &producer(&bootstrap));
+    node.kill9();
+    std::fs::remove_dir_all(node.data_dir().join("thalweg/core-0")).unwrap();
+    node.restart();
+    for topic in BUSY {
+        await_replicas_of(cluster.node(1), topic, &[1, 2, 3]);
+        assert_eq!(reassign_topic(cluster.node(1), topic, Some(&[2, 1, 3])), 0);
+        await_replicas_of(cluster.node(2), topic, &[2, 1, 3]);
+        lead(cluster.node(2), &bootstrap, topic);
+        assert!(read(&bootstrap, topic, 0) == values, "{topic}");
+    }
+}

@@ -1,0 +1,133 @@
+//! Which core owns a group: `group % cores`, unless the group has migrated. Format: `docs/formats/owners.md`.
+//!
+//! Every drive has a copy of the list. Writing it is what makes a migration final (`migrate.rs`).
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use crate::codec::{CodecError, Reader, WriteExt as _};
+use crate::error::StorageError;
+use crate::io::Disk;
+use crate::types::GroupId;
+
+pub(super) const FILE_NAME: &str = "owners";
+const MAGIC: [u8; 8] = *b"THALWEGO";
+const VERSION: u16 = 1;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Owners {
+    /// Rises with each write: a crash can leave drives with different lists.
+    generation: u64,
+    /// A group stays listed when it is back on its first core, as another core's checkpoint may still have it.
+    pub migrated: BTreeMap<GroupId, usize>,
+}
+
+pub(super) fn path_in(log_dir: &Path) -> PathBuf {
+    log_dir.join("thalweg").join(FILE_NAME)
+}
+
+impl Owners {
+    pub fn of(&self, group: GroupId, cores: usize) -> usize {
+        self.migrated.get(&group).copied().unwrap_or((group.0 % cores.max(1) as u64) as usize)
+    }
+
+    /// Whether a copy of the group on this core is left over from a migration.
+    pub(super) fn is_elsewhere(&self, group: GroupId, core: usize) -> bool {
+        self.migrated.get(&group).is_some_and(|owner| *owner != core)
+    }
+
+    /// The newest list on any drive.
+    pub(super) async fn read(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Self, StorageError> {
+        let mut newest = Self::default();
+        for log_dir in log_dirs {
+            let found = Self::read_file(disk, &path_in(log_dir)).await?;
+            newest = std::cmp::max_by_key(newest, found, |owners| owners.generation);
+        }
+        Ok(newest)
+    }
+
+    pub(super) async fn read_file(disk: &dyn Disk, path: &Path) -> Result<Self, StorageError> {
+        match disk.read_file(path).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            read => Self::decode(&read.map_err(StorageError::io("read", path))?).map_err(|error| {
+                let problem = format!("{error}; copy this file from another directory of log.dirs");
+                StorageError::FileDamaged { file: path.to_path_buf(), problem }
+            }),
+        }
+    }
+
+    /// Makes this the list of every drive.
+    ///
+    /// # Errors
+    /// When the disk fails. The next start finds this list or the one before.
+    pub async fn write(&mut self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+        self.generation += 1;
+        self.spread(disk, log_dirs).await
+    }
+
+    /// Writes it to the drives that have another.
+    pub(super) async fn spread(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+        for path in log_dirs.iter().map(|log_dir| path_in(log_dir)) {
+            if !Self::read_file(disk, &path).await.is_ok_and(|found| found == *self) {
+                disk.replace_file(&path, self.encode()).await.map_err(StorageError::io("write", &path))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Every group is on core `group % cores` again, and on no other.
+    pub(super) async fn reset(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+        let mut owners = Self::read(disk, log_dirs).await?;
+        owners.generation += u64::from(!owners.migrated.is_empty());
+        owners.migrated.clear();
+        owners.spread(disk, log_dirs).await
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = BytesMut::from(MAGIC.as_slice());
+        out.put_u16_le(VERSION);
+        out.put_u64_le(self.generation);
+        out.put_count(self.migrated.len());
+        for (group, core) in &self.migrated {
+            out.put_u64_le(group.0);
+            out.put_u32_le(*core as u32);
+        }
+        out.put_u32_le(crc32c::crc32c(&out));
+        out.freeze()
+    }
+
+    fn decode(file: &Bytes) -> Result<Self, CodecError> {
+        let mut reader = Reader::new(file.clone());
+        reader.u64("magic")?;
+        let found = reader.u16("version")?;
+        if found != VERSION {
+            return Err(CodecError::BadVersion { found, known: VERSION });
+        }
+        let mut owners = Self { generation: reader.u64("generation")?, migrated: BTreeMap::new() };
+        for _ in 0..reader.count(12, "groups")? {
+            owners.migrated.insert(GroupId(reader.u64("group")?), reader.u32("core")? as usize);
+        }
+        let found = u64::from(reader.u32("checksum")?);
+        if owners.encode() == file { Ok(owners) } else { Err(CodecError::BadValue { what: "checksum", found }) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_has_these_bytes_and_none_may_change() {
+        let owners = Owners { generation: 2, migrated: [(GroupId(3), 4)].into() };
+        let covered = b"THALWEGO\x01\0\x02\0\0\0\0\0\0\0\x01\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0";
+        let file = Bytes::from([covered.as_slice(), &crc32c::crc32c(covered).to_le_bytes()].concat());
+        assert_eq!(Owners::decode(&file), Ok(owners));
+        for at in 0..file.len() {
+            let changed = file.iter().enumerate().map(|(place, byte)| byte ^ u8::from(place == at));
+            assert!(Owners::decode(&changed.collect()).is_err(), "byte {at}");
+        }
+    }
+}
