@@ -18,6 +18,10 @@ thread_local! {
 
 /// A storage error, as a client is told of it. Whatever it was, it is the broker's trouble and worth a retry.
 pub fn of_storage(error: &StorageError) -> ErrorCode {
+    if matches!(error, StorageError::LogReplaced { .. }) {
+        // The replica began anew, or migrated to another core.
+        return ErrorCode::NotLeaderOrFollower;
+    }
     let text = error.to_string();
     if is_news(&text, Instant::now()) {
         tracing::error!(error = text, "a request failed on storage");

@@ -267,6 +267,11 @@ impl Partition {
         std::mem::take(&mut self.work)
     }
 
+    /// A replica that has migrated goes on naming its leader, until its group says otherwise.
+    pub(crate) fn assume_leader(&mut self, leader: Leader) {
+        self.leader = leader;
+    }
+
     pub(crate) fn has_uncommitted(&self) -> bool {
         let log = self.log.borrow();
         log.commit_index() < log.last_index()

@@ -187,8 +187,9 @@ impl Core {
         let is_settled = info.adding.is_empty() && info.removing.is_empty();
         let is_in_sync = info.leadership.in_sync(&info.replicas).len() == info.replicas.len();
         let leads_others = partition.borrow().leads() && info.replicas.len() > 1;
+        let has_leader = self.raft.borrow().status(group).is_some_and(|status| status.leader.is_some());
         let has_state = topic.internal || self.shares.all().iter().any(|share| share.group == group);
-        is_settled && is_in_sync && !leads_others && !has_state && self.store.may_park(group)
+        is_settled && is_in_sync && has_leader && !leads_others && !has_state && self.store.may_park(group)
     }
 
     /// Stops reconciling, and producing to the group. Gives the version of this core's replicas, or `None` while that changes.
@@ -221,10 +222,14 @@ impl Core {
             return;
         }
         let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
-        let Some(recovered) = self.store.resume(group) else { return };
+        let (Some(info), Some(recovered)) = (image.partition_of_group(group), self.store.resume(group)) else { return };
+        let is_sole = info.replicas.len() == 1;
         self.open_group(recovered);
-        self.with_partition(group, |partition| partition.attach(topic, &self.config()));
-        if image.partition_of_group(group).is_some_and(|info| info.replicas.len() == 1) {
+        self.with_partition(group, |partition| {
+            partition.assume_leader(info.leadership.leader());
+            partition.attach(topic, &self.config());
+        });
+        if is_sole {
             within(WAIT_MAX, self.await_leaders(vec![group])).await;
         }
     }
