@@ -1,5 +1,6 @@
 //! `thalwegd [--check] [server.properties] [--override key=value]…`
 
+mod allocator;
 mod log_lines;
 
 use std::net::TcpListener;
@@ -18,9 +19,6 @@ use thalweg_broker::{admin, drives, net, preflight};
 
 use self::log_lines::Lines;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const USAGE: &str = "\
 usage: thalwegd [--check] [server.properties] [--override key=value]...
 
@@ -30,6 +28,7 @@ With --check it only says whether it could start with these settings and certifi
 
 fn main() -> ExitCode {
     let began = Instant::now();
+    allocator::keep_freed_memory();
     drives::note_start();
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
         Ok(Parsed::Run(arguments)) => arguments,

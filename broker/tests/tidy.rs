@@ -59,12 +59,14 @@ fn the_reactor_is_named_only_at_the_edge() {
 }
 
 #[test]
-fn unsafe_code_is_only_where_the_kernel_is_given_pointers() {
+fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
     for folder in ["storage", "broker/src", "raft/src", "protocol/src", "tools/src", "bench/src"] {
         let elsewhere: Vec<_> = mentions(folder, &["unsafe {", "unsafe fn", "unsafe impl"])
             .into_iter()
             .filter(|place| {
-                !["storage/reactor/src/", "bench/src/probe/ring.rs:"].iter().any(|at| place.starts_with(at))
+                !["storage/reactor/src/", "bench/src/probe/ring.rs:", "broker/src/allocator.rs:"]
+                    .iter()
+                    .any(|at| place.starts_with(at))
             })
             .collect();
         assert_eq!(elsewhere, Vec::<String>::new());

@@ -120,6 +120,8 @@ impl Session {
         if written == 0 && slices.iter().any(|slice| !slice.is_empty()) {
             return Err(io::ErrorKind::WriteZero.into());
         }
+        // With headers and tags, so that the records are not copied again as their buffer grows.
+        let encrypted_bytes = written + written / 256 + 64;
         while let Some(piece) = pieces.front_mut() {
             let gone = written.min(piece.len());
             piece.advance(gone);
@@ -129,15 +131,19 @@ impl Session {
             }
             pieces.pop_front();
         }
-        self.outgoing()
+        self.outgoing_in(encrypted_bytes)
     }
 
     /// What is to be sent: handshakes, alerts, and what was encrypted.
     pub(crate) fn outgoing(&mut self) -> io::Result<Bytes> {
+        self.outgoing_in(0)
+    }
+
+    fn outgoing_in(&mut self, room: usize) -> io::Result<Bytes> {
         if !self.tls.wants_write() {
             return Ok(Bytes::new());
         }
-        let mut out = Vec::with_capacity(PORTION_BYTES / 16);
+        let mut out = Vec::with_capacity(room);
         while self.tls.wants_write() {
             self.tls.write_tls(&mut out)?;
         }
