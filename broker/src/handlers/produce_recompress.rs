@@ -7,14 +7,13 @@ use std::rc::Rc;
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchHeader, BatchRules, TopicCompression, validate_produced};
-use thalweg_reactor::{spawn, unblock};
 
 use super::k00_produce::{Item, Items};
 use crate::config::CompressionType;
 use crate::limits::{RECOMPRESSED_MAX_BYTES, RECOMPRESSION_APART_MIN_BYTES};
 use crate::metadata::Topic;
 use crate::partition::Checked;
-use crate::reactor::Core;
+use crate::reactor::{Core, spawn, unblock};
 
 /// The batches of one request that get another codec.
 #[derive(Default)]

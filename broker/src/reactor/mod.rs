@@ -59,7 +59,7 @@ pub use self::snapshots::Offer;
 pub use self::start::start_with;
 pub use self::start::{Doors, Node, check_cpus, rehome, run_alone, start};
 pub(crate) use self::state::PRODUCER_BYTES;
-pub use thalweg_reactor::{sleep, unblock, within, yield_now};
+pub use thalweg_reactor::{sleep, spawn, unblock, within, yield_now};
 
 /// Ends the process at once: going on could lose or corrupt what was acknowledged. What is durable stays so.
 pub fn fatal(why: &str) -> ! {
