@@ -169,9 +169,9 @@ impl Client {
             code => {
                 let log = partition.log.borrow();
                 let (id, sequence, known) = (self.id.0, self.next_sequence, log.producers().get(self.id));
-                // A replica that began after its records were deleted knows it from a marker alone, and expects sequence 0. A real
-                // client aborts, and goes on with another epoch.
-                let is_forgotten = log.descriptor().start.index.0 > 0 && known.is_some_and(|it| it.batches.is_empty());
+                // A replica that began after its records were deleted expects sequence 0 after a marker, or a batch that it once
+                // turned away (ARCHITECTURE.md, "Known and small"). A real client goes on with another epoch.
+                let is_forgotten = log.descriptor().start.index.0 > 0 && known.is_none_or(|it| it.batches.is_empty());
                 if is_forgotten && code == ErrorCode::OutOfOrderSequenceNumber {
                     return Ok(None);
                 }
