@@ -73,7 +73,7 @@ impl Fault {
     }
 }
 
-/// Those that a hundred seeds are enough for. A forgotten vote shows only where votes are split, which the order of succession makes
+/// The faults that these seeds find. A forgotten vote shows only where votes are split, which the order of succession makes
 /// rare: `raft/tests/cluster`, whose hosts draw their turns, has it found.
 fn shows_soon(fault: &Fault) -> bool {
     *fault != Fault::ForgottenVote
@@ -82,7 +82,8 @@ fn shows_soon(fault: &Fault) -> bool {
 /// With each fault some seed ends with what tells of it, and does so again. Where that is a host that cannot go on, it panicked.
 #[test]
 fn every_fault_is_found() {
-    const SEEDS_MAX: u64 = 100;
+    // As many as `.ci/test` runs. Most faults show within ten; late writes in about one seed of 200.
+    const SEEDS_MAX: u64 = 1300;
     for fault in ALL.into_iter().filter(shows_soon) {
         let outcome = |seed| match std::panic::catch_unwind(|| run(seed, fault)) {
             Ok(ended) => ended.err(),
