@@ -15,9 +15,10 @@ use criterion::{Criterion, Throughput};
 use futures::StreamExt as _;
 use futures::channel::mpsc as questions;
 use futures::stream::FuturesUnordered;
-use thalweg_broker::config::Config;
 use thalweg_broker::preflight;
-use thalweg_broker::reactor::{Core, CoreId, Shared, start_with};
+use thalweg_broker::reactor::{Core, Shared, start_with};
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

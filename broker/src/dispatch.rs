@@ -6,14 +6,13 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use thalweg_protocol::admin;
+use thalweg_coordinator::own;
+use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::ApiKey;
-use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, StrBytes, VersionRange};
+use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, StrBytes, VersionRange, admin};
 
-use crate::coordinator::own;
 use crate::handlers;
-use crate::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use crate::net::{Peer, RequestMemory};
 use crate::quota::Meter;
 use crate::reactor::Core;

@@ -13,12 +13,12 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use thalweg_model::config::Config;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{BEGIN_ANEW, LostCores, missing_cores};
 use thalweg_storage::{StorageError, is_of_drive};
 
 use self::mounts::Mounts;
-use crate::config::Config;
 use crate::reactor::run_alone;
 
 /// How often this process has started itself anew, one time soon after the other.

@@ -49,6 +49,14 @@ pub fn is_news(text: &str, now: Instant) -> bool {
     })
 }
 
+/// Ends the process at once: going on could lose or corrupt what was acknowledged. What is durable stays so.
+pub fn fatal(why: &str) -> ! {
+    tracing::error!("fatal: {why}");
+    // The log line may go through a buffer that a hard exit would lose.
+    eprintln!("thalwegd: fatal: {why}");
+    std::process::exit(70);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,15 +2,11 @@
 
 pub mod admin;
 pub mod cluster;
-pub mod config;
 pub mod controller;
-pub mod coordinator;
 pub mod dispatch;
 pub mod drives;
 pub mod errors;
 pub mod handlers;
-pub mod limits;
-pub mod metadata;
 pub mod metrics;
 pub mod net;
 pub mod partition;
@@ -21,6 +17,5 @@ pub mod quota;
 pub mod reactor;
 pub mod security;
 pub mod settings;
-pub mod share;
-pub mod state_memory;
+pub mod shards;
 pub mod telemetry;

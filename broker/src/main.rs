@@ -11,11 +11,11 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
-use thalweg_broker::config::{Config, HostPort, Loaded};
 use thalweg_broker::peer::NodeSecrets;
 use thalweg_broker::reactor::{self, Doors, Shared};
 use thalweg_broker::security::tls;
-use thalweg_broker::{admin, drives, net, preflight};
+use thalweg_broker::{admin, drives, net, preflight, probe};
+use thalweg_model::config::{Config, HostPort, Loaded};
 
 use self::log_lines::Lines;
 
@@ -72,7 +72,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         return Ok(());
     }
     let files = preflight::raise_limits(config.cores)?;
-    if config.share_files(files) {
+    if config.adopt_file_limit(files) {
         tracing::warn!(
             connections = config.connections_max(),
             "the limit on open files ({files}) allows no more connections than these"
@@ -89,7 +89,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         Some(address) => Some(bind_for_nodes(address)?),
         None => None,
     };
-    config.adopt_ports(&listeners);
+    config.adopt_ports(listeners.iter().map(std::net::TcpListener::local_addr));
     let admin_listener =
         config.admin_listener.as_ref().map(|address| net::bind(&address.to_string(), "thalweg.admin.listener"));
     let mut shared = Shared::new(config, &identity);
@@ -124,14 +124,14 @@ fn bind_for_nodes(address: &mut HostPort) -> Result<TcpListener, String> {
 
 /// What was measured on this host decides what nobody set.
 fn consult_probes(config: &mut Config) {
-    let advice = config.consult_probes();
+    let advice = probe::consult(config);
     for warning in &advice.warnings {
         tracing::warn!("{warning}");
     }
     for note in &advice.notes {
         tracing::debug!("{note}");
     }
-    if let Some(taken) = config.follow(&advice) {
+    if let Some(taken) = probe::follow(config, &advice) {
         tracing::info!("{taken} ({})", advice.notes.join("; "));
     }
 }

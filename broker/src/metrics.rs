@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use thalweg_model::quota::Kind;
+
 use crate::peer::Traffic;
-use crate::quota::Kind;
 
 /// Threads that count without sharing a cache line.
 const STRIPES: usize = 64;

@@ -7,12 +7,12 @@ use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use thalweg_model::config::Config;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
 use self::meta::{Life, Meta};
 use crate::cluster::{ClusterIdentity, Founder};
-use crate::config::Config;
 use crate::drives;
 
 /// What to look at when a reactor does not start.

@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{major, minor};
 use serde::Deserialize;
-
-use crate::config::Config;
+use thalweg_model::config::Config;
 
 /// Looked for in each data directory where no file is named.
 pub const FILE_NAME: &str = "thalweg-probe.json";
@@ -58,37 +57,35 @@ struct Drive {
     reason: String,
 }
 
-impl Config {
-    /// Reads what was probed. The data directories must exist.
-    pub fn consult_probes(&self) -> Advice {
-        let mut advice = Advice::default();
-        match &self.probe_file {
-            Some(file) => advice.take(file, &self.log_dirs),
-            None => {
-                for dir in &self.log_dirs {
-                    let file = dir.join(FILE_NAME);
-                    if file.try_exists().unwrap_or(true) {
-                        advice.take(&file, std::slice::from_ref(dir));
-                    }
+/// Reads what was probed. The data directories must exist.
+pub fn consult(config: &Config) -> Advice {
+    let mut advice = Advice::default();
+    match &config.probe_file {
+        Some(file) => advice.take(file, &config.log_dirs),
+        None => {
+            for dir in &config.log_dirs {
+                let file = dir.join(FILE_NAME);
+                if file.try_exists().unwrap_or(true) {
+                    advice.take(&file, std::slice::from_ref(dir));
                 }
             }
         }
-        advice
     }
+    advice
+}
 
-    /// Writes as deep as probed, unless somebody set how deep. Says which it is.
-    pub fn follow(&mut self, advice: &Advice) -> Option<String> {
-        let probed = advice.writes_in_flight?;
-        if self.layers.is_set("thalweg.wal.writes.in.flight") {
-            return Some(format!(
-                "thalweg.wal.writes.in.flight={} is set, where the probe found {probed} best",
-                self.wal_writes_in_flight
-            ));
-        }
-        self.machine.wal_writes_in_flight = Some(probed);
-        self.wal_writes_in_flight = probed;
-        Some(format!("each write-ahead log has up to {probed} writes in flight, as the probe found best"))
+/// Writes as deep as probed, unless somebody set how deep. Says which it is.
+pub fn follow(config: &mut Config, advice: &Advice) -> Option<String> {
+    let probed = advice.writes_in_flight?;
+    if config.layers.is_set("thalweg.wal.writes.in.flight") {
+        return Some(format!(
+            "thalweg.wal.writes.in.flight={} is set, where the probe found {probed} best",
+            config.wal_writes_in_flight
+        ));
     }
+    config.machine.wal_writes_in_flight = Some(probed);
+    config.wal_writes_in_flight = probed;
+    Some(format!("each write-ahead log has up to {probed} writes in flight, as the probe found best"))
 }
 
 impl Advice {
@@ -254,15 +251,15 @@ mod tests {
         let eight = measured_below(dir.path()).replace("\"wal_writes_in_flight\":4", "\"wal_writes_in_flight\":8");
         fs::write(dir.path().join(FILE_NAME), eight).unwrap();
         let mut free = config(&[dir.path()], &[]);
-        let advice = free.consult_probes();
+        let advice = consult(&free);
         assert_eq!((advice.writes_in_flight, advice.notes.len(), advice.warnings.len()), (Some(8), 1, 0), "{advice:?}");
-        assert!(free.follow(&advice).unwrap().contains("up to 8 writes"));
+        assert!(follow(&mut free, &advice).unwrap().contains("up to 8 writes"));
         assert_eq!(free.wal_writes_in_flight, 8);
         assert_eq!(free.with_dynamic(Default::default(), Default::default()).unwrap().wal_writes_in_flight, 8);
 
         let mut set = config(&[dir.path()], &["thalweg.wal.writes.in.flight=2"]);
-        let advice = set.consult_probes();
-        assert!(set.follow(&advice).unwrap().contains("is set"));
+        let advice = consult(&set);
+        assert!(follow(&mut set, &advice).unwrap().contains("is set"));
         assert_eq!(set.wal_writes_in_flight, 2);
     }
 
@@ -270,10 +267,10 @@ mod tests {
     fn without_a_file_nothing_is_said_unless_it_was_named() {
         let dir = tempfile::tempdir().unwrap();
         let mut config_ = config(&[dir.path()], &[]);
-        let advice = config_.consult_probes();
+        let advice = consult(&config_);
         assert_eq!(advice, Advice::default());
-        assert_eq!((config_.follow(&advice), config_.wal_writes_in_flight), (None, 4));
-        let named = config(&[dir.path()], &["thalweg.probe.file=/nonexistent/p.json"]).consult_probes();
+        assert_eq!((follow(&mut config_, &advice), config_.wal_writes_in_flight), (None, 4));
+        let named = consult(&config(&[dir.path()], &["thalweg.probe.file=/nonexistent/p.json"]));
         assert_eq!(named.warnings.len(), 1);
         assert!(named.warnings.concat().contains("/nonexistent/p.json"), "{named:?}");
     }
@@ -288,7 +285,7 @@ mod tests {
             .replace("\"suspected\":false", "\"suspected\":true")
             .replace("the drive reports no", "line one\\nline two");
         fs::write(two.path().join(FILE_NAME), other).unwrap();
-        let advice = config(&[one.path(), two.path()], &[]).consult_probes();
+        let advice = consult(&config(&[one.path(), two.path()], &[]));
         assert_eq!(advice.writes_in_flight, Some(2));
         let warnings = advice.warnings.join("\n");
         assert_eq!(warnings.lines().count(), 1, "{warnings}");
@@ -300,7 +297,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("named.json");
         fs::write(&file, EXAMPLE.replace("259:1", "1:99")).unwrap();
-        let advice = config(&[dir.path()], &[&format!("thalweg.probe.file={}", file.display())]).consult_probes();
+        let advice = consult(&config(&[dir.path()], &[&format!("thalweg.probe.file={}", file.display())]));
         assert_eq!((advice.writes_in_flight, advice.notes.len(), advice.warnings.len()), (None, 0, 1));
         assert!(advice.warnings.concat().contains("another device (1:99 EXAMPLE SSD 960)"), "{advice:?}");
     }
@@ -337,14 +334,14 @@ mod tests {
         ];
         for (bytes, reason) in cases {
             fs::write(&file, bytes).unwrap();
-            let advice = config(&[dir.path()], &[]).consult_probes();
+            let advice = consult(&config(&[dir.path()], &[]));
             let warnings = advice.warnings.join("\n");
             assert!(warnings.contains(reason) && warnings.contains(FILE_NAME), "{reason}: {warnings}");
             assert_eq!((advice.writes_in_flight, warnings.lines().count()), (None, 1));
         }
         fs::remove_file(&file).unwrap();
         fs::create_dir(&file).unwrap();
-        let warnings = config(&[dir.path()], &[]).consult_probes().warnings.concat();
+        let warnings = consult(&config(&[dir.path()], &[])).warnings.concat();
         assert!(warnings.contains("not a file"), "{warnings}");
     }
 }

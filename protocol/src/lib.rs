@@ -19,6 +19,7 @@ pub mod request;
 pub mod response;
 pub mod scram;
 pub mod throttle;
+pub mod transaction;
 pub mod types;
 mod wire;
 

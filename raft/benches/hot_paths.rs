@@ -11,7 +11,7 @@ use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupRestore, MultiRaft, RaftConfig};
-use thalweg_storage::types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 /// Entries that gather before they are dropped from memory, as a flush into segments lets them be.
 const EVICT_EVERY: u64 = 64;

@@ -1,7 +1,7 @@
 //! What a peer's message must satisfy before the library sees it: the library stops the process over some of these.
 
 use raft::StateRole;
-use thalweg_storage::types::{EntryKind, LogEntry, Term};
+use thalweg_raft_types::{EntryKind, LogEntry, Term};
 
 use crate::group::Group;
 use crate::group::beginning::is_of_beginner;

@@ -2,7 +2,7 @@
 
 use raft::Config;
 use thalweg_protocol::NodeId;
-use thalweg_storage::types::{HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{HardState, LogEntry, RaftIndex, Term};
 
 /// The Raft id of a node. Raft reserves 0 for nobody, Kafka's node ids start there.
 ///

@@ -1,9 +1,8 @@
 //! Between the library's types and ours. The library speaks protobuf structs; nothing of them leaves this crate.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use raft::StateRole;
-use raft::eraftpb;
-use thalweg_storage::types::{EntryKind, HardState, LogEntry, RaftIndex, Term};
+use raft::{StateRole, eraftpb};
+use thalweg_raft_types::{EntryKind, HardState, LogEntry, RaftIndex, Term};
 
 use crate::membership::{Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerMessageKind, PeerSnapshot};

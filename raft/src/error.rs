@@ -1,6 +1,6 @@
 //! What can go wrong. Our own bugs are assertions; everything a peer or a file can cause is here.
 
-use thalweg_storage::types::{GroupId, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, RaftIndex, Term};
 
 /// A group could not do what it was asked.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -12,7 +12,7 @@ mod succession;
 use std::collections::VecDeque;
 
 use raft::{RawNode, StateRole};
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 
 use crate::convert;
 use crate::membership::Membership;

@@ -1,7 +1,7 @@
 //! What nodes say to each other, and its bytes: `docs/formats/peer-message.md`. The library's protobuf never travels.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 
 use crate::error::MessageError;
 use crate::membership::Membership;

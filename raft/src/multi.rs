@@ -6,7 +6,7 @@ use std::mem;
 use bytes::Bytes;
 use raft::eraftpb;
 use slog::{Discard, Logger, o};
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 
 use crate::admit::Admission;
 use crate::config::{GroupRestore, RaftConfig, raft_id};

@@ -1,6 +1,6 @@
 //! What a group wants done.
 
-use thalweg_storage::types::{GroupId, HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 use crate::membership::Membership;
 use crate::message::PeerMessage;

@@ -3,9 +3,8 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use raft::eraftpb;
-use raft::{GetEntriesContext, RaftState, Storage, StorageError};
-use thalweg_storage::types::{LogEntry, RaftIndex};
+use raft::{GetEntriesContext, RaftState, Storage, StorageError, eraftpb};
+use thalweg_raft_types::{LogEntry, RaftIndex};
 
 use crate::convert;
 use crate::message::PeerSnapshot;

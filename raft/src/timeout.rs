@@ -4,7 +4,7 @@
 //! by a pure function of seed, node, group, term and attempt: no stream of numbers whose order could depend on anything
 //! else, and no need to guess when the library drew.
 
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ElectionTimeouts {

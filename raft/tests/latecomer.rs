@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupRestore, MultiRaft, PeerMessage, PeerMessageKind, RaftConfig, RaftError, Role};
-use thalweg_storage::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 
 const GROUP: GroupId = GroupId(1);
 

@@ -3,7 +3,7 @@
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupRestore, MultiRaft, RaftConfig, Role};
-use thalweg_storage::types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 const GROUPS: u64 = 10_000;
 

@@ -6,7 +6,7 @@ use thalweg_raft::{
     Member, MemberChange, Membership, MembershipChange, MessageError, MessageLimits, PeerMessage, PeerMessageKind,
     PeerSnapshot, decode_message, encode_message,
 };
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 
 const LIMITS: MessageLimits = MessageLimits { entries_max: 8, entry_size_max_bytes: 64, snapshot_size_max_bytes: 64 };
 

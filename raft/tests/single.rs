@@ -7,7 +7,7 @@ use thalweg_raft::{
     GroupReady, GroupRestore, Member, MemberChange, Membership, MembershipChange, MultiRaft, ProposeError, RaftConfig,
     RaftError, Role,
 };
-use thalweg_storage::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 
 fn new_group() -> GroupRestore {
     GroupRestore { voters: vec![1], first_index: RaftIndex(1), ..GroupRestore::default() }

@@ -8,10 +8,10 @@ use futures::channel::oneshot::Receiver;
 use thalweg_broker::partition::{Produced, Sent};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchBuilder, Marker};
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{LeaderEpoch, ProducerEpoch, ProducerId};
+use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
-use thalweg_storage::log::producers::EndRequest;
-use thalweg_storage::types::GroupId;
 
 use super::clock::BEGIN;
 use super::faults::Fault;

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use thalweg_broker::limits::RAFT_TICK_INTERVAL;
+use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_protocol::TimestampMs;
 use thalweg_storage::io::sim::SimRandom;
 

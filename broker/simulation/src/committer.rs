@@ -2,10 +2,10 @@
 //! goes back, whoever coordinates.
 
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::coordinator::ReplyToken;
-use thalweg_broker::coordinator::group::{Caller, Response};
 use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
-use thalweg_broker::security::acl::Rights;
+use thalweg_coordinator::ReplyToken;
+use thalweg_coordinator::group::{Caller, Response};
+use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};

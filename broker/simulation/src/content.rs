@@ -2,8 +2,8 @@
 
 use thalweg_protocol::ProducerId;
 use thalweg_protocol::records::{BatchView, ControlRecord, Marker};
+use thalweg_raft_types::{EntryKind, GroupId, RaftIndex};
 use thalweg_storage::log::read_entries;
-use thalweg_storage::types::{EntryKind, GroupId, RaftIndex};
 
 use super::model::{BatchName, name};
 use super::process::Process;

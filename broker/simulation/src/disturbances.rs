@@ -2,10 +2,10 @@
 
 use thalweg_broker::cluster::repair::{Remedy, remedy};
 use thalweg_broker::controller::GROUP;
-use thalweg_broker::metadata::{Leader, Leadership};
+use thalweg_model::metadata::{Leader, Leadership};
 use thalweg_protocol::NodeId;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
-use thalweg_storage::types::GroupId;
 
 use super::faults::Fault;
 use super::machine::{Machine, RESERVE_BYTES, Room};

@@ -7,9 +7,10 @@ use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::{Driver, Host, PartitionRef};
 use thalweg_broker::reactor::Offer;
 use thalweg_raft::{GroupSnapshot, Membership, MultiRaft, PeerMessage, ProposeError, ReadyNumber, RoleChange};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::{LogPoint, read_entries};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, Term, WalSequence};
+use thalweg_storage::types::WalSequence;
 
 use super::faults::Fault;
 use super::network::Said;

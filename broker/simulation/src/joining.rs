@@ -1,10 +1,11 @@
 //! How a host comes into the cluster, or comes back without its data: what `cluster/join.rs` does, step by step.
 
-use thalweg_broker::controller::{Command, GROUP};
+use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::propose_members;
+use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
-use thalweg_storage::types::{RaftIndex, Term};
+use thalweg_raft_types::{RaftIndex, Term};
 
 use super::faults::Fault;
 use super::process::SimCore;

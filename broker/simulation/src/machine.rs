@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use thalweg_protocol::NodeId;
+use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, SimRandom};
 use thalweg_storage::log::LogRef;
-use thalweg_storage::types::{GroupId, RaftIndex};
 use uuid::Uuid;
 
 use super::clock::Clock;

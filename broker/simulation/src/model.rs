@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
-use thalweg_broker::metadata::ClusterImage;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
 use thalweg_storage::log::PartitionLog;
 use thalweg_storage::log::producers::ProducerEntry;
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex};
 
 use super::operator::deletes;
 
@@ -247,7 +247,7 @@ impl Model {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use thalweg_storage::types::{EntryKind, Term};
+    use thalweg_raft_types::{EntryKind, Term};
 
     use super::*;
 
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn hosts_have_the_same_image() {
         let mut model = Model::default();
-        let register = |node_id| thalweg_broker::controller::Command::RegisterBroker {
+        let register = |node_id| thalweg_model::metadata::Command::RegisterBroker {
             node_id,
             endpoints: Vec::new(),
             rack: None,

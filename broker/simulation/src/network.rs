@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use thalweg_broker::controller::Command;
 use thalweg_broker::peer::Life;
+use thalweg_model::metadata::Command;
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::PeerMessage;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
-use thalweg_storage::types::GroupId;
 
 use super::coordinators::{MarkerFate, MarkerOrder};
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_broker::controller::Command;
 use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
 use thalweg_broker::handlers::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_broker::handlers::transactions::STATE_TOPIC;
-use thalweg_broker::metadata::{ClusterImage, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 

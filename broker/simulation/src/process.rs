@@ -14,19 +14,20 @@ use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
 use thalweg_broker::cluster::lacks_room_for;
 use thalweg_broker::cluster::repair::UncommittedTails;
-use thalweg_broker::config::Config;
 use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
-use thalweg_broker::metadata::{ClusterImage, KnownLevels};
 use thalweg_broker::partition::{Partition, PartitionRef, act};
 use thalweg_broker::peer::{Life, Liveness};
 use thalweg_broker::reactor::{EarlyMessages, admit, restore_of};
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupReady, Membership, MultiRaft, PeerMessage, RaftConfig, ReadyNumber, raft_id};
+use thalweg_raft_types::{GroupId, HardState, LogEntry, RaftIndex};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
 use thalweg_storage::log::{LogConfig, LogDescriptor, LogPoint};
 use thalweg_storage::store::{RecoveredGroup, Store, StoreConfig};
-use thalweg_storage::types::{GroupId, HardState, LogEntry, RaftIndex, WalSequence};
+use thalweg_storage::types::WalSequence;
 use thalweg_storage::wal::WalConfig;
 use uuid::Uuid;
 
@@ -209,7 +210,7 @@ impl Process {
                 created: self.core.clock.get().wall,
                 start: LogPoint::default(),
                 votes_from: RaftIndex::ZERO,
-                remembers: thalweg_storage::types::Term::ZERO,
+                remembers: thalweg_raft_types::Term::ZERO,
             };
             self.create(GROUP, descriptor);
         }

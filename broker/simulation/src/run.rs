@@ -5,10 +5,10 @@ use std::time::Instant;
 use thalweg_broker::controller::GROUP;
 use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
 use thalweg_broker::handlers::share::STATE_TOPIC as SHARE_TOPIC;
-use thalweg_broker::metadata::ClusterImage;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
+use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::io::sim::SimRandom;
-use thalweg_storage::types::{GroupId, RaftIndex};
 
 use super::client::Client;
 use super::committer::Committer;
@@ -264,9 +264,9 @@ impl Run {
         }
         let replicas_min = if self.loses_disks { 3 } else { 1 };
         let Some(command) = self.operator.next(&image, replicas_min, &mut self.random) else { return Ok(()) };
-        self.seen.topics += usize::from(matches!(command, thalweg_broker::controller::Command::CreateTopic { .. }));
+        self.seen.topics += usize::from(matches!(command, thalweg_model::metadata::Command::CreateTopic { .. }));
         self.seen.reassignments +=
-            usize::from(matches!(command, thalweg_broker::controller::Command::ReassignPartition { .. }));
+            usize::from(matches!(command, thalweg_model::metadata::Command::ReassignPartition { .. }));
         let at = self.below(HOSTS.len());
         if let Some(process) = &self.machines[at].live {
             process.core.tell_controller(vec![command]);

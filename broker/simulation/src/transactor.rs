@@ -3,15 +3,15 @@
 
 use bytes::Bytes;
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::coordinator::transaction::{Producer, Response, TopicPartition, TransactionVersion};
 use thalweg_broker::handlers::transactions::STATE_TOPIC;
-use thalweg_broker::metadata::ClusterImage;
 use thalweg_broker::partition::{Produced, Sent};
+use thalweg_coordinator::transaction::{Producer, Response, TopicPartition, TransactionVersion};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
-use thalweg_storage::types::GroupId;
 
 use super::clock::BEGIN;
 use super::model::{Model, Transaction, Verdict};

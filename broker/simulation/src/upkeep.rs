@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_broker::cluster::members::{Step, next_step};
-use thalweg_broker::controller::{Command, GROUP};
-use thalweg_broker::metadata::{Change, ClusterImage, Topic, changes};
+use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::Moment;
 use thalweg_broker::peer::{Life, PeerState};
 use thalweg_broker::reactor::{copies, descriptor_of, look_at_followers, tell_groups};
+use thalweg_model::metadata::{Change, ClusterImage, Command, Topic, changes};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex};
 use thalweg_raft::raft_id;
+use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::RecoveredGroup;
-use thalweg_storage::types::{GroupId, RaftIndex};
 
 use super::clock::Reading;
 use super::faults::Fault;

@@ -5,16 +5,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use thalweg_model::config::listeners::HostPort;
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 
 use super::forming::{Decision, Hello, decide};
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
-use crate::config::listeners::HostPort;
-use crate::limits::PEER_ANSWER_TIME_MAX;
-use crate::metadata::Generation;
+use crate::errors::fatal;
 use crate::preflight;
-use crate::reactor::{Core, Shared, fatal};
+use crate::reactor::{Core, Shared};
 
 /// How often the bootstrap servers are asked.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
@@ -54,7 +55,7 @@ impl Core {
                 Err(_) => {}
             }
             round += 1;
-            crate::reactor::sleep(ASK_INTERVAL).await;
+            thalweg_reactor::sleep(ASK_INTERVAL).await;
         }
     }
 

@@ -10,15 +10,16 @@ use std::time::Instant;
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
+use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_AT_ONCE_MAX, PEER_ANSWER_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;
-use crate::limits::{ELECTION_TIME_MAX, ELECTIONS_AT_ONCE_MAX, PEER_ANSWER_TIME_MAX};
-use crate::reactor::{Core, within};
+use crate::reactor::Core;
 
 /// A partition, and who shall lead it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

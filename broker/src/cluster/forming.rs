@@ -116,8 +116,9 @@ fn met_cluster(me: &Hello, answered: &[(&String, &Hello)]) -> Option<Decision> {
 
 #[cfg(test)]
 mod tests {
+    use thalweg_model::metadata::Generation;
+
     use super::*;
-    use crate::metadata::Generation;
 
     fn hello(node_id: i32) -> Hello {
         Hello {

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use super::identity::ClusterIdentity;
-use crate::metadata::Generation;
 
 /// For so long a node that agreed to one recovery agrees to no other.
 pub(super) const PROMISE_TIME: Duration = Duration::from_secs(30);

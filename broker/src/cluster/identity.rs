@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use thalweg_model::config::listeners::HostPort;
+use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use uuid::Uuid;
-
-use crate::config::listeners::HostPort;
-use crate::metadata::Generation;
 
 /// A cluster, and how this node came to be in it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

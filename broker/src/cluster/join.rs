@@ -5,16 +5,17 @@
 
 use std::rc::Rc;
 
+use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, MembershipChange, ProposeError, raft_id};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
+use thalweg_reactor::within;
 
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
 use crate::controller::GROUP;
-use crate::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX};
 use crate::partition::propose_members;
-use crate::reactor::{Core, within};
+use crate::reactor::Core;
 
 impl Core {
     /// On the first core. A node that does not lead the controller's group asks the one that does.
@@ -81,7 +82,7 @@ impl Core {
             match proposed {
                 Ok(index) => break index,
                 // One at a time: the other ends by itself.
-                Err(ProposeError::ChangePending(_)) => crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await,
+                Err(ProposeError::ChangePending(_)) => thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await,
                 Err(error) => return Err(error),
             }
         };

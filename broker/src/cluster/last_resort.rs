@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, PEER_ANSWER_TIME_MAX};
+use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{LeftReplica, Leftover};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{MEMBERS_MAX, Member, MemberChange, MembershipChange, node_id, raft_id};
-use thalweg_storage::types::{GroupId, Term};
+use thalweg_raft_types::{GroupId, Term};
 
 use super::question::{Question, Reply};
-use crate::controller::{Command, GROUP};
-use crate::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, PEER_ANSWER_TIME_MAX};
-use crate::metadata::{ClusterLevel, PartitionInfo, Topic};
+use crate::controller::GROUP;
 use crate::partition::propose_members;
 use crate::reactor::Core;
 
@@ -122,7 +122,7 @@ impl Core {
         }
         let leader = || self.image().partition_of_group(group).and_then(|info| self.leader_of(info).node);
         while leader().is_none() && Instant::now() < until && !self.shared.is_stopping() {
-            crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+            thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
         }
         if leader().is_some() { ErrorCode::None } else { ErrorCode::EligibleLeadersNotAvailable }
     }
@@ -131,7 +131,7 @@ impl Core {
     pub(crate) async fn run_unclean_elections(self: Rc<Self>) {
         let mut before: Vec<GroupId> = Vec::new();
         loop {
-            crate::reactor::sleep(LOOK_INTERVAL).await;
+            thalweg_reactor::sleep(LOOK_INTERVAL).await;
             let mut now = Vec::new();
             if self.with_partition(GROUP, |partition| partition.serves()) == Some(true) {
                 now = self.lost_and_allowed();
@@ -202,7 +202,7 @@ impl Core {
             if self.shared.is_stopping() || Instant::now() > until {
                 return None;
             }
-            crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+            thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
         }
         Some(gone)
     }

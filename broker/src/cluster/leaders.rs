@@ -7,15 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Instant;
 
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
-use thalweg_storage::types::GroupId;
-
-use super::question::{LeaderNotice, Question, Reply};
-use crate::limits::{
+use thalweg_model::limits::{
     LEADER_NEWS_INTERVAL, LEADER_NOTICES_MAX, LEADERS_KNOWN_INTERVAL, LEADERS_KNOWN_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use crate::metadata::{ClusterImage, Leader, Topic};
-use crate::reactor::{Core, Signal};
+use thalweg_model::metadata::{ClusterImage, Leader, Topic};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::Signal;
+
+use super::question::{LeaderNotice, Question, Reply};
+use crate::reactor::Core;
 
 /// In a notice of who led until now: it lost the others, and nobody leads.
 const NOBODY: i32 = -1;
@@ -78,7 +79,7 @@ impl Core {
         };
         let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
         while !known() && Instant::now() < until && !self.shared.is_stopping() {
-            crate::reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
+            thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
         }
     }
 
@@ -95,7 +96,7 @@ impl Core {
         let mut seen = 0;
         loop {
             seen = self.leader_news.raised.wait(seen).await;
-            crate::reactor::sleep(LEADER_NEWS_INTERVAL).await;
+            thalweg_reactor::sleep(LEADER_NEWS_INTERVAL).await;
             let told = self.leader_news.take().into_iter().map(|(node, groups)| {
                 let core = Rc::clone(&self);
                 async move { core.tell_leaders(node, groups).await }
@@ -115,7 +116,7 @@ impl Core {
             Ok(Reply::Unknown(unknown)) => self.leader_news.add(node, unknown.into_iter().map(GroupId)),
             // It may not have heard, and as it is up nobody else tells it: not even that it is in sync again.
             Err(_) if self.is_up(node) => {
-                crate::reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
+                thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
                 self.leader_news.add(node, groups);
             }
             // When it can be reached again it is told everything.

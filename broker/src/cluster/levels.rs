@@ -8,11 +8,11 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 
-use crate::controller::{Command, GROUP};
-use crate::metadata::{ClusterLevel, KnownLevels, features};
+use crate::controller::GROUP;
 use crate::reactor::{Core, Shared};
 
 /// How often the controller's leader looks whether the level can be raised.
@@ -65,7 +65,7 @@ impl Core {
             {
                 tracing::debug!(%error, "the cluster's level was not raised");
             }
-            crate::reactor::sleep(LOOK_INTERVAL).await;
+            thalweg_reactor::sleep(LOOK_INTERVAL).await;
         }
     }
 

@@ -10,22 +10,23 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use thalweg_model::CoreId;
+use thalweg_model::limits::{
+    CONTROLLER_SEARCH_INTERVAL, ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES,
+    PEER_ANSWER_TIME_MAX,
+};
+use thalweg_model::metadata::{ClusterLevel, Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_raft::node_id;
+use thalweg_raft_types::{EntryKind, RaftIndex, Term};
 use thalweg_storage::log::read_entries;
-use thalweg_storage::types::{EntryKind, RaftIndex, Term};
 
 use super::generation::PROMISE_TIME;
 use super::identity::ClusterIdentity;
 use super::question::{Question, Reply};
-use crate::controller::{Command, Controller, GROUP, changes_in};
-use crate::limits::{
-    CONTROLLER_SEARCH_INTERVAL, ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES,
-    PEER_ANSWER_TIME_MAX,
-};
-use crate::metadata::{ClusterLevel, Generation};
-use crate::reactor::{Core, CoreId};
+use crate::controller::{Controller, GROUP, changes_in};
+use crate::reactor::Core;
 
 /// Between two looks whether somebody leads the metadata.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,7 +76,7 @@ impl Core {
     pub(crate) async fn run_metadata_watch(self: Rc<Self>) {
         let mut was_led = true;
         loop {
-            crate::reactor::sleep(WATCH_INTERVAL).await;
+            thalweg_reactor::sleep(WATCH_INTERVAL).await;
             let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
             let is_led = match leader.filter(|node| self.is_up(*node)) {
                 Some(node) if node == self.shared.config.node_id => true,
@@ -196,7 +197,7 @@ impl Core {
             {
                 return Some((leader, generation));
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         None
     }
@@ -221,7 +222,7 @@ impl Core {
             if Instant::now() > until || self.shared.is_stopping() {
                 return Err(format!("node {me} did not come to lead yet, and goes on trying: look at its log"));
             }
-            crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+            thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
         }
         Ok(())
     }
@@ -286,13 +287,13 @@ impl Core {
             self.remove_members(GROUP, gone);
             let command = Command::GoOnAlone { generation, voted: voted.into_iter().collect() };
             let proposed = Rc::clone(self).propose_commands(vec![command]);
-            match crate::reactor::within(ELECTION_TIME_MAX, proposed).await {
+            match thalweg_reactor::within(ELECTION_TIME_MAX, proposed).await {
                 Some(Ok(_)) => return,
                 Some(Err(error)) => tracing::warn!(%error, "the metadata do not go on yet"),
                 None => tracing::warn!("the metadata do not go on yet"),
             }
         }
-        crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
     }
 }
 

@@ -5,11 +5,12 @@
 
 use std::rc::Rc;
 
+use thalweg_model::limits::RELIEF_INTERVAL;
 use thalweg_protocol::NodeId;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 
-use crate::limits::RELIEF_INTERVAL;
-use crate::reactor::{Core, within};
+use crate::reactor::Core;
 
 impl Core {
     /// Looks whenever this core came to lead something, or the nodes' duties changed.

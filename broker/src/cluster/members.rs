@@ -3,14 +3,13 @@
 //!
 //! Sans-IO: `reactor/members.rs` has the clock, and talks to the controller.
 
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange, MultiRaft, node_id, raft_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{GroupId, RaftIndex};
 use uuid::Uuid;
 
-use crate::controller::Command;
-use crate::metadata::{ClusterImage, PartitionInfo};
 use crate::partition::{Partition, propose_members};
 
 /// What the next step follows from, as the group's leader sees it.

@@ -9,15 +9,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use thalweg_model::config::listeners::HostPort;
+use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX, REMOVAL_RETRY_INTERVAL};
+use thalweg_model::metadata::Generation;
+use thalweg_reactor::unblock;
 
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
-use crate::config::listeners::HostPort;
 use crate::controller::{Controller, GROUP};
-use crate::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX, REMOVAL_RETRY_INTERVAL};
-use crate::metadata::Generation;
+use crate::errors::fatal;
 use crate::preflight;
-use crate::reactor::{Core, fatal, unblock};
+use crate::reactor::Core;
 
 impl Core {
     /// On the first core: a node of this cluster has metadata of this generation.
@@ -63,7 +65,7 @@ impl Core {
                 return;
             }
             tracing::error!(%error, "the metadata that this node had cannot be removed");
-            crate::reactor::sleep(REMOVAL_RETRY_INTERVAL).await;
+            thalweg_reactor::sleep(REMOVAL_RETRY_INTERVAL).await;
         }
         // Not before: the old log would be taken for one of this generation.
         self.record(identity.clone()).await;
@@ -95,7 +97,7 @@ impl Core {
             if let Some(identity) = self.ask_round().await {
                 return Some(identity);
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         None
     }

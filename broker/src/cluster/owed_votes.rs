@@ -4,14 +4,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 
 use super::voters::{Placing, Standing};
-use crate::controller::{Command, GROUP};
-use crate::metadata::ClusterLevel;
+use crate::controller::GROUP;
 use crate::reactor::Core;
 
 /// Between two looks for nodes that are to vote again.
@@ -37,7 +37,7 @@ impl Core {
     /// On the first core: gives votes back while this node leads the controller's group.
     pub(crate) async fn run_owed_votes(self: Rc<Self>) {
         loop {
-            crate::reactor::sleep(LOOK_INTERVAL).await;
+            thalweg_reactor::sleep(LOOK_INTERVAL).await;
             if self.with_partition(GROUP, |partition| partition.serves()) != Some(true) {
                 continue;
             }

@@ -4,10 +4,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use thalweg_model::CoreId;
+use thalweg_model::config::listeners::HostPort;
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_model::metadata::{Command, Generation, Outcome, Rejection};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
 use super::balance::{NodeLoad, Space};
@@ -19,12 +23,9 @@ use super::lost_majority::MetadataHere;
 use super::share::{ShareQuestion, ShareReply};
 use super::transactions::{Marking, Vouching};
 use super::voters::Placing;
-use crate::config::listeners::HostPort;
-use crate::controller::{Command, ControllerError, Outcome, QuorumState, Rejection};
-use crate::limits::PEER_ANSWER_TIME_MAX;
-use crate::metadata::Generation;
+use crate::controller::{ControllerError, QuorumState};
 use crate::peer::{AskError, PeerRequest, PeerResponse};
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

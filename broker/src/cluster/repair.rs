@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupStatus, Membership, raft_id};
-use thalweg_storage::types::{GroupId, RaftIndex, Term};
-
-use crate::metadata::PartitionInfo;
+use thalweg_raft_types::{GroupId, RaftIndex, Term};
 
 /// See [`UncommittedTails`]. A replica on a dead drive may never hear that its tail is committed.
 const TAIL_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -83,12 +82,12 @@ impl UncommittedTails {
 mod tests {
     use std::sync::Arc;
 
+    use thalweg_model::metadata::{Leader, Leadership, Seat};
     use thalweg_protocol::LeaderEpoch;
     use thalweg_raft::Role;
     use uuid::Uuid;
 
     use super::*;
-    use crate::metadata::{Leader, Leadership, Seat};
 
     const STUCK: Option<RaftIndex> = Some(RaftIndex(11));
 

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_raft::{PeerMessage, PeerMessageKind};
+use thalweg_raft_types::{EntryKind, GroupId};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{EntryKind, GroupId};
 
-use crate::controller::{Command, GROUP};
-use crate::metadata::ClusterLevel;
+use crate::controller::GROUP;
 use crate::reactor::Core;
 
 /// Between two looks whether the controller knows how it is.
@@ -19,7 +19,7 @@ impl Core {
     pub(crate) async fn run_room(self: Rc<Self>) {
         let me = self.shared.config.node_id.0;
         loop {
-            crate::reactor::sleep(LOOK_INTERVAL).await;
+            thalweg_reactor::sleep(LOOK_INTERVAL).await;
             let is_full = self.shared.metrics.per_core.iter().any(|core| core.disk_full.get() > 0);
             let image = self.image();
             let is_news = image.brokers.get(&me).is_some_and(|broker| broker.is_full != is_full);

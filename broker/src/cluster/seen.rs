@@ -3,9 +3,9 @@
 //! Kafka's controller fences a broker that fell silent, takes it out of all ISRs and has others lead. Here each node sees for
 //! itself who is down, and says it at once; who leads next is told by that leader.
 
+use thalweg_model::metadata::{Broker, ClusterImage, Leader, PartitionInfo};
 use thalweg_protocol::NodeId;
 
-use crate::metadata::{Broker, ClusterImage, Leader, PartitionInfo};
 use crate::reactor::Core;
 
 /// A partition's replicas, as a client is to see them.

@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use futures::future;
 use serde::{Deserialize, Serialize};
+use thalweg_coordinator::share::partition::KeptState;
+use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, StrBytes};
+use thalweg_reactor::sleep;
 use uuid::Uuid;
 
 use super::question::{Question, Reply};
-use crate::coordinator::share::{Ask, StateKey};
 use crate::handlers::share::{self, STATE_TOPIC};
 use crate::handlers::{coordinators, groups};
-use crate::limits::PEER_ANSWER_TIME_MAX;
-use crate::reactor::{Core, sleep};
-use crate::share::partition::KeptState;
+use crate::reactor::Core;
 
 /// How often a coordinator that moves or begins is asked again, and when (Kafka's `PersisterStateManager` does the same).
 const ATTEMPTS_MAX: usize = 25;

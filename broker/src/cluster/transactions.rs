@@ -5,16 +5,17 @@ use std::rc::Rc;
 
 use futures::future;
 use serde::{Deserialize, Serialize};
+use thalweg_coordinator::transaction::{Producer, TransactionVersion};
+use thalweg_model::CoreId;
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{NodeId, StrBytes};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::question::{Question, Reply};
-use crate::coordinator::transaction::{Producer, TransactionVersion};
 use crate::handlers::transactions;
-use crate::limits::PEER_ANSWER_TIME_MAX;
-use crate::reactor::{Core, CoreId, TxnMarker};
+use crate::reactor::{Core, TxnMarker};
 
 /// Asks the coordinator whether partitions are in a transaction, or to take them in (KIP-890).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

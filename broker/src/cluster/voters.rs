@@ -6,17 +6,19 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use thalweg_model::CoreId;
+use thalweg_model::limits::{
+    CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, ELECTION_TIME_MAX, PEER_ANSWER_TIME_MAX, VOTER_TIME_MAX,
+};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{Member, ProposeError, node_id, raft_id};
+use thalweg_reactor::within;
 use uuid::Uuid;
 
 use super::question::{Question, Reply};
 use crate::controller::{GROUP, QuorumState};
-use crate::limits::{
-    CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, ELECTION_TIME_MAX, PEER_ANSWER_TIME_MAX, VOTER_TIME_MAX,
-};
-use crate::reactor::{Core, CoreId, within};
+use crate::reactor::Core;
 
 /// What a node shall be in the controller's group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -58,7 +60,7 @@ impl Core {
             if state.is_some() || Instant::now() > until || self.shared.is_stopping() {
                 return state;
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 
@@ -86,7 +88,7 @@ impl Core {
             if code != ErrorCode::NotController || Instant::now() > until || self.shared.is_stopping() {
                 return code;
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 
@@ -149,7 +151,7 @@ impl Core {
     /// A voter that lacks what is committed would only hold up the others.
     async fn await_all_read(&self, node: NodeId) {
         while !self.keeps_up(GROUP, node) {
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 

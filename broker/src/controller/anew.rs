@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
+use thalweg_model::metadata::{ClusterImage, Generation};
+
 use super::Controller;
-use crate::limits::CONTROLLER_SEARCH_INTERVAL;
-use crate::metadata::{ClusterImage, Generation};
 
 impl Controller {
     /// Forgets all that was applied. When this returns, nothing of it is on its way to the disk any more.
@@ -12,7 +13,7 @@ impl Controller {
         self.applied.set(None);
         self.leadership_lost();
         while self.saving.get() || self.receiving.get() {
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         self.unsaved_bytes.set(0);
         let given_up = self.image.take();

@@ -1,10 +1,9 @@
 //! The controller's log: a batch of records, each one command as JSON.
 
 use bytes::BytesMut;
+use thalweg_model::metadata::Command;
 use thalweg_protocol::records::{BatchBuilder, BatchView, RecordError};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
-
-use super::Command;
 
 /// Why the controller's log cannot be read: always our own bug, or a damaged disk.
 #[derive(Debug, thiserror::Error)]

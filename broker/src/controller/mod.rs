@@ -3,7 +3,6 @@
 //! Lives on the first core, beside group 0. Other cores ask it by a job through the mesh.
 
 mod anew;
-mod command;
 mod log;
 mod propose;
 mod publish;
@@ -16,17 +15,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
-use thalweg_protocol::{KafkaOffset, NodeId};
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
-
-pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use propose::ControllerError;
 pub use quorum::{QuorumMember, QuorumState};
+use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Outcome, Rejection};
+use thalweg_protocol::{KafkaOffset, NodeId};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_reactor::Signal;
 pub(crate) use told::changes_in;
 
 use crate::cluster::levels;
-use crate::metadata::{ClusterImage, KnownLevels};
-use crate::reactor::Signal;
 
 /// The controller's Raft group.
 pub const GROUP: GroupId = GroupId(0);
@@ -85,7 +82,7 @@ impl Controller {
         for entry in committed.iter().filter(|entry| entry.kind == EntryKind::Batch) {
             if let Err(error) = self.apply_batch(Some((entry.index, entry.term)), &entry.data) {
                 let index = entry.index;
-                crate::reactor::fatal(&format!(
+                crate::errors::fatal(&format!(
                     "the controller's entry {index} is committed and not understood: {error}"
                 ));
             }

@@ -5,14 +5,16 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
-
+use thalweg_model::CoreId;
+use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX};
+use thalweg_model::metadata::{Command, Outcome, Rejection};
 use thalweg_protocol::TimestampMs;
 use thalweg_raft::ProposeError;
+use thalweg_reactor::within;
 
-use super::{Applied, Command, Controller, GROUP, Outcome, Rejection, log};
-use crate::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX};
+use super::{Applied, Controller, GROUP, log};
 use crate::partition::{AppendError, Host, Partition};
-use crate::reactor::{Core, CoreId, Stopping, within};
+use crate::reactor::{Core, Stopping};
 
 /// Why a change did not come about, or is not known to have.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -87,7 +89,7 @@ impl Core {
             if Instant::now() >= until || self.shared.is_stopping() {
                 return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::TimestampMs;
 use thalweg_raft::{Membership, node_id};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 /// The controller's group at one moment. Offsets count all entries of the log, as those of Kafka's do, the first being 0.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

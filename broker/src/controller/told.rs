@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::metadata::{ClusterImage, Command, SecurityChange};
 use thalweg_protocol::records::BatchView;
 use thalweg_protocol::{TimestampMs, uuid_text};
 use uuid::Uuid;
 
-use super::{Command, log};
-use crate::metadata::{ClusterImage, SecurityChange};
+use super::log;
 
 /// What the entry of a batch changed of topics, settings and rights, and when; nothing where it is only the cluster's own business.
 pub(crate) fn changes_in(batch: &[u8], image: &ClusterImage) -> Option<(TimestampMs, String)> {

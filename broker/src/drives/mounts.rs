@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::config::Config;
+use thalweg_model::config::Config;
 
 /// In each directory of `log.dirs`.
 const FILE: &str = "thalweg/mounts.json";

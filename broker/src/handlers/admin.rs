@@ -5,17 +5,17 @@ use std::time::Instant;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::{join_all, ready};
+use thalweg_model::limits::ELECTIONS_TIME_MAX;
+use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
 
 use super::changes::await_level;
 use super::creation::Refused;
-use crate::controller::{Command, ControllerError};
+use crate::controller::ControllerError;
 use crate::dispatch::{Answer, Context};
-use crate::limits::ELECTIONS_TIME_MAX;
-use crate::metadata::{Broker, ClusterImage, ClusterLevel};
-use crate::security::acl::Operation;
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX};
+use thalweg_model::metadata::{ClusterLevel, Command, SecurityChange};
 use thalweg_protocol::error::ErrorCode;
 
 use super::creation::Refused;
-use crate::controller::{Command, ControllerError};
-use crate::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX};
-use crate::metadata::{ClusterLevel, SecurityChange};
+use crate::controller::ControllerError;
 use crate::reactor::Core;
 
 /// Waits for it a moment: the level of a cluster that has just begun is about to rise.
@@ -19,7 +19,7 @@ pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused
             let message = "a node is down, or of an older release that does not know this: start it, or upgrade it";
             return Err(Refused::new(ErrorCode::UnsupportedVersion, message));
         }
-        crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
     }
     Ok(())
 }

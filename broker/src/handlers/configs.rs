@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_model::config::alter::{AlterError, Alteration, BrokerTarget, Change};
+use thalweg_model::config::describe::{Described, Wanted};
+use thalweg_model::config::{BrokerLayers, Overrides, alter, client_metrics, describe, group};
+use thalweg_model::metadata::{Command, Topic};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
 use super::creation::Refused;
-use crate::config::alter::{self, AlterError, Alteration, BrokerTarget, Change};
-use crate::config::describe::{self, Described, Wanted};
-use crate::config::{BrokerLayers, Overrides, client_metrics, group};
-use crate::controller::Command;
 use crate::dispatch::Context;
-use crate::metadata::Topic;
-use crate::security::acl::Operation;
 
 /// Kafka's `ConfigResource.Type`.
 pub const TOPIC: i8 = 2;

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_coordinator::partition_for;
+use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::creation;
 use crate::cluster::balance::Placer;
-use crate::coordinator::partition_for;
 use crate::dispatch::Context;
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 /// Creates a coordinator's topic if it is not there yet.
 pub async fn ensure_topic(context: &Context, name: &str) -> Result<(), ErrorCode> {

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::{ClusterImage, Command, Rejection, Topic};
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
 use super::topics;
 use crate::cluster::balance::Placer;
-use crate::controller::{Command, ControllerError, LOG_TOPIC, Rejection};
-use crate::limits::PARTITIONS_PER_REQUEST_MAX;
-use crate::metadata::{ClusterImage, Topic};
+use crate::controller::{ControllerError, LOG_TOPIC};
 use crate::reactor::Core;
 
 /// A topic that may be created.

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{DelegationToken, SecurityChange};
+use thalweg_model::security::sasl::TokenSettings;
+use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
-use crate::config::Config;
-use crate::dispatch::Context;
-use crate::metadata::{DelegationToken, SecurityChange};
-use crate::security::sasl::TokenSettings;
-use crate::security::{Principal, SecurityProtocol};
-
 use super::changes::change_security;
+use crate::dispatch::Context;
 
 /// In place of a time, where there is none.
 pub(super) const NO_TIME: i64 = -1;

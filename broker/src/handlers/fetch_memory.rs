@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_reactor::sleep;
 
 use super::fetch_read::Read;
 use crate::dispatch::Answer;
-use crate::reactor::sleep;
 
 /// Share of a core's memory that a single answer may take.
 const ANSWER_SHARE: usize = 4;
@@ -120,9 +120,10 @@ pub fn until_sent(answer: Answer, held: Option<Held>) -> Answer {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
+    use thalweg_protocol::error::ErrorCode;
+
     use super::*;
     use crate::handlers::fetch_read::refused;
-    use thalweg_protocol::error::ErrorCode;
 
     fn read(bytes: usize) -> [Option<Read>; 2] {
         let mut read = refused(0, ErrorCode::None);

@@ -6,18 +6,20 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use thalweg_model::CoreId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Signal, within};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{AbortedTransaction, LogRef, aborted_transactions};
-use thalweg_storage::types::GroupId;
 
 use super::fetch_closest::{Reader, closer_replica};
 use super::fetch_session::Wanted;
 use crate::errors;
 use crate::partition::EpochCheck;
-use crate::reactor::{Core, CoreId, Signal, within};
+use crate::reactor::Core;
 
 /// One partition to read.
 #[derive(Clone, Copy, Debug)]

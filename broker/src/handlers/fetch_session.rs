@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
+use thalweg_model::CoreId;
+use thalweg_model::state_memory::{Held, Kind, StateMemory};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use uuid::Uuid;
-
-use crate::reactor::CoreId;
-use crate::state_memory::{Held, Kind, StateMemory};
 
 /// A session that was used within this time is not evicted for a new one (`FetchSession.EVICTION_MS`).
 const EVICTION_AFTER: Duration = Duration::from_secs(120);

@@ -6,17 +6,18 @@ use std::rc::Rc;
 
 use futures::channel::oneshot;
 use futures::future::{self, Either};
+use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response};
+use thalweg_model::metadata::features;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{PartitionIndex, StrBytes, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::{coordinators, topics};
-use crate::coordinator::group::{Caller, Effect, GroupShard, Response};
 use crate::dispatch::Context;
-use crate::metadata::features;
 use crate::reactor::Core;
-use crate::security::acl::{OPERATIONS_NOT_ASKED, Operation, ResourceType};
+use crate::security::acl::OPERATIONS_NOT_ASKED;
 
 /// What a member holds that waits for the others, on the core of its connection and on that of its group.
 const WAITING_MEMBER_BYTES: usize = 8 * 1024;

@@ -21,6 +21,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt as _, future};
+use thalweg_coordinator::Guard;
+use thalweg_model::CoreId;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::produce_response::{
@@ -29,14 +32,14 @@ use thalweg_protocol::messages::produce_response::{
 use thalweg_protocol::messages::{BrokerId, ProduceResponse};
 use thalweg_protocol::records::{ProduceRejection, check_produce_version};
 use thalweg_protocol::request::ProduceBody;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 
 use super::produce_recompress::{Recompression, rules_of};
 use super::{produce_transactional, topics};
 use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
-use crate::partition::{Appended, Beginning, Checked, Guard, Produced, Sent};
-use crate::reactor::{Core, CoreId, Stopping, within};
-use crate::security::acl::Operation;
+use crate::partition::{Appended, Beginning, Checked, Produced, Sent};
+use crate::reactor::{Core, Stopping};
 
 /// Answered when it is committed.
 const ACKS_ALL: i16 = -1;

@@ -18,6 +18,9 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _, future};
+use thalweg_coordinator::own;
+use thalweg_model::CoreId;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{FetchRequest, TopicName};
@@ -27,10 +30,7 @@ use super::fetch_closest::Reader;
 use super::fetch_read::{Item, Order, Read, Waits, execute, refused};
 use super::fetch_session::{FINAL_EPOCH, INITIAL_EPOCH, Key, Mode, Wanted};
 use super::{fetch_answer, fetch_memory, topics};
-use crate::coordinator::own;
 use crate::dispatch::{Answer, Context, decode};
-use crate::reactor::CoreId;
-use crate::security::acl::Operation;
 
 pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
     match decode::<FetchRequest>(&context, &mut body) {

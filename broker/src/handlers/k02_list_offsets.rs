@@ -14,18 +14,18 @@
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use thalweg_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::split::{Asked, ask_owners};
 use crate::dispatch::Context;
 use crate::errors;
 use crate::partition::EpochCheck;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

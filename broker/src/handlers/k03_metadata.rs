@@ -17,6 +17,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -29,8 +31,7 @@ use uuid::Uuid;
 use super::{creation, topics};
 use crate::cluster::Seen;
 use crate::dispatch::Context;
-use crate::metadata::{ClusterImage, PartitionInfo, Topic};
-use crate::security::acl::{OPERATIONS_NOT_ASKED, Operation, ResourceType};
+use crate::security::acl::OPERATIONS_NOT_ASKED;
 
 pub async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
     let wanted = match &request.topics {

@@ -5,14 +5,14 @@
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
 
+use thalweg_coordinator::group::{Response, wire};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 use super::groups::{self, Refusals};
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::coordinator::group::{Response, wire};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
     if context.version < TOPIC_IDS_VERSION {

@@ -7,6 +7,9 @@
 //! - v9 members of the consumer protocol, v10 topics by id (both KIP-848)
 
 use futures::future;
+use thalweg_coordinator::group::{Response, wire};
+use thalweg_model::metadata::ClusterImage;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -17,10 +20,7 @@ use thalweg_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 
 use super::groups;
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::coordinator::group::{Response, wire};
 use crate::dispatch::Context;
-use crate::metadata::ClusterImage;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let asked = groups::once(wire::fetched_groups(&request, context.version), |group| &group.group_id.0);

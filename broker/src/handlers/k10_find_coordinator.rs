@@ -7,6 +7,7 @@
 //! - v4 several keys at once (KIP-699)
 //! - v6 share groups (KIP-932)
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::find_coordinator_response::Coordinator;
@@ -16,7 +17,6 @@ use super::groups::OFFSETS_TOPIC;
 use super::transactions::STATE_TOPIC;
 use super::{coordinators, share, topics};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 /// Types of keys.
 const GROUP: i8 = 0;

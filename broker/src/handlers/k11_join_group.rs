@@ -2,13 +2,13 @@
 //!
 //! Behaviour: the group's shard answers when the group has gathered; see `coordinator/group/join.rs`.
 
+use thalweg_coordinator::group::Response;
+use thalweg_coordinator::own;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
-use crate::coordinator::own;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let group = own(&request.group_id);

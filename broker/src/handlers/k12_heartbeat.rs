@@ -1,11 +1,11 @@
 //! Heartbeat: v0-4
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: HeartbeatRequest) -> HeartbeatResponse {
     let group = request.group_id.0.clone();

@@ -3,12 +3,12 @@
 //! Version notes:
 //! - v3 several members, by instance id (KIP-345)
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let group = request.group_id.0.clone();

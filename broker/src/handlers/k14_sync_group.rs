@@ -1,12 +1,12 @@
 //! SyncGroup: v0-5
 
+use thalweg_coordinator::group::Response;
+use thalweg_coordinator::own;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
-use crate::coordinator::own;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: SyncGroupRequest) -> SyncGroupResponse {
     let group = own(&request.group_id);

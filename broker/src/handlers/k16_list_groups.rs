@@ -6,16 +6,16 @@
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_coordinator::group::GroupShard;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 use thalweg_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::{coordinators, groups};
-use crate::coordinator::group::GroupShard;
 use crate::dispatch::Context;
 use crate::reactor::Core;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: ListGroupsRequest) -> ListGroupsResponse {
     let parts = coordinators::all_shards(&context.core, groups::OFFSETS_TOPIC).into_iter().map(|(owner, shards)| {

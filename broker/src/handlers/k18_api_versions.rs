@@ -12,14 +12,14 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{self, LocalBoxFuture};
+use thalweg_model::metadata::features::Feature;
+use thalweg_model::metadata::{ClusterImage, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use thalweg_protocol::{StrBytes, admin, announced_versions};
 
 use crate::dispatch::{APIS, Answer, Api, Context, decode, encode};
-use crate::metadata::ClusterImage;
-use crate::metadata::features::{self, Feature};
 use crate::net::Software;
 
 /// As much as is kept of what a client calls itself, for as long as it is connected.

@@ -11,6 +11,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use thalweg_model::config::describe::Wanted;
+use thalweg_model::config::{alter, describe};
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
@@ -20,13 +25,7 @@ use uuid::Uuid;
 
 use super::creation::{self, NewTopic, Refused};
 use crate::cluster::balance::Placer;
-use crate::config::alter;
-use crate::config::describe::{self, Wanted};
-use crate::controller::Command;
 use crate::dispatch::Context;
-use crate::limits::PARTITIONS_PER_REQUEST_MAX;
-use crate::metadata::ClusterImage;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let mut seen: HashMap<TopicName, usize> = HashMap::new();

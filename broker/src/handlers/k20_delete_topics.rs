@@ -8,6 +8,8 @@
 
 use std::collections::HashMap;
 
+use thalweg_model::metadata::Command;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -16,9 +18,8 @@ use uuid::Uuid;
 
 use super::creation::Refused;
 use super::topics;
-use crate::controller::{Command, ControllerError};
+use crate::controller::ControllerError;
 use crate::dispatch::Context;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let wanted: Vec<(Option<TopicName>, Uuid)> = if context.version >= 6 {

@@ -5,17 +5,17 @@
 
 use std::rc::Rc;
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use thalweg_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::split::{Asked, ask_owners};
 use crate::dispatch::Context;
 use crate::errors;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 /// "Up to the high watermark."
 const ALL: i64 = -1;

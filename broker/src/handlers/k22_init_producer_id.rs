@@ -10,14 +10,14 @@
 //! - v3 takes the producer's present id and epoch (KIP-360)
 //! - v4 PRODUCER_FENCED, v5 transactions V2 (KIP-890)
 
+use thalweg_coordinator::transaction::{Producer, Response};
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 
 use super::transactions;
-use crate::coordinator::transaction::{Producer, Response};
 use crate::dispatch::Context;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let response = InitProducerIdResponse::default();

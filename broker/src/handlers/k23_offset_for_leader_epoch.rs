@@ -4,17 +4,17 @@
 
 use std::rc::Rc;
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use thalweg_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::split::{Asked, ask_owners};
 use crate::dispatch::Context;
 use crate::partition::EpochCheck;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let mut asked = Vec::new();

@@ -10,6 +10,8 @@
 //! - v5 TRANSACTION_ABORTABLE (KIP-890)
 
 use futures::future;
+use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -21,9 +23,7 @@ use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnRe
 use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId};
 
 use super::{topics, transactions};
-use crate::coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
     if context.version < 4 {

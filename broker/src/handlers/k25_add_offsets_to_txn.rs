@@ -6,15 +6,15 @@
 //! Version notes:
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE (KIP-890)
 
+use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::groups::OFFSETS_TOPIC;
 use super::{coordinators, transactions};
-use crate::coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let code = add(&context, &request).await;

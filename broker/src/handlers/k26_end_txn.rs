@@ -6,14 +6,14 @@
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE
 //! - v5 transactions V2: the answer names the producer id and epoch to go on with (KIP-890)
 
+use thalweg_coordinator::transaction::{Producer, Response, TransactionVersion};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 
 use super::transactions;
-use crate::coordinator::transaction::{Producer, Response, TransactionVersion};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: EndTxnRequest) -> EndTxnResponse {
     match end(&context, &request).await {

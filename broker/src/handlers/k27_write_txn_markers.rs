@@ -10,17 +10,17 @@
 use std::rc::Rc;
 
 use indexmap::IndexMap;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use thalweg_protocol::messages::{ProducerId, TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::split::{Asked, ask_owners};
 use crate::dispatch::Context;
 use crate::reactor::{Core, TxnMarker};
-use crate::security::acl::Operation;
 
 #[derive(Clone, Copy)]
 struct Question {

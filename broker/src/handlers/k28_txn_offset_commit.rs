@@ -10,6 +10,9 @@
 
 use std::rc::Rc;
 
+use thalweg_coordinator::Guard;
+use thalweg_coordinator::group::{Response, wire};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -20,11 +23,9 @@ use thalweg_protocol::{ProducerEpoch, ProducerId};
 use super::groups::Refusals;
 use super::vouching::{self, Abilities, Named, Patience};
 use super::{coordinators, groups, topic_ids, topics};
-use crate::coordinator::group::{Response, wire};
 use crate::dispatch::Context;
-use crate::partition::{Beginning, Guard};
+use crate::partition::Beginning;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 /// From this version on the client knows TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE_FROM: i16 = 4;

@@ -5,6 +5,7 @@
 //! Version notes:
 //! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
+use thalweg_model::security::acl::{Acl, AclFilter, Operation};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
@@ -12,8 +13,6 @@ use thalweg_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 
 use super::creation::Refused;
 use crate::dispatch::Context;
-use crate::metadata::Acl;
-use crate::security::acl::{AclFilter, Operation};
 
 pub async fn handle(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let response = DescribeAclsResponse::default().with_error_message(None);

@@ -6,6 +6,9 @@
 //! Version notes:
 //! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
+use thalweg_model::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
+use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::security::acl::{ANY, Acl, Operation, ResourceType, pattern, permission};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
@@ -16,9 +19,6 @@ use super::changes::change_security;
 use super::creation::Refused;
 use super::room::Room;
 use crate::dispatch::Context;
-use crate::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
-use crate::metadata::{Acl, SecurityChange, SecurityImage};
-use crate::security::acl::{ANY, Operation, ResourceType, pattern, permission};
 
 pub async fn handle(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let (mut results, acls) = match check_right(&context, request.creations.len()) {

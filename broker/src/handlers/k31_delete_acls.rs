@@ -8,6 +8,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use thalweg_model::limits::ACLS_PER_REQUEST_MAX;
+use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::security::acl::{Acl, AclFilter};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
@@ -16,9 +19,6 @@ use thalweg_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use super::creation::Refused;
 use super::k30_create_acls::{carry_out, check_right};
 use crate::dispatch::Context;
-use crate::limits::ACLS_PER_REQUEST_MAX;
-use crate::metadata::{Acl, SecurityChange, SecurityImage};
-use crate::security::acl::AclFilter;
 
 /// The rules that a filter matches.
 type Found = Result<Vec<Arc<Acl>>, Refused>;

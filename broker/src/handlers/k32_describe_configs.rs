@@ -3,6 +3,9 @@
 //! Version notes:
 //! - v1 synonyms (KIP-226), v3 types and documentation (KIP-569)
 
+use thalweg_model::config::describe::{Described, Wanted};
+use thalweg_model::limits::SETTINGS_PER_ANSWER_MAX;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -10,14 +13,11 @@ use thalweg_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use thalweg_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use thalweg_reactor::yield_now;
 
 use super::configs;
 use super::creation::Refused;
-use crate::config::describe::{Described, Wanted};
 use crate::dispatch::Context;
-use crate::limits::SETTINGS_PER_ANSWER_MAX;
-use crate::reactor::yield_now;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (mut results, mut count) = (Vec::with_capacity(request.resources.len()), 0);

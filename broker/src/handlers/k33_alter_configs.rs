@@ -2,13 +2,13 @@
 //!
 //! Behaviour: what is named is all that is set from then on (the incremental API replaced this one, KIP-339).
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 use super::configs::{self, Wish};
 use super::twins::Altered;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());

@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 
 use futures::future;
 use indexmap::IndexMap;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use thalweg_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, TopicName};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::k35_describe_log_dirs::absolute;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 /// What is added to a replica's name while it is copied: a point, 32 digits, `-future`.
 const FUTURE_NAME_LEN: usize = 1 + 32 + "-future".len();

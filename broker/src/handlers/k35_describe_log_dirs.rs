@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use futures::future;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_log_dirs_response::{
@@ -21,7 +22,6 @@ use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse
 use super::topics;
 use crate::dispatch::Context;
 use crate::reactor::{FutureSize, LogSize};
-use crate::security::acl::Operation;
 
 /// Topic, then its partitions.
 type Replicas = BTreeMap<String, Vec<DescribeLogDirsPartition>>;

@@ -5,6 +5,9 @@
 
 use std::collections::HashSet;
 
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::Command;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -13,10 +16,7 @@ use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsRespon
 
 use super::creation::{self, Refused};
 use crate::cluster::balance::Placer;
-use crate::controller::Command;
 use crate::dispatch::Context;
-use crate::limits::PARTITIONS_PER_REQUEST_MAX;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let mut names = HashSet::new();

@@ -4,6 +4,12 @@
 //! here, and follows from its id and `delegation.token.secret.key`.
 
 use bytes::Bytes;
+use thalweg_model::limits::{
+    DELEGATION_TOKENS_MAX, DELEGATION_TOKENS_PER_USER_MAX, TOKEN_NAMES_MAX_BYTES, TOKEN_RENEWERS_MAX,
+};
+use thalweg_model::metadata::{DelegationToken, SecurityChange, SecurityImage};
+use thalweg_model::security::Principal;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
@@ -11,10 +17,6 @@ use uuid::Uuid;
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
-use crate::limits::{DELEGATION_TOKENS_MAX, DELEGATION_TOKENS_PER_USER_MAX, TOKEN_NAMES_MAX_BYTES, TOKEN_RENEWERS_MAX};
-use crate::metadata::{DelegationToken, SecurityChange, SecurityImage};
-use crate::security::Principal;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
     let requester = context.peer.principal();

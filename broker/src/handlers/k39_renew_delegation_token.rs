@@ -2,12 +2,12 @@
 //!
 //! Behaviour: a token goes on for as long as asked, at most for `delegation.token.expiry.time.ms`, and never beyond its largest lifetime.
 
+use thalweg_model::metadata::SecurityChange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
-use crate::metadata::SecurityChange;
 
 pub async fn handle(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
     let response = RenewDelegationTokenResponse::default();

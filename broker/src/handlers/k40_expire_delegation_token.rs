@@ -2,12 +2,12 @@
 //!
 //! Behaviour: a token ends after the time given, or at once where that is negative: then it is gone.
 
+use thalweg_model::metadata::SecurityChange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
-use crate::metadata::SecurityChange;
 
 pub async fn handle(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
     let response = ExpireDelegationTokenResponse::default();

@@ -5,6 +5,9 @@
 
 use std::collections::HashSet;
 
+use thalweg_model::metadata::DelegationToken;
+use thalweg_model::security::Principal;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_delegation_token_response::{
@@ -14,9 +17,6 @@ use thalweg_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegat
 
 use super::delegation_tokens::{self, Asking};
 use crate::dispatch::Context;
-use crate::metadata::DelegationToken;
-use crate::security::Principal;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: DescribeDelegationTokenRequest) -> DescribeDelegationTokenResponse {
     let response = DescribeDelegationTokenResponse::default();

@@ -12,20 +12,20 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::creation::Refused;
 use super::topics;
 use crate::cluster::Election;
 use crate::dispatch::Context;
-use crate::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
-use crate::metadata::{ClusterImage, PartitionInfo};
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 /// Kafka's `ElectionType`: the first replica in the list, or any at all.
 #[derive(Clone, Copy)]
@@ -157,7 +157,7 @@ async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], u
         if outcomes.iter().all(Option::is_some) || Instant::now() >= until || core.shared.is_stopping() {
             break;
         }
-        crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
     }
     await_known(core, moved.into_iter().filter_map(|slot| wanted.get(slot)).collect(), until).await;
     let unsettled = || Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable));
@@ -218,7 +218,7 @@ async fn await_known(core: &Core, moved: Vec<&(TopicName, i32)>, until: Instant)
         info.is_none_or(|info| info.leadership.leader().node == preferred(info))
     };
     while !moved.iter().all(|moved| is_known(moved)) && Instant::now() < until && !core.shared.is_stopping() {
-        crate::reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
     }
 }
 

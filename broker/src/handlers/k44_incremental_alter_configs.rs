@@ -4,6 +4,8 @@
 
 use std::collections::HashMap;
 
+use thalweg_model::config::alter::{AlterOp, Alteration};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -12,9 +14,7 @@ use thalweg_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlte
 use super::configs::{self, Wish};
 use super::creation::Refused;
 use super::twins::Altered;
-use crate::config::alter::{AlterOp, Alteration};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
     let mut named: HashMap<(i8, StrBytes), usize> = HashMap::new();

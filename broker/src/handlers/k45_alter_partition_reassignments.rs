@@ -9,6 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use thalweg_protocol::messages::alter_partition_reassignments_response::{
@@ -18,10 +20,8 @@ use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartit
 use thalweg_protocol::{PartitionIndex, StrBytes};
 
 use super::creation::Refused;
-use crate::controller::{Command, ControllerError};
+use crate::controller::ControllerError;
 use crate::dispatch::Context;
-use crate::metadata::{ClusterImage, PartitionInfo};
-use crate::security::acl::Operation;
 
 pub async fn handle(
     context: Context,
@@ -134,8 +134,9 @@ fn check_replicas(image: &ClusterImage, replicas: &[BrokerId]) -> Result<(), Ref
 
 #[cfg(test)]
 mod tests {
+    use thalweg_model::metadata::Command;
+
     use super::*;
-    use crate::controller::Command;
 
     /// Two brokers; partition 0 of `t` on the first.
     fn image() -> ClusterImage {

@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use thalweg_model::metadata::Topic;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -11,8 +13,6 @@ use thalweg_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitio
 
 use super::topics;
 use crate::dispatch::Context;
-use crate::metadata::Topic;
-use crate::security::acl::Operation;
 
 pub async fn handle(
     context: Context,

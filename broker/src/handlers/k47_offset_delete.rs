@@ -1,14 +1,14 @@
 //! OffsetDelete: v0 (KIP-496)
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = request.group_id.0.clone();

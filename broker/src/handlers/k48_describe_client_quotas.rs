@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_client_quotas_request::ComponentData;
@@ -12,9 +14,6 @@ use thalweg_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuot
 
 use super::creation::Refused;
 use crate::dispatch::Context;
-use crate::metadata::QuotaEntity;
-use crate::quota::find::{CLIENT_ID, IP, USER};
-use crate::security::acl::Operation;
 
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;

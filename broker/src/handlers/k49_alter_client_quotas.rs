@@ -6,22 +6,22 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use thalweg_model::limits::{QUOTA_CHANGES_MAX, QUOTA_ENTITIES_MAX, QUOTA_NAME_MAX_BYTES};
+use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
+use thalweg_model::quota::{Kind, connections};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntryData, OpData};
-use thalweg_protocol::messages::alter_client_quotas_response as response;
-use thalweg_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+use thalweg_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
+};
 
 use super::changes::change_security;
 use super::creation::Refused;
 use super::room::Room;
 use crate::dispatch::Context;
-use crate::limits::{QUOTA_CHANGES_MAX, QUOTA_ENTITIES_MAX, QUOTA_NAME_MAX_BYTES};
-use crate::metadata::{QuotaEntity, SecurityChange, SecurityImage};
-use crate::quota::Kind;
-use crate::quota::connections;
-use crate::quota::find::{CLIENT_ID, IP, USER};
-use crate::security::acl::Operation;
 
 /// What an entity's quotas become; without a value they are removed.
 type Changes = BTreeMap<String, Option<f64>>;

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::metadata::SecurityImage;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_user_scram_credentials_response::{
@@ -13,8 +15,6 @@ use thalweg_protocol::messages::describe_user_scram_credentials_response::{
 use thalweg_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
 use crate::dispatch::Context;
-use crate::metadata::SecurityImage;
-use crate::security::acl::Operation;
 
 pub async fn handle(
     context: Context,

@@ -5,6 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
+use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
@@ -18,9 +21,6 @@ use super::changes::change_security;
 use super::creation::Refused;
 use super::room::Room;
 use crate::dispatch::Context;
-use crate::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
-use crate::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
-use crate::security::acl::Operation;
 
 /// Kafka's `ScramControlManager.MAX_ITERATIONS`.
 const ITERATIONS_MAX: u32 = 16_384;

@@ -7,6 +7,8 @@
 //! - v1 when each replica last fetched and was caught up (KIP-836): last fetched is last known to be up
 //! - v2 directory ids, where the voters listen, error messages (KIP-853)
 
+use thalweg_model::metadata::ClusterImage;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
@@ -14,8 +16,6 @@ use thalweg_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorum
 
 use crate::controller::{LOG_TOPIC, QuorumMember, QuorumState};
 use crate::dispatch::Context;
-use crate::metadata::ClusterImage;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     if let Err(code) = context.check_cluster(Operation::Describe) {

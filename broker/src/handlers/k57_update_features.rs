@@ -9,6 +9,9 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::metadata::features::{Feature, KRAFT_VERSION, METADATA_VERSION};
+use thalweg_model::metadata::{ClusterImage, Command, features};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -16,11 +19,7 @@ use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::creation::Refused;
-use crate::controller::Command;
 use crate::dispatch::Context;
-use crate::metadata::ClusterImage;
-use crate::metadata::features::{self, Feature, KRAFT_VERSION, METADATA_VERSION};
-use crate::security::acl::Operation;
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;

@@ -5,17 +5,17 @@
 
 use std::rc::Rc;
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::split::{Asked, ask_owners};
 use super::topics;
 use crate::dispatch::Context;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 /// What the wire says where nothing is known.
 const NONE: i64 = -1;

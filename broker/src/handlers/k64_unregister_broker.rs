@@ -4,15 +4,15 @@
 //! where Kafka would take the client's word for it and fence the node for good; so is one with replicas, which are to be moved
 //! elsewhere first.
 
+use thalweg_model::metadata::Command;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use thalweg_protocol::{NodeId, StrBytes};
 
 use super::creation::Refused;
 use crate::cluster::{Placing, Standing};
-use crate::controller::Command;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     match unregister(&context, "Broker", ErrorCode::BrokerIdNotRegistered, request.broker_id.0).await {

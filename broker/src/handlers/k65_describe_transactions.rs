@@ -5,6 +5,8 @@
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_coordinator::transaction::{Described, TopicPartition, TransactionShard};
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
@@ -13,10 +15,8 @@ use thalweg_protocol::messages::{
 };
 
 use super::transactions;
-use crate::coordinator::transaction::{Described, TopicPartition, TransactionShard};
 use crate::dispatch::Context;
 use crate::reactor::Core;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let described = request.transactional_ids.into_iter().map(|id| one(&context, id));

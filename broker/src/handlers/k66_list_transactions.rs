@@ -5,16 +5,16 @@
 //! - v2 filters by a pattern of the transactional id (KIP-1152), which must match the whole id
 
 use regex::{Regex, RegexBuilder};
+use thalweg_coordinator::transaction::{Filter, State};
+use thalweg_model::limits::PATTERN_SIZE_MAX_BYTES;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_transactions_response::TransactionState;
 use thalweg_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 use thalweg_protocol::{ProducerId as Id, StrBytes};
 
 use super::transactions;
-use crate::coordinator::transaction::{Filter, State};
 use crate::dispatch::Context;
-use crate::limits::PATTERN_SIZE_MAX_BYTES;
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let (known, unknown): (Vec<_>, Vec<_>) =

@@ -5,13 +5,13 @@
 //! Version notes:
 //! - v1 regular expressions; members choose their ids themselves (KIP-1082)
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use super::groups;
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
     let failed = |code: ErrorCode| ConsumerGroupHeartbeatResponse::default().with_error_code(code.code());

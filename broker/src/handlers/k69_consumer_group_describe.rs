@@ -8,16 +8,16 @@
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_coordinator::group::GroupShard;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 use super::groups;
-use crate::coordinator::group::GroupShard;
 use crate::dispatch::Context;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));

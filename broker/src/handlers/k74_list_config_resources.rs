@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_config_resources_response::ConfigResource;
@@ -15,7 +16,6 @@ use thalweg_protocol::messages::{ListConfigResourcesRequest, ListConfigResources
 
 use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     if let Err(code) = context.check_cluster(Operation::DescribeConfigs) {

@@ -7,6 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -17,8 +19,6 @@ use uuid::Uuid;
 use super::topics;
 use crate::cluster::Seen;
 use crate::dispatch::Context;
-use crate::metadata::{ClusterImage, PartitionInfo, Topic};
-use crate::security::acl::{Operation, ResourceType};
 
 pub async fn handle(context: Context, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let image = context.core.image();

@@ -3,13 +3,13 @@
 //! Behaviour: see `coordinator/group/share/heartbeat.rs`. Answered once the share coordinator was asked to begin with partitions
 //! that are new to the group. UNSUPPORTED_VERSION while `share.version` is 0.
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::{groups, share};
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     let failed = |code: ErrorCode| ShareGroupHeartbeatResponse::default().with_error_code(code.code());

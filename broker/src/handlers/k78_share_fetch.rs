@@ -15,10 +15,15 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _, future};
 use indexmap::IndexMap;
+use thalweg_coordinator::share::StateKey;
+use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
+use thalweg_model::CoreId;
+use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
 use thalweg_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
+use thalweg_reactor::yield_now;
 
 use super::fetch_read::Waits;
 use super::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
@@ -26,11 +31,7 @@ use super::share::Acknowledged;
 use super::share_fetch::{Got, Item, Order, acquire, wait};
 use super::share_session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use super::{coordinators, fetch_memory, share};
-use crate::coordinator::share::StateKey;
 use crate::dispatch::{Answer, Context, decode, encode};
-use crate::limits::SHARE_FETCH_RECORDS_MAX;
-use crate::reactor::{CoreId, yield_now};
-use crate::share::partition::{Acknowledgement, Wanted};
 
 /// Kafka's `ShareAcquireMode`.
 const BATCH_OPTIMIZED: i8 = 0;

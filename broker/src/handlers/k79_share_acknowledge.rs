@@ -7,6 +7,7 @@
 use std::time::Instant;
 
 use indexmap::IndexMap;
+use thalweg_coordinator::share::partition::Acknowledgement;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_acknowledge_response::{PartitionData, ShareAcknowledgeTopicResponse};
@@ -15,7 +16,6 @@ use thalweg_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeRespon
 use super::share::{self, Acknowledged};
 use super::share_session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::dispatch::Context;
-use crate::share::partition::Acknowledgement;
 
 pub async fn handle(context: Context, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
     match acknowledge(&context, request).await {

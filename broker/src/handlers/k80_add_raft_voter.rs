@@ -8,13 +8,13 @@
 //! Version notes:
 //! - v1 may ask to be answered before the change is committed (KIP-1186). It is answered when it is, which promises more
 
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 use crate::cluster::{Placing, Standing};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let placing =

@@ -3,11 +3,11 @@
 //! Behaviour: begins share-partitions, or begins them anew. Of those that are known already, an older state epoch is refused.
 
 use futures::future::join_all;
+use thalweg_coordinator::share::Ask;
 use thalweg_protocol::messages::initialize_share_group_state_response::{InitializeStateResult, PartitionResult};
 use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 
 use super::share_state;
-use crate::coordinator::share::Ask;
 use crate::dispatch::Context;
 
 pub async fn handle(context: Context, request: InitializeShareGroupStateRequest) -> InitializeShareGroupStateResponse {

@@ -3,14 +3,14 @@
 //! Behaviour: what is kept of share-partitions. Leaders of older epochs than the asker's write nothing more.
 
 use futures::future::join_all;
+use thalweg_coordinator::share::partition::KeptState;
+use thalweg_coordinator::share::{Ask, partition as kept};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_response::{PartitionResult, ReadStateResult, StateBatch};
 use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
 
 use super::share_state;
-use crate::coordinator::share::Ask;
 use crate::dispatch::Context;
-use crate::share::partition::{self as kept, KeptState};
 
 pub async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.

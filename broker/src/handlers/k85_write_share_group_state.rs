@@ -5,14 +5,14 @@
 //! v1: how many records behind the start are done with (KIP-1226).
 
 use futures::future::join_all;
+use thalweg_coordinator::share::partition::StateChange;
+use thalweg_coordinator::share::{Ask, partition as kept};
 use thalweg_protocol::messages::write_share_group_state_request::StateBatch;
 use thalweg_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
 
 use super::share_state;
-use crate::coordinator::share::Ask;
 use crate::dispatch::Context;
-use crate::share::partition::{self as kept, StateChange};
 
 pub async fn handle(context: Context, request: WriteShareGroupStateRequest) -> WriteShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.

@@ -3,11 +3,11 @@
 //! Behaviour: share-partitions are forgotten; those that are not known are gone already.
 
 use futures::future::join_all;
+use thalweg_coordinator::share::Ask;
 use thalweg_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use thalweg_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
 
 use super::share_state;
-use crate::coordinator::share::Ask;
 use crate::dispatch::Context;
 
 pub async fn handle(context: Context, request: DeleteShareGroupStateRequest) -> DeleteShareGroupStateResponse {

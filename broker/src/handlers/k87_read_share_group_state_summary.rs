@@ -5,13 +5,13 @@
 //! v1: how many records behind the start are done with (KIP-1226).
 
 use futures::future::join_all;
+use thalweg_coordinator::share::partition::KeptState;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_summary_response::{PartitionResult, ReadStateSummaryResult};
 use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
 
 use super::share_state;
 use crate::dispatch::Context;
-use crate::share::partition::KeptState;
 
 /// Where a group has not begun.
 const UNKNOWN: i64 = -1;

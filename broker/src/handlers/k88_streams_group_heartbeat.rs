@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
@@ -12,9 +14,7 @@ use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeart
 
 use super::creation::Refused;
 use super::{groups, streams, topics};
-use crate::coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
     let failed = |code: ErrorCode| StreamsGroupHeartbeatResponse::default().with_error_code(code.code());

@@ -3,16 +3,16 @@
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_coordinator::group::GroupShard;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{GroupId, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
 use super::{groups, streams};
-use crate::coordinator::group::GroupShard;
 use crate::dispatch::Context;
 use crate::reactor::Core;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
     let described = |id| describe(&context, id, request.include_topology_description);

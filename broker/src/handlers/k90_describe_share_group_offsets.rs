@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -21,7 +22,6 @@ use super::share_session::TopicIndex;
 use super::{share, topics};
 use crate::cluster::share::Kept;
 use crate::dispatch::Context;
-use crate::security::acl::{Operation, ResourceType};
 
 /// Where a group has not begun.
 const UNKNOWN: i64 = -1;

@@ -4,6 +4,8 @@
 //! is made, so that its first member begins where it is to.
 
 use futures::future::join_all;
+use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -13,9 +15,7 @@ use thalweg_protocol::{PartitionIndex, StrBytes};
 use uuid::Uuid;
 
 use super::{coordinators, share, topics};
-use crate::coordinator::share::{Ask, StateKey};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
     let response = AlterShareGroupOffsetsResponse::default();

@@ -3,6 +3,7 @@
 //! Behaviour: a group without members forgets topics: it begins anew if it reads them again.
 
 use futures::future::join_all;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
@@ -12,7 +13,6 @@ use super::creation::Refused;
 use super::k91_alter_share_group_offsets::check;
 use super::share;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(context: Context, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();

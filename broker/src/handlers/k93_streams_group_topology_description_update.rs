@@ -2,15 +2,15 @@
 //!
 //! Behaviour: see `coordinator/group/streams/description.rs`. UNSUPPORTED_VERSION while `streams.version` is 0.
 
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 
 use super::{groups, streams};
-use crate::coordinator::group::Response;
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
 
 pub async fn handle(
     context: Context,

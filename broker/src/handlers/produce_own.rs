@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use thalweg_model::metadata::Topic;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::header::parse_head;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -11,11 +12,10 @@ use thalweg_protocol::messages::produce_response::{PartitionProduceResponse, Top
 use thalweg_protocol::messages::{ApiKey, ProduceRequest, ProduceResponse, RequestHeader};
 use thalweg_protocol::request::ProduceBody;
 use thalweg_protocol::{Decodable, Encodable, HeaderVersion, PartitionIndex, encode_response};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
 use super::k00_produce;
-use crate::metadata::Topic;
 use crate::peer::{AskError, PeerRequest, PeerResponse};
 use crate::reactor::Core;
 

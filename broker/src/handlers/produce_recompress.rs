@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_model::config::CompressionType;
+use thalweg_model::limits::{RECOMPRESSED_MAX_BYTES, RECOMPRESSION_APART_MIN_BYTES};
+use thalweg_model::metadata::Topic;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchHeader, BatchRules, TopicCompression, validate_produced};
+use thalweg_reactor::{spawn, unblock};
 
 use super::k00_produce::{Item, Items};
-use crate::config::CompressionType;
-use crate::limits::{RECOMPRESSED_MAX_BYTES, RECOMPRESSION_APART_MIN_BYTES};
-use crate::metadata::Topic;
 use crate::partition::Checked;
-use crate::reactor::{Core, spawn, unblock};
+use crate::reactor::Core;
 
 /// The batches of one request that get another codec.
 #[derive(Default)]

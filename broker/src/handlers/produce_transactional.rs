@@ -10,18 +10,20 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use futures::future;
+use thalweg_coordinator::Guard;
+use thalweg_model::CoreId;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ProduceResponse, TopicName, TransactionalId};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerId, StrBytes};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::k00_produce::{Item, Items, items_of};
 use super::vouching::{self, Abilities, Named, Patience};
 use crate::dispatch::Context;
-use crate::partition::{Beginning, Guard};
-use crate::reactor::{Core, CoreId};
-use crate::security::acl::Operation;
+use crate::partition::Beginning;
+use crate::reactor::Core;
 
 /// From this version on partitions are added to the transaction in passing.
 const ADDS_PARTITIONS_FROM: i16 = 12;

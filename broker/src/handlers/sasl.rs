@@ -4,20 +4,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
+use thalweg_model::metadata::ScramMechanism;
+use thalweg_model::security::Principal;
+use thalweg_model::security::sasl::{Mechanism, Refusal};
 use thalweg_protocol::scram::{self, ClientFirst, Credential};
+use thalweg_reactor::{sleep, unblock};
 use uuid::Uuid;
 
 use crate::dispatch::Answer;
-use crate::metadata::{ScramCredential, ScramMechanism};
 use crate::net::Peer;
-use crate::reactor::{Core, sleep, unblock};
-use crate::security::Principal;
-use crate::security::sasl::{Identity, Mechanism, Now, Refusal, Step};
+use crate::reactor::Core;
+use crate::security::sasl::{Identity, Now, Step};
 
 /// What a client that made no mistake is told.
 pub(super) struct Accepted {
@@ -149,45 +149,6 @@ const SALT_BYTES: usize = 26;
 /// 244 random bits, printable.
 fn random_text() -> String {
     format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
-}
-
-impl From<scram::Mechanism> for ScramMechanism {
-    fn from(mechanism: scram::Mechanism) -> Self {
-        match mechanism {
-            scram::Mechanism::Sha256 => Self::Sha256,
-            scram::Mechanism::Sha512 => Self::Sha512,
-        }
-    }
-}
-
-impl From<ScramMechanism> for scram::Mechanism {
-    fn from(mechanism: ScramMechanism) -> Self {
-        match mechanism {
-            ScramMechanism::Sha256 => Self::Sha256,
-            ScramMechanism::Sha512 => Self::Sha512,
-        }
-    }
-}
-
-impl ScramCredential {
-    pub fn encode(credential: &Credential) -> Self {
-        Self {
-            salt: STANDARD.encode(&credential.salt),
-            stored_key: STANDARD.encode(&credential.stored_key),
-            server_key: STANDARD.encode(&credential.server_key),
-            iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
-        }
-    }
-
-    /// `None` if it was not written by [`ScramCredential::encode`].
-    fn decode(&self) -> Option<Credential> {
-        Some(Credential {
-            salt: STANDARD.decode(&self.salt).ok()?,
-            stored_key: STANDARD.decode(&self.stored_key).ok()?,
-            server_key: STANDARD.decode(&self.server_key).ok()?,
-            iterations: u32::try_from(self.iterations).ok()?,
-        })
-    }
 }
 
 /// The mechanisms of a listener as clients are told.

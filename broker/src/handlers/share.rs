@@ -5,22 +5,23 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future;
+use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
+use thalweg_coordinator::share::partition::Acknowledgement;
+use thalweg_coordinator::share::{Ask, Response, ShareStateShard, StateKey};
+use thalweg_model::metadata::{ClusterImage, features};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 
 use super::share_session::{Member, TopicIndex};
 use super::{coordinators, groups, topics};
 use crate::cluster::share::{Kept, ShareName};
-use crate::coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
-use crate::coordinator::share::{Ask, Response, ShareStateShard, StateKey};
 use crate::dispatch::Context;
-use crate::metadata::{ClusterImage, features};
 use crate::partition::Partition;
-use crate::reactor::{Core, within};
-use crate::security::acl::Operation;
-use crate::share::partition::Acknowledgement;
+use crate::reactor::Core;
 
 /// Where what share groups have done is kept.
 pub const STATE_TOPIC: &str = "__share_group_state";

@@ -4,18 +4,20 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use thalweg_coordinator::share::StateKey;
+use thalweg_coordinator::share::partition::{Acquired, Read, Wanted};
+use thalweg_model::CoreId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, StrBytes};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 use thalweg_storage::log::{AbortedTransaction, LogRef, aborted_transactions};
-use thalweg_storage::types::GroupId;
 
 use super::fetch_read::Watch;
-use crate::coordinator::share::StateKey;
 use crate::errors;
-use crate::reactor::{Core, CoreId, within};
-use crate::share::hosted::Hosted;
-use crate::share::partition::{Acquired, Read, Wanted};
+use crate::reactor::Core;
+use crate::shards::share_partitions::Hosted;
 
 /// How often a partition is read again when somebody else took what was read.
 const ATTEMPTS_MAX: usize = 3;

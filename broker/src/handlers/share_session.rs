@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indexmap::IndexSet;
+use thalweg_model::CoreId;
+use thalweg_model::limits::SHARE_SESSION_PARTITIONS_MAX;
+use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
-use crate::limits::SHARE_SESSION_PARTITIONS_MAX;
 use crate::net::ConnectionName;
-use crate::reactor::CoreId;
-use crate::state_memory::{Full, Held, Kind, StateMemory};
 
 /// Opens a session.
 pub const INITIAL_EPOCH: i32 = 0;

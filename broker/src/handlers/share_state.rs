@@ -1,16 +1,15 @@
 //! What the APIs of the share coordinator have in common, which only brokers call. They are answered by whoever leads the
 //! partition of `__share_group_state`.
 
-use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::StrBytes;
+use thalweg_coordinator::share::partition::{KeptState, StateBatch};
+use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{PartitionIndex, StrBytes};
 
 use super::share;
 use super::share_session::TopicIndex;
-use crate::coordinator::share::{Ask, StateKey};
 use crate::dispatch::Context;
-use crate::security::acl::Operation;
-use crate::share::partition::{KeptState, StateBatch};
 
 /// Where a group has not begun.
 const UNKNOWN: i64 = -1;
@@ -102,8 +101,9 @@ pub fn told(code: Option<ErrorCode>) -> (i16, Option<StrBytes>) {
 
 #[cfg(test)]
 mod tests {
+    use thalweg_coordinator::share::partition::StateChange;
+
     use super::*;
-    use crate::share::partition::StateChange;
 
     #[test]
     fn what_cannot_be_kept_is_refused() {

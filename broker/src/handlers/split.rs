@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_model::CoreId;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::topics;
 use crate::dispatch::Context;
-use crate::reactor::{Core, CoreId};
-use crate::security::acl::Operation;
+use crate::reactor::Core;
 
 /// One partition that a request names, with what it asks of it.
 pub struct Asked<Q> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use thalweg_coordinator::group::MissingTopic;
+use thalweg_model::config::alter;
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::features;
 use thalweg_protocol::error::ErrorCode;
 
 use super::creation::{self, NewTopic, Refused};
 use crate::cluster::balance::Placer;
-use crate::config::alter;
-use crate::coordinator::group::MissingTopic;
-use crate::limits::PARTITIONS_PER_REQUEST_MAX;
-use crate::metadata::features;
 use crate::reactor::Core;
 
 /// Whether streams groups are served: `streams.version`.

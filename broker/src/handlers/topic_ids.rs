@@ -2,13 +2,12 @@
 
 use std::collections::HashMap;
 
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestTopics;
 use thalweg_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, TopicName};
 use uuid::Uuid;
-
-use crate::metadata::ClusterImage;
 
 /// From this version on OffsetCommit and OffsetFetch name topics by id.
 pub const TOPIC_IDS_VERSION: i16 = 10;

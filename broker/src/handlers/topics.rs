@@ -3,6 +3,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
+use thalweg_model::metadata::{ClusterImage, Leader, Topic};
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{BrokerId, TopicName};
 use thalweg_protocol::{LeaderEpoch, PartitionIndex, StrBytes};
@@ -10,9 +13,6 @@ use uuid::Uuid;
 
 use crate::cluster::Seen;
 use crate::dispatch::Context;
-use crate::limits::TOPIC_NAME_LENGTH_MAX;
-use crate::metadata::{ClusterImage, Leader, Topic};
-use crate::security::acl::Operation;
 
 /// A topic by name, or by id where the API's version names it so; `needed` is what the client must be allowed to do with it. Who
 /// may not hears nothing of whether there is a topic of that name.

@@ -3,17 +3,17 @@
 use std::rc::Rc;
 
 use futures::future;
+use thalweg_coordinator::ReplyToken;
+use thalweg_coordinator::transaction::{
+    Effect, Producer, Response, TopicPartition, TransactionShard, TransactionVersion,
+};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::coordinators;
 use crate::cluster::transactions::Vouching;
-use crate::coordinator::ReplyToken;
-use crate::coordinator::transaction::{
-    Effect, Producer, Response, TopicPartition, TransactionShard, TransactionVersion,
-};
 use crate::dispatch::Context;
 use crate::reactor::Core;
 

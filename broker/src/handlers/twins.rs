@@ -1,15 +1,12 @@
 //! Parts of responses that Kafka's schema repeats, alike in every field, and that are yet a type each: filled once here.
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::{
-    BrokerId, DescribeAclsRequest, alter_configs_response, fetch_response, incremental_alter_configs_response,
-    produce_response,
+    BrokerId, alter_configs_response, fetch_response, incremental_alter_configs_response, produce_response,
 };
 
 use super::creation::Refused;
 use super::topics::BrokerAddress;
-use crate::security::acl::AclFilter;
 
 /// What became of one resource of AlterConfigs or IncrementalAlterConfigs.
 pub struct Altered {
@@ -44,24 +41,5 @@ macro_rules! from_altered {
     )+};
 }
 
-macro_rules! to_filter {
-    ($($message:ty),+) => {$(
-        impl<'a> From<&'a $message> for AclFilter<'a> {
-            fn from(filter: &'a $message) -> Self {
-                Self {
-                    resource_type: filter.resource_type_filter,
-                    resource_name: filter.resource_name_filter.as_deref(),
-                    pattern_type: filter.pattern_type_filter,
-                    principal: filter.principal_filter.as_deref(),
-                    host: filter.host_filter.as_deref(),
-                    operation: filter.operation,
-                    permission: filter.permission_type,
-                }
-            }
-        }
-    )+};
-}
-
 from_address!(produce_response, fetch_response);
 from_altered!(alter_configs_response, incremental_alter_configs_response);
-to_filter!(DescribeAclsRequest, DeleteAclsFilter);

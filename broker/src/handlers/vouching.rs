@@ -5,10 +5,10 @@ use std::time::Instant;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{TopicName, TransactionalId};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_reactor::sleep;
 
 use super::transactions;
 use crate::dispatch::Context;
-use crate::reactor::sleep;
 
 /// What the client's version of an API can do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

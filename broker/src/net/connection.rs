@@ -11,22 +11,24 @@ use bytes::{Bytes, BytesMut};
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, Either, LocalBoxFuture, abortable};
 use futures::{SinkExt as _, StreamExt as _};
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::limits::{
+    CONNECTION_REQUESTS_IN_FLIGHT_MAX, FRAME_GROWTH_MAX_BYTES, FRAME_ROOM_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES,
+    READ_BUFFER_BYTES,
+};
+use thalweg_model::security::Principal;
 use thalweg_protocol::frame::{FrameLimits, frame_len};
-use thalweg_reactor::{Stream, within};
+use thalweg_reactor::{Permit, Stream, within};
 
 use super::placement::Placement;
 use super::request_memory::RequestMemory;
 use super::session::Session;
 use super::transport::{Secured, Transport};
 use super::{Luggage, Peer, Software};
-use crate::config::Config;
 use crate::dispatch::{self, Answer, Started, Starting};
-use crate::limits::{
-    CONNECTION_REQUESTS_IN_FLIGHT_MAX, FRAME_GROWTH_MAX_BYTES, FRAME_ROOM_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES,
-    READ_BUFFER_BYTES,
-};
-use crate::reactor::{Core, CoreId, Permit};
-use crate::security::{Principal, sasl};
+use crate::reactor::Core;
+use crate::security::sasl;
 
 /// A request on its way: its answer, and the memory it holds until that answer is sent.
 struct InFlight {

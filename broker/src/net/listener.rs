@@ -4,12 +4,13 @@ use std::net::{TcpListener, TcpStream};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_model::CoreId;
+use thalweg_model::limits::QUOTA_CONNECTIONS_HELD_MAX;
+use thalweg_model::quota::connections::Verdict;
 use thalweg_reactor::{Listener, sleep, spawn};
 
 use super::connection::{Arrival, serve};
-use crate::limits::QUOTA_CONNECTIONS_HELD_MAX;
-use crate::quota::connections::Verdict;
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 /// How long a port may still be taken at start: after `kill -9` the kernel closes a ring's sockets a moment later than it
 /// reports the process gone.
@@ -38,7 +39,7 @@ pub fn bind(address: &str, key: &str) -> Result<TcpListener, String> {
 pub async fn run_accept(core: Rc<Core>, listener: TcpListener, index: usize) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
-        Err(error) => crate::reactor::fatal(&format!("a listener cannot be used: {error}")),
+        Err(error) => crate::errors::fatal(&format!("a listener cannot be used: {error}")),
     };
     loop {
         match listener.accept().await {

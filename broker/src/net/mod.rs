@@ -14,22 +14,24 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::AbortHandle;
-use thalweg_protocol::StrBytes;
-
-use self::placement::Placement;
-use crate::handlers::share_session::Member;
-use crate::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
-use crate::quota::{ClientQuotas, Pause};
-use crate::reactor::{Core, CoreId, Signal};
-use crate::security::Principal;
-use crate::security::sasl::Session;
-
 pub use connection::{Arrival, serve};
+use futures::future::AbortHandle;
 pub use listener::{bind, run_accept};
 pub use request_memory::RequestMemory;
 pub(crate) use session::Session as TlsSession;
+use thalweg_model::CoreId;
+use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
+use thalweg_model::quota::ClientQuotas;
+use thalweg_model::security::Principal;
+use thalweg_protocol::StrBytes;
+use thalweg_reactor::Signal;
 pub(crate) use transport::{Secured, Transport};
+
+use self::placement::Placement;
+use crate::handlers::share_session::Member;
+use crate::quota::Pause;
+use crate::reactor::Core;
+use crate::security::sasl::Session;
 
 /// The connections of one core.
 #[derive(Default)]

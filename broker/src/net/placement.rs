@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 
-use crate::reactor::CoreId;
+use thalweg_model::CoreId;
 
 /// Requests in a row that concern one other core alone, before a connection moves there the first time. Each move
 /// doubles it, so that a client whose interest wanders comes to rest.

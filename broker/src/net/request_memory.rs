@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use crate::reactor::{Budget, Permit};
+use thalweg_reactor::{Budget, Permit};
 
 /// Shared by the connection and whoever handles the request.
 pub struct RequestMemory {

@@ -11,11 +11,10 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
-use thalweg_reactor::{Stream, unblock, within};
+use thalweg_model::limits::{IDLE_READ_BYTES, READ_BUFFER_BYTES, TLS_HANDSHAKE_MAX_BYTES};
+use thalweg_reactor::{Budget, Stream, unblock, within};
 
 use super::session::{Handshake, Session};
-use crate::limits::{IDLE_READ_BYTES, READ_BUFFER_BYTES, TLS_HANDSHAKE_MAX_BYTES};
-use crate::reactor::Budget;
 
 /// How long a last word may take: it is small, and fits the socket's buffer unless the other side does not read.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(500);

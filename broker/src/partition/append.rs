@@ -2,13 +2,15 @@
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
+use thalweg_coordinator::Guard;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, ProduceRejection, TimestampType, ValidBatch, stamp, validate_produced};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
-use thalweg_storage::types::{EntryKind, LogEntry, RaftIndex, Term, WalSequence};
+use thalweg_storage::types::WalSequence;
 
-use super::{Ack, Guard, Host, Partition, Role, WrittenAck};
+use super::{Ack, Host, Partition, Role, WrittenAck};
 
 /// acks=all, as a request says it.
 pub(super) const ALL: i16 = -1;

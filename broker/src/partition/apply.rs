@@ -1,12 +1,13 @@
 //! What Raft tells a partition: its role, and what is committed.
 
+use thalweg_model::metadata::Leader;
 use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{RoleChange, node_id};
-use thalweg_storage::types::{LogEntry, RaftIndex, Term, WalSequence};
+use thalweg_raft_types::{LogEntry, RaftIndex, Term};
+use thalweg_storage::types::WalSequence;
 
 use super::{Ack, Followers, Partition, Role};
-use crate::metadata::Leader;
 
 impl Partition {
     /// The group elected or deposed this replica.

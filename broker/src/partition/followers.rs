@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 /// As of the last look. Of a leader.
 #[derive(Default)]

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_model::state_memory::Kind;
 use thalweg_raft::ProposeError;
+use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{GroupId, RaftIndex, Term};
 
 use crate::reactor::{Core, PRODUCER_BYTES};
-use crate::state_memory::Kind;
 
 /// See the module.
 pub trait Host {

@@ -11,6 +11,7 @@ mod followers;
 mod host;
 mod read;
 mod ready;
+pub mod replay;
 mod transaction;
 mod turned_away;
 mod verification;
@@ -20,25 +21,27 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+pub use append::{AppendError, Appended, Checked, Produced, Sent};
+use followers::Followers;
+pub use followers::Moment;
 use futures::channel::oneshot;
+pub use host::Host;
+pub use read::EpochCheck;
+pub use ready::{Driver, act, propose_members};
+pub use thalweg_coordinator::Guard;
+use thalweg_model::config::{Config, TopicConfig};
+use thalweg_model::metadata::{Leader, Leadership, Topic};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft::Membership;
+use thalweg_raft_types::{GroupId, RaftIndex, Term};
+use thalweg_reactor::Signal;
 use thalweg_storage::log::{DirectAppends, LogRef};
-use thalweg_storage::types::{GroupId, RaftIndex, Term, WalSequence};
+use thalweg_storage::types::WalSequence;
+pub use verification::Beginning;
 
-use crate::config::{Config, TopicConfig};
-use crate::metadata::{Leader, Leadership, Topic};
-use crate::reactor::Signal;
-
-pub use append::{AppendError, Appended, Checked, Produced, Sent};
-use followers::Followers;
-pub use followers::Moment;
-pub use host::Host;
-pub use read::EpochCheck;
-pub use ready::{Driver, act, propose_members};
-pub use verification::{Beginning, Guard};
+use crate::settings;
 
 pub type PartitionRef = Rc<RefCell<Partition>>;
 
@@ -143,7 +146,7 @@ impl Partition {
         // Kafka's `Partition.effectiveMinIsr`.
         self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
         self.rules = self.config.batch_rules();
-        self.log.borrow_mut().set_config(self.config.log_config());
+        self.log.borrow_mut().set_config(settings::log_config(&self.config));
         self.leadership = Arc::clone(&info.leadership);
         self.replicas.clone_from(&info.replicas);
         self.adding = info.adding.len();

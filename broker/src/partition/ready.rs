@@ -5,8 +5,9 @@ use std::cell::RefCell;
 use thalweg_raft::{
     GroupReady, GroupSnapshot, MembershipChange, MultiRaft, PeerMessage, ProposeError, ReadyNumber, RoleChange,
 };
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry, RaftIndex, WalSequence};
+use thalweg_storage::types::WalSequence;
 
 use super::PartitionRef;
 

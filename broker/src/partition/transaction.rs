@@ -2,13 +2,14 @@
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
+use thalweg_coordinator::Guard;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, Marker, control};
-use thalweg_storage::log::producers::EndRequest;
+use thalweg_protocol::transaction::EndRequest;
 
 use super::append::ALL;
-use super::verification::{Beginning, Guard};
+use super::verification::Beginning;
 use super::{Host, Partition};
 
 impl Partition {

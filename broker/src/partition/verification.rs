@@ -6,15 +6,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use thalweg_coordinator::Guard;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_storage::log::producers::Claim;
 
 /// Producers that wait on one partition; whoever has waited longest is forgotten first, and has to ask again.
 const WAITING_MAX: usize = 10_000;
-
-/// Names a wait; none is given twice.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Guard(u64);
 
 #[derive(Clone, Copy, Debug)]
 struct Waiting {

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use futures::future::{AbortHandle, abortable};
+use thalweg_model::CoreId;
+use thalweg_model::limits::{PEER_HANDSHAKE_TIME_MAX, PEER_HANDSHAKES_MAX};
 use thalweg_reactor::{Listener, Stream, sleep, spawn, within};
 
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
@@ -18,8 +20,7 @@ use super::secret::demand;
 use super::serve::{Arrival, serve};
 use super::wire::{Ended, Progress, Wire};
 use super::{Life, secure};
-use crate::limits::{PEER_HANDSHAKE_TIME_MAX, PEER_HANDSHAKES_MAX};
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 /// After a failed accept: out of descriptors, most likely.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -51,7 +52,7 @@ impl Greetings {
 pub(crate) async fn run_accept(core: Rc<Core>, listener: TcpListener) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
-        Err(error) => crate::reactor::fatal(&format!("the listener for other nodes cannot be used: {error}")),
+        Err(error) => crate::errors::fatal(&format!("the listener for other nodes cannot be used: {error}")),
     };
     loop {
         match listener.accept().await {

@@ -9,16 +9,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
+use thalweg_model::limits::{
+    PEER_CALLERS_MAX, PEER_FRAME_TIME_MAX, PEER_IDLE_TIME_MAX, PEER_QUESTION_IDLE_TIME_MAX, PEER_REPLIES_MAX_BYTES,
+    PEER_STRANGERS_MAX, PEER_WRITE_TIME_MAX,
+};
 use thalweg_protocol::NodeId;
+use thalweg_reactor::Signal;
 
 use super::handshake::Facts;
 use super::traffic::NodeTraffic;
 use super::wire::Progress;
-use crate::limits::{
-    PEER_CALLERS_MAX, PEER_FRAME_TIME_MAX, PEER_IDLE_TIME_MAX, PEER_QUESTION_IDLE_TIME_MAX, PEER_REPLIES_MAX_BYTES,
-    PEER_STRANGERS_MAX, PEER_WRITE_TIME_MAX,
-};
-use crate::reactor::Signal;
 
 /// Which lane of a node it is the other end of: the caller's core, and the core that it wanted. There is one of each.
 pub(super) type LaneEnds = (usize, usize);
@@ -210,10 +210,10 @@ pub(super) fn size_of_reply(pieces: &[Bytes]) -> usize {
 mod tests {
     #![expect(clippy::indexing_slicing, reason = "tests")]
 
+    use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
     use uuid::Uuid;
 
     use super::*;
-    use crate::metadata::{ClusterLevel, Generation, KnownLevels};
 
     fn open(callers: &Callers, node: i32, incarnation: u64, lane: Option<LaneEnds>) -> Rc<Caller> {
         let facts = Facts {

@@ -4,6 +4,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use bytes::BytesMut;
+use thalweg_model::limits::PEER_CONNECT_TIME_MAX;
 use thalweg_reactor::{Stream, unblock, within};
 use uuid::Uuid;
 
@@ -11,7 +12,6 @@ use super::handshake::{Call, Facts, Purpose};
 use super::secret::prove;
 use super::wire::{Ended, Wire};
 use super::{Inner, secure};
-use crate::limits::PEER_CONNECT_TIME_MAX;
 
 /// Why a node was not reached.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::records::{BatchHeader, BatchView, RecordError};
 use thalweg_raft::{MessageError, MessageLimits, PeerMessage, decode_message_head, encode_message_head};
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry};
 
 /// Bytes of a head: length of all behind it, length of the body, checksum, kind, id.
 pub(super) const HEAD_BYTES: usize = 4 + 4 + 4 + 1 + 8;

@@ -3,7 +3,7 @@
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_raft::PeerMessageKind;
-use thalweg_storage::types::{RaftIndex, Term};
+use thalweg_raft_types::{RaftIndex, Term};
 
 use super::*;
 

@@ -5,12 +5,12 @@
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use uuid::Uuid;
 
 use super::Life;
 use crate::cluster::levels;
-use crate::metadata::{ClusterLevel, Generation, KnownLevels};
 
 /// What every connection between nodes begins with.
 const MAGIC: [u8; 4] = *b"THWG";

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::liveness::{Life, PeerState};
 use super::request::{PeerRequest, PeerResponse};

@@ -9,9 +9,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::{AbortHandle, Either, select};
+use thalweg_model::limits::{PEER_IDLE_TIME_MAX, PEER_WRITE_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft::PeerMessage;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::Signal;
 
 use super::dial::{CallError, call};
 use super::frame::{self, Frame, Kind};
@@ -21,8 +23,6 @@ use super::questions::Questions;
 use super::traffic::NodeTraffic;
 use super::wire::{Ended, Progress, Wire};
 use super::{Event, Inner};
-use crate::limits::{PEER_IDLE_TIME_MAX, PEER_WRITE_TIME_MAX};
-use crate::reactor::Signal;
 
 /// Owned by one core.
 pub(super) struct Lane {

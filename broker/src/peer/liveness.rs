@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use thalweg_model::limits::{PEER_PULSE_INTERVAL, PEER_SILENCE_MAX};
 use thalweg_protocol::NodeId;
 use uuid::Uuid;
-
-use crate::limits::{PEER_PULSE_INTERVAL, PEER_SILENCE_MAX};
 
 /// A process of a node, from its start to its end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

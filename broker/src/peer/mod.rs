@@ -41,26 +41,27 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::AbortHandle;
+use thalweg_model::CoreId;
+use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES};
+use thalweg_model::metadata::{Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
-use thalweg_storage::types::GroupId;
-
-use self::callers::Callers;
-use self::handshake::{Facts, VERSIONS};
-use self::lane::Lane;
-use self::said::Said;
-use crate::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES};
-use crate::metadata::{Generation, KnownLevels};
-use crate::reactor::{Budget, CoreId, Shared, Signal};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Budget, Signal};
 
 pub(crate) use self::accept::run_accept;
+use self::callers::Callers;
 pub use self::directory::Directory;
+use self::handshake::{Facts, VERSIONS};
 pub use self::incoming::Asker;
+use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
 pub use self::request::{CONTENTS, PIECE_MAX_BYTES, PeerRequest, PeerResponse, PieceRequest};
+use self::said::Said;
 pub use self::secret::NodeSecrets;
 pub use self::traffic::Traffic;
+use crate::reactor::Shared;
 
 /// The other nodes, as one core sees them.
 pub struct Peers {

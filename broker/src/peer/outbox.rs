@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_model::limits::{PEER_LANE_MAX_BYTES, PEER_LANE_UNCONNECTED_MAX_BYTES};
 use thalweg_raft::PeerMessage;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::frame;
-use crate::limits::{PEER_LANE_MAX_BYTES, PEER_LANE_UNCONNECTED_MAX_BYTES};
 
 /// What is gathered before a frame is made of it although the turn goes on.
 const FRAME_BYTES: usize = 4 << 20;

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_model::CoreId;
+use thalweg_model::limits::PEER_PULSE_INTERVAL;
 use thalweg_protocol::NodeId;
 
 use super::handshake::Facts;
 use super::{Event, PeerState};
-use crate::limits::PEER_PULSE_INTERVAL;
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 /// A timer may be early by less than this.
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(1);

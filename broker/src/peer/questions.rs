@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
+use thalweg_model::CoreId;
+use thalweg_model::limits::{PEER_ANSWER_MAX_BYTES, PEER_QUESTIONS_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft::MessageLimits;
+use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
-use thalweg_storage::types::GroupId;
 
 use super::dial::{CallError, call};
 use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
-use crate::limits::{PEER_ANSWER_MAX_BYTES, PEER_QUESTIONS_MAX};
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 /// Why there is no answer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

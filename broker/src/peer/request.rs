@@ -1,7 +1,7 @@
 //! What one node asks another besides Raft, and the answers: bytes to and fro.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::frame::FrameError;
 
@@ -16,6 +16,7 @@ const PIECE_HEAD_BYTES: usize = 8 + 8 + 8 + 4;
 
 /// The most of a file that is asked for at once.
 pub const PIECE_MAX_BYTES: u32 = 4 << 20;
+const _: () = assert!(thalweg_model::limits::PIECE_BYTES <= PIECE_MAX_BYTES);
 
 /// What is asked. The texts of the first three are the asking module's own; here they are bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]

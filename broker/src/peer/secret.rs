@@ -9,13 +9,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
+use thalweg_model::config::Config;
 use thalweg_protocol::scram::Mechanism;
 use uuid::Uuid;
 
 use super::dial::CallError;
 use super::handshake::{Answer, Call, Facts};
 use super::wire::{Ended, Progress, Wire};
-use crate::config::Config;
 use crate::security::tls::read_file;
 
 const KEY: &str = "thalweg.rpc.secret.file";

@@ -4,15 +4,14 @@ use std::io;
 use std::rc::Rc;
 
 use rustls::pki_types::ServerName;
-use thalweg_reactor::Stream;
+use thalweg_model::config::HostPort;
+use thalweg_model::limits::TLS_HANDSHAKES_AT_ONCE_MAX;
+use thalweg_reactor::{Budget, Stream};
 
 use super::Inner;
 use super::dial::CallError;
 use super::wire::Ended;
-use crate::config::HostPort;
-use crate::limits::TLS_HANDSHAKES_AT_ONCE_MAX;
 use crate::net::{Secured, Transport};
-use crate::reactor::Budget;
 
 /// Handshakes of one core that are computed at once. However many strangers call, those that this node begins do not wait for theirs.
 pub(super) struct Turns {

@@ -6,9 +6,11 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::{AbortHandle, Abortable, Either, select};
+use thalweg_model::CoreId;
+use thalweg_model::limits::{LARGE_FRAME_BYTES, PEER_ANSWERING_MAX, PEER_QUESTION_MAX_BYTES, READ_BUFFER_BYTES};
 use thalweg_raft::{PeerMessage, RaftError, raft_id};
-use thalweg_reactor::{Stream, spawn, yield_now};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Permit, Stream, spawn, yield_now};
 
 use super::callers::{Caller, LaneEnds, Opening, size_of_reply};
 use super::frame::{self, Frame, FrameError, Head, Kind};
@@ -17,9 +19,9 @@ use super::incoming::Asker;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
 use crate::controller::GROUP;
-use crate::limits::{LARGE_FRAME_BYTES, PEER_ANSWERING_MAX, PEER_QUESTION_MAX_BYTES, READ_BUFFER_BYTES};
 use crate::net::{TlsSession, Transport};
-use crate::reactor::{Core, CoreId, Permit};
+use crate::reactor::Core;
+use crate::settings;
 
 /// Messages of one frame that are acted on before others get their turn.
 const MESSAGES_BEFORE_YIELD: usize = 256;
@@ -132,7 +134,7 @@ async fn take_frame(core: &Rc<Core>, caller: &Rc<Caller>, wire: &mut Wire) -> Re
         return Err(Closed::NotALane);
     }
     let _permit = admit(core, caller, wire, &head).await?;
-    let frame = wire.frame(&head, &config.message_limits(), &caller.progress).await?;
+    let frame = wire.frame(&head, &settings::message_limits(config), &caller.progress).await?;
     caller.traffic.received_bytes.add(caller.progress.bytes.take());
     caller.traffic.received_frames.add(1);
     if core.id == CoreId::FIRST && caller.lane.is_some() {

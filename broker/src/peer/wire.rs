@@ -7,11 +7,11 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use thalweg_model::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES};
 use thalweg_raft::MessageLimits;
 
 use super::frame::{Frame, FrameError, HEAD_BYTES, Head};
 use super::handshake::{self, HandshakeError, PREFIX_BYTES};
-use crate::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES};
 use crate::net::Transport;
 
 /// Why nothing more comes from a connection.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
+use thalweg_model::config::Config;
 use uuid::Uuid;
 
 use crate::cluster::ClusterIdentity;
-use crate::config::Config;
 
 /// The version of everything under a data directory. A newer one is not touched.
 const FORMAT_VERSION: u32 = 1;

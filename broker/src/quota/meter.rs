@@ -9,15 +9,15 @@ use std::task::{Context as TaskContext, Poll};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
+use thalweg_model::quota::{ClientQuotas, Kind, Quota};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::set_throttle_time;
 
-use super::{Kind, Pause, Quota};
+use super::Pause;
 use crate::dispatch::{Answer, Context, Pending, Starting};
 use crate::handlers::creation::Refused;
 use crate::net::Peer;
-use crate::quota::ClientQuotas;
 use crate::reactor::Core;
 
 /// The longest that a client is told to wait: what fits the field.

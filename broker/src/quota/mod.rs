@@ -4,54 +4,21 @@
 //! `ConnectionQuotas`): a client over its quota is answered at once and told how long it is throttled; for that long its connection is
 //! not read. What a client uses is summed over all cores ([`accounts`]), docs/adr/0020 has the reasons.
 
-pub mod accounts;
-pub mod connections;
-pub mod find;
 pub mod meter;
-pub mod rate;
-#[cfg(test)]
-mod tests;
-pub mod tokens;
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::StrBytes;
+pub use meter::Meter;
+use thalweg_model::quota::connections::ConnectionRates;
+use thalweg_model::quota::find;
+use thalweg_model::quota::find::QuotaTable;
+use thalweg_model::quota::rate::Windows;
+use thalweg_reactor::{Signal, within};
 
-use self::accounts::{Account, Accounts};
-use self::connections::ConnectionRates;
-use self::find::QuotaTable;
-use self::rate::Windows;
 use crate::dispatch::Context;
 use crate::net::Peer;
-use crate::reactor::{Core, Signal, within};
-use crate::security::Principal;
-
-pub use meter::Meter;
-
-/// What there are quotas of for users and client ids.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Kind {
-    Produce,
-    Fetch,
-    Request,
-    ControllerMutation,
-}
-
-impl Kind {
-    pub const ALL: [Self; 4] = [Self::Produce, Self::Fetch, Self::Request, Self::ControllerMutation];
-
-    /// The setting that says how much.
-    pub const fn key(self) -> &'static str {
-        match self {
-            Self::Produce => "producer_byte_rate",
-            Self::Fetch => "consumer_byte_rate",
-            Self::Request => "request_percentage",
-            Self::ControllerMutation => "controller_mutation_rate",
-        }
-    }
-}
+use crate::reactor::Core;
 
 /// Whether there are quotas, as one core knows it.
 pub struct Quotas {
@@ -85,53 +52,6 @@ impl Quotas {
     /// Another one for each change.
     pub fn generation(&self) -> u64 {
         self.changed.count()
-    }
-}
-
-/// One quota and what was used of it.
-pub struct Quota {
-    pub per_second: f64,
-    pub account: Arc<Account>,
-}
-
-/// The quotas that count for a client: found once for each connection, until something changes.
-pub struct ClientQuotas {
-    generation: u64,
-    principal: Arc<Principal>,
-    client_id: Option<StrBytes>,
-    /// By kind, in the order of [`Kind::ALL`].
-    quotas: [Option<Quota>; 4],
-}
-
-impl ClientQuotas {
-    pub fn find(
-        accounts: &Accounts,
-        table: &QuotaTable,
-        generation: u64,
-        principal: Arc<Principal>,
-        client_id: Option<StrBytes>,
-    ) -> Self {
-        let now = accounts.now();
-        // What is kept must not pin the frame that it came in.
-        let client_id = client_id.map(|id| StrBytes::from_string(id.to_string()));
-        let quotas = Kind::ALL.map(|kind| {
-            let found = find::find(table, kind, &principal.name, client_id.as_deref().unwrap_or_default())?;
-            Some(Quota { per_second: found.per_second, account: accounts.of(now, &found) })
-        });
-        Self { generation, principal, client_id, quotas }
-    }
-
-    pub fn is_for(&self, generation: u64, principal: &Principal, client_id: Option<&StrBytes>) -> bool {
-        self.generation == generation && *self.principal == *principal && self.client_id.as_ref() == client_id
-    }
-
-    pub fn of(&self, kind: Kind) -> Option<&Quota> {
-        self.quotas.get(kind as usize)?.as_ref()
-    }
-
-    /// Whether any counts.
-    pub fn any(&self) -> bool {
-        self.quotas.iter().any(Option::is_some)
     }
 }
 

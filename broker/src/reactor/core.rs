@@ -7,14 +7,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use thalweg_coordinator::group::GroupShard;
+use thalweg_coordinator::share::ShareStateShard;
+use thalweg_coordinator::transaction::TransactionShard;
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{PartitionIndex, TimestampMs};
 use thalweg_raft::{MultiRaft, ReadyNumber};
-use thalweg_reactor::Task;
+use thalweg_raft_types::{GroupId, GroupMap};
+use thalweg_reactor::{Budget, Signal, Task};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{GroupId, GroupMap, WalSequence};
+use thalweg_storage::types::WalSequence;
 
-use super::budget::Budget;
 use super::clock::{SteadyClock, wall_clock};
 use super::deliveries::Deliveries;
 use super::members::MemberWork;
@@ -23,38 +29,18 @@ use super::recovery::HeldAppends;
 use super::replicas::EarlyMessages;
 use super::shared::Shared;
 use super::shipments::Shipments;
-use super::signal::Signal;
 use super::without_room::WithoutRoom;
 use crate::cluster::LeaderNews;
-use crate::config::Config;
 use crate::controller::Controller;
-use crate::coordinator::Coordinators;
-use crate::coordinator::group::GroupShard;
-use crate::coordinator::share::ShareStateShard;
-use crate::coordinator::transaction::TransactionShard;
 use crate::handlers::fetch_memory::FetchMemory;
 use crate::handlers::fetch_read::Watch;
 use crate::handlers::fetch_session::FetchSessions;
 use crate::handlers::share_session::ShareSessions;
-use crate::metadata::ClusterImage;
 use crate::net::Connections;
 use crate::partition::{Partition, PartitionRef};
 use crate::peer::Peers;
-use crate::share::hosted::SharePartitions;
-
-/// Index of a reactor, from 0. Core 0 also hosts the controller's group and accepts connections.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct CoreId(pub usize);
-
-impl CoreId {
-    /// The core that accepts connections and owns group 0.
-    pub const FIRST: Self = Self(0);
-
-    /// The core that owns a group on this node, unless it has migrated: see [`Core::owner`].
-    pub fn of(group: GroupId, cores: usize) -> Self {
-        Self((group.0 % cores as u64) as usize)
-    }
-}
+use crate::shards::Coordinators;
+use crate::shards::share_partitions::SharePartitions;
 
 /// Producer ids that may be given out: from `start` up to, not including, `end`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -142,9 +128,9 @@ pub struct Core {
     pub(crate) handshakes: Budget,
     /// One for each request that another thread compresses.
     pub(crate) recompressions: Budget,
-    /// The same for requests of more than [`crate::limits::LARGE_FRAME_BYTES`].
+    /// The same for requests of more than [`thalweg_model::limits::LARGE_FRAME_BYTES`].
     pub large_request_memory: Budget,
-    /// What requests of more than [`crate::limits::READ_BUFFER_BYTES`] are decoded to.
+    /// What requests of more than [`thalweg_model::limits::READ_BUFFER_BYTES`] are decoded to.
     pub decoded_memory: Budget,
     /// Bytes of answers to fetches that were not taken by their clients yet.
     pub fetch_memory: FetchMemory,

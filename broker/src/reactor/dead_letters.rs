@@ -8,19 +8,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
+use thalweg_coordinator::share::topic_text;
+use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL, DEAD_LETTERS_TIME_MAX};
+use thalweg_model::metadata::{ClusterLevel, Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_reactor::sleep;
 
 use super::core::Core;
-use super::sleep;
-use crate::coordinator::share::topic_text;
 use crate::errors;
 use crate::handlers::creation::{self, Refused};
 use crate::handlers::produce_own;
-use crate::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL, DEAD_LETTERS_TIME_MAX};
-use crate::metadata::{ClusterLevel, Topic, features};
-use crate::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
-use crate::share::hosted::Hosted;
+use crate::shards::share_partitions::Hosted;
 
 /// The level of `share.version` with dead-letter queues.
 const SINCE: i16 = 2;

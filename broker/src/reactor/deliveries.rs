@@ -9,18 +9,18 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, stream};
-use thalweg_protocol::NodeId;
-use thalweg_raft::{PeerMessage, node_id, raft_id};
-use thalweg_storage::StorageError;
-use thalweg_storage::log::Delivery;
-use thalweg_storage::types::GroupId;
-
-use super::core::Core;
-use super::snapshots::{Offer, ShipmentOffer};
-use crate::limits::{
+use thalweg_model::limits::{
     DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_ANSWER_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX,
     PIECES_AT_ONCE_MAX, SHIPMENT_CONTENTS_MAX_BYTES, SHIPMENT_RETRY_INTERVAL,
 };
+use thalweg_protocol::NodeId;
+use thalweg_raft::{PeerMessage, node_id, raft_id};
+use thalweg_raft_types::GroupId;
+use thalweg_storage::StorageError;
+use thalweg_storage::log::Delivery;
+
+use super::core::Core;
+use super::snapshots::{Offer, ShipmentOffer};
 use crate::peer::{AskError, CONTENTS, PeerRequest, PeerResponse, PieceRequest};
 
 /// What comes to one core.
@@ -198,7 +198,7 @@ impl Core {
     }
 
     /// Another replica that leads the group, and its term; `None` when the group is gone.
-    async fn raft_leader_of(&self, group: GroupId) -> Option<(u64, thalweg_storage::types::Term)> {
+    async fn raft_leader_of(&self, group: GroupId) -> Option<(u64, thalweg_raft_types::Term)> {
         let me = raft_id(self.shared.config.node_id);
         loop {
             let status = self.raft.borrow().status(group)?;

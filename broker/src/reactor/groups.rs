@@ -3,20 +3,20 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_coordinator::group::{
+    Assignor, ConsumerConfig, Errand, GroupConfig, GroupShard, MigrationPolicy, ShareConfig, StreamsConfig,
+};
+use thalweg_model::config::broker::GroupConsumerConfig;
+use thalweg_model::config::share::ShareSettings;
+use thalweg_model::config::streams::StreamsSettings;
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::core::Core;
 use super::shards::Kind;
-use crate::config::broker::GroupConsumerConfig;
-use crate::config::share::ShareSettings;
-use crate::config::streams::StreamsSettings;
-use crate::coordinator::group::{
-    Assignor, ConsumerConfig, Errand, GroupConfig, GroupShard, MigrationPolicy, ShareConfig, StreamsConfig,
-};
-use crate::coordinator::{Coordinators, Hosted};
 use crate::handlers::groups::OFFSETS_TOPIC;
-use crate::metadata::{ClusterImage, Topic};
+use crate::shards::{Coordinators, Hosted};
 
 impl Kind for GroupShard {
     fn of(core: &Core) -> &Coordinators<Self> {

@@ -8,12 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
+use thalweg_model::limits::ELECTIONS_AT_ONCE_MAX;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{node_id, raft_id};
-use thalweg_storage::types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 use super::core::Core;
-use crate::limits::ELECTIONS_AT_ONCE_MAX;
 
 /// How long the successors get; whoever has not taken over by then is elected after this node fell silent.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(3);

@@ -5,16 +5,16 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use serde::{Deserialize, Serialize};
+use thalweg_coordinator::Guard;
+use thalweg_coordinator::group::{GroupShard, Response};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Marker;
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
-use thalweg_storage::log::producers::EndRequest;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::core::Core;
-use crate::coordinator::group::{GroupShard, Response};
 use crate::handlers::groups::OFFSETS_TOPIC;
-use crate::partition::Guard;
 
 /// How a transaction ended, and who says so.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use thalweg_storage::types::{GroupId, RaftIndex};
-
-use super::core::Core;
-use super::signal::Signal;
-use crate::cluster::members::{Step, next_step};
-use crate::controller::{Command, GROUP};
-use crate::limits::{
+use thalweg_model::limits::{
     MEMBER_COMMANDS_MAX, MEMBER_LOOK_INTERVAL_MAX, MEMBER_LOOK_INTERVAL_MIN, METADATA_SETTLE_TIME_MAX,
 };
-use crate::metadata::ClusterImage;
+use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_reactor::Signal;
+
+use super::core::Core;
+use crate::cluster::members::{Step, next_step};
+use crate::controller::GROUP;
 
 /// Groups whose members may not be what they should be. Owned by one core.
 #[derive(Default)]

@@ -14,12 +14,12 @@ use std::task::Poll;
 use futures::channel::oneshot;
 use futures::future::{Either, LocalBoxFuture};
 use rustc_hash::FxHashMap;
+use thalweg_model::CoreId;
+use thalweg_model::limits::MESH_QUEUE_MESSAGES_MAX;
 use thalweg_reactor::queue::{Receiver, Sender, bounded};
-use thalweg_reactor::{spawn, yield_now};
+use thalweg_reactor::{Signal, spawn, yield_now};
 
-use super::core::{Core, CoreId};
-use super::signal::Signal;
-use crate::limits::MESH_QUEUE_MESSAGES_MAX;
+use super::core::Core;
 
 type Reply = Box<dyn Any + Send>;
 type Job = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, Reply> + Send>;

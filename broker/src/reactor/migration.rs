@@ -12,16 +12,17 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
+use thalweg_model::CoreId;
+use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Budget, Permit, Signal, sleep, within};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{Owners, ParkedLog};
-use thalweg_storage::types::GroupId;
 
 use self::plan::{CoreLoad, Migration, plan};
-use super::core::{Core, CoreId};
-use super::signal::Signal;
-use super::{Budget, Permit, Stopping, sleep, within};
-use crate::metadata::{ClusterImage, ClusterLevel};
+use super::Stopping;
+use super::core::Core;
 
 mod plan;
 

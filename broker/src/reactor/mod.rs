@@ -3,8 +3,6 @@
 //! `core.rs` says what a core is; each flow is a sibling file: `turn` (Raft and the WAL), `mesh` (asking other cores),
 //! `reconcile` (partitions as the image says), `start` and `stop`.
 
-mod alarm;
-mod budget;
 mod byte_rate;
 mod clock;
 mod core;
@@ -17,11 +15,11 @@ mod members;
 mod mesh;
 mod migration;
 mod moves;
+mod placement;
 mod producer_ids;
 mod reconcile;
 mod recovery;
 mod repair;
-mod replay;
 mod replicas;
 mod returned;
 mod room;
@@ -29,7 +27,6 @@ mod shards;
 mod share;
 mod shared;
 mod shipments;
-mod signal;
 mod snapshots;
 mod start;
 mod state;
@@ -40,31 +37,17 @@ mod turn;
 mod waiting;
 mod without_room;
 
-pub use self::alarm::Alarm;
-pub use self::budget::{Budget, Permit};
-pub use self::core::{Core, CoreId, FutureSize, IdBlock, LogSize};
+pub use self::core::{Core, FutureSize, IdBlock, LogSize};
 pub use self::markers::TxnMarker;
 pub use self::mesh::Stopping;
 pub use self::reconcile::{descriptor_of, restore_of};
 pub use self::recovery::Recovery;
-pub use self::replay::ReplayError;
-pub(crate) use self::replay::replay;
 pub use self::replicas::{EarlyMessages, admit, copies, look_at_followers, tell_groups};
 pub use self::shards::Kind;
 pub use self::share::ShareGroupSettings;
 pub use self::shared::{Admission, Shared};
-pub use self::signal::Signal;
 pub use self::snapshots::Offer;
 #[doc(hidden)]
 pub use self::start::start_with;
 pub use self::start::{Doors, Node, check_cpus, rehome, run_alone, start};
 pub(crate) use self::state::PRODUCER_BYTES;
-pub use thalweg_reactor::{sleep, spawn, unblock, within, yield_now};
-
-/// Ends the process at once: going on could lose or corrupt what was acknowledged. What is durable stays so.
-pub fn fatal(why: &str) -> ! {
-    tracing::error!("fatal: {why}");
-    // The log line may go through a buffer that a hard exit would lose.
-    eprintln!("thalwegd: fatal: {why}");
-    std::process::exit(70);
-}

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use thalweg_raft_types::GroupId;
 use thalweg_reactor::spawn;
 use thalweg_storage::store::MoveAsked;
-use thalweg_storage::types::GroupId;
 
 use super::core::Core;
 

@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
+use thalweg_model::limits::PRODUCER_ID_BLOCK_SIZE;
+use thalweg_model::metadata::{Command, Outcome};
 use thalweg_protocol::ProducerId;
 
 use super::core::{Core, IdBlock};
-use crate::controller::{Command, ControllerError, Outcome};
-use crate::limits::PRODUCER_ID_BLOCK_SIZE;
+use crate::controller::ControllerError;
 
 impl Core {
     /// The next id of this core's block; a new block when that is used up.

@@ -4,20 +4,21 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_model::limits::{METADATA_SETTLE_TIME_MAX, REMOVAL_RETRY_INTERVAL};
+use thalweg_model::metadata::{Change, ClusterImage, PartitionInfo, Topic, changes};
 use thalweg_protocol::{NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupRestore, Membership, MessageError, raft_id};
+use thalweg_raft_types::{GroupId, HardState, RaftIndex, Term};
+use thalweg_reactor::{sleep, within};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogDescriptor, LogPoint, PartitionLog};
 use thalweg_storage::store::RecoveredGroup;
-use thalweg_storage::types::{GroupId, HardState, RaftIndex, Term};
 
 use super::core::Core;
-use super::fatal;
 use super::mesh::Stopping;
-use super::{sleep, within};
-use crate::limits::{METADATA_SETTLE_TIME_MAX, REMOVAL_RETRY_INTERVAL};
-use crate::metadata::{Change, ClusterImage, PartitionInfo, Topic, changes};
+use crate::errors::fatal;
 use crate::partition::Partition;
+use crate::settings;
 
 impl Core {
     /// Takes a newer image; the partitions follow in the background.
@@ -150,8 +151,8 @@ impl Core {
         }
         self.store.set_producer_id_expiration(self.config().producer_id_expiration_ms());
         self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
-        self.store.set_scrub_budget(self.config().scrub_budget(self.shared.cores));
-        self.store.set_compaction_budget(self.config().compaction_budget(self.shared.cores));
+        self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
+        self.store.set_compaction_budget(settings::compaction_budget(&self.config(), self.shared.cores));
         self.take_group_settings();
         for topic in image.topics.values() {
             self.reconfigure(topic);
@@ -197,11 +198,12 @@ impl Core {
 
     /// Creates a new, empty group on this core; one that is alone leads at once. Only a full disk is given back.
     pub async fn create_group(&self, group: GroupId, descriptor: LogDescriptor) -> Result<(), StorageError> {
-        let log = match self.store.create(group, descriptor.clone(), self.config().log_config_unattached()).await {
-            Ok(log) => log,
-            Err(error) if error.is_disk_full() => return Err(error),
-            Err(error) => self.storage_failed(&error),
-        };
+        let log =
+            match self.store.create(group, descriptor.clone(), settings::log_config_unattached(&self.config())).await {
+                Ok(log) => log,
+                Err(error) if error.is_disk_full() => return Err(error),
+                Err(error) => self.storage_failed(&error),
+            };
         self.open_group(RecoveredGroup { group, descriptor, hard_state: HardState::default(), log });
         Ok(())
     }

@@ -10,13 +10,13 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_model::limits::HELD_APPENDS_MAX_BYTES;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, PeerMessageKind, node_id};
-use thalweg_storage::types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 use super::byte_rate::ByteRate;
 use super::core::Core;
-use crate::limits::HELD_APPENDS_MAX_BYTES;
 
 /// What all cores of a node have together.
 pub struct Recovery {

@@ -6,15 +6,15 @@ use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
 use thalweg_storage::store::RecoveredGroup;
-use thalweg_storage::types::GroupId;
 
 use super::core::Core;
-use super::fatal;
 use crate::cluster::repair::{Remedy, UncommittedTails, remedy};
 use crate::controller::GROUP;
 use crate::drives;
+use crate::errors::fatal;
 
 /// Between two looks for damaged logs.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,16 +4,16 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX, FOLLOWER_READ_BYTES};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::admin::RefusingPartition;
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{MultiRaft, PeerMessage, PeerMessageKind, RaftError, RoleChange, raft_id};
-use thalweg_storage::types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 use super::core::Core;
 use crate::cluster::lacks_room_for;
 use crate::controller::GROUP;
-use crate::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX, FOLLOWER_READ_BYTES};
-use crate::metadata::{ClusterImage, PartitionInfo};
 use crate::partition::{Moment, Partition};
 use crate::peer::PeerState;
 

@@ -4,19 +4,20 @@
 use std::rc::Rc;
 
 use futures::channel::mpsc;
+use thalweg_coordinator::group::GroupShard;
+use thalweg_coordinator::share::ShareStateShard;
+use thalweg_coordinator::transaction::TransactionShard;
+use thalweg_coordinator::{Effects, ReplyToken, Shard};
+use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
 
 use super::core::Core;
-use super::sleep;
-use crate::coordinator::drive::{self, ShardHost};
-use crate::coordinator::group::GroupShard;
-use crate::coordinator::share::ShareStateShard;
-use crate::coordinator::transaction::TransactionShard;
-use crate::coordinator::{Coordinators, Effects, Hosted, PendingAppend, ReplyToken, Shard};
-use crate::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
 use crate::partition::PartitionRef;
+use crate::shards::drive::ShardHost;
+use crate::shards::{Coordinators, Hosted, PendingAppend, drive};
 
 /// A kind of shard that a core hosts.
 pub trait Kind: Shard {

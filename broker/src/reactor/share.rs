@@ -4,28 +4,28 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
+use thalweg_coordinator::share::partition::{KeptState, ShareLimits, StateChange};
+use thalweg_coordinator::share::{Ask, Errand, Response, ShareStateConfig, ShareStateShard, StateKey};
+use thalweg_model::config::group::share_reset::ShareReset;
+use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARE_PARTITIONS_PER_CORE_MAX};
+use thalweg_model::state_memory::Kind as MemoryKind;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{StrBytes, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
 use uuid::Uuid;
 
 use super::core::Core;
 use super::shards::Kind;
-use super::sleep;
 use super::state::SHARE_PARTITION_BYTES;
-use crate::coordinator::share::{Ask, Errand, Response, ShareStateConfig, ShareStateShard, StateKey};
-use crate::coordinator::{Coordinators, Hosted as HostedShard};
 use crate::errors;
 use crate::handlers::share::{self, STATE_TOPIC};
-use crate::handlers::{coordinators, k21_delete_records, share_session::Member};
-use crate::limits::{DEADLINE_INTERVAL_MIN, SHARE_PARTITIONS_PER_CORE_MAX};
+use crate::handlers::share_session::Member;
+use crate::handlers::{coordinators, k21_delete_records};
 use crate::net::ConnectionName;
 use crate::partition::EpochCheck;
-use crate::share::hosted::{Hosted, joined};
-use crate::share::partition::{KeptState, ShareLimits, StateChange};
-use crate::share::reset::ShareReset;
-use crate::state_memory::Kind as MemoryKind;
-use thalweg_protocol::LeaderEpoch;
+use crate::shards::share_partitions::{Hosted, joined};
+use crate::shards::{Coordinators, Hosted as HostedShard};
 
 impl Kind for ShareStateShard {
     fn of(core: &Core) -> &Coordinators<Self> {

@@ -5,21 +5,21 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
+use thalweg_model::quota::accounts::Accounts;
+use thalweg_model::state_memory::StateMemory;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
 use super::recovery::Recovery;
 use crate::cluster::balance::Space;
 use crate::cluster::{ClusterIdentity, Generations};
-use crate::config::Config;
-use crate::metadata::{ClusterLevel, Generation, KnownLevels};
 use crate::metrics::Metrics;
 use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
-use crate::quota::accounts::Accounts;
 use crate::security::sasl::ProviderKeys;
 use crate::security::tls;
-use crate::state_memory::StateMemory;
 use crate::telemetry::Telemetry;
 
 /// Shared by all cores and the admin thread.

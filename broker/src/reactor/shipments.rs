@@ -8,13 +8,15 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use thalweg_model::limits::{
+    SHIPMENT_DECLINED_PAUSE, SHIPMENT_IDLE_TIME_MAX, SHIPMENT_PAUSE_MAX, SHIPMENTS_PER_CORE_MAX,
+};
 use thalweg_protocol::NodeId;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::log::Shipment;
-use thalweg_storage::types::GroupId;
 
 use super::core::Core;
 use super::snapshots::{Offer, ShipmentOffer};
-use crate::limits::{SHIPMENT_DECLINED_PAUSE, SHIPMENT_IDLE_TIME_MAX, SHIPMENT_PAUSE_MAX, SHIPMENTS_PER_CORE_MAX};
 use crate::peer::{CONTENTS, PeerResponse, PieceRequest};
 
 /// What one core ships.

@@ -8,15 +8,15 @@
 use std::rc::Rc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_model::limits::SNAPSHOT_ANSWER_TIME_MAX;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, node_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::log::LogPoint;
-use thalweg_storage::types::{GroupId, RaftIndex};
 
 use super::core::Core;
-use super::fatal;
 use crate::controller::GROUP;
-use crate::limits::SNAPSHOT_ANSWER_TIME_MAX;
+use crate::errors::fatal;
 
 /// What an offer says beside Raft's own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -9,27 +9,27 @@ use std::time::Instant;
 
 use futures::future::LocalBoxFuture;
 use rustix::thread::{CpuSet, sched_getaffinity};
-use thalweg_protocol::PartitionIndex;
-use thalweg_raft::MultiRaft;
-use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, unblock};
-use thalweg_storage::log::{LogDescriptor, LogPoint};
-use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
-
-use super::budget::Budget;
-use super::clock::{SteadyClock, wall_clock};
-use super::core::{Core, CoreId};
-use super::mesh::{Ends, Mesh, connect};
-use super::shared::Shared;
-use super::signal::Signal;
-use super::{fatal, stop, within};
-use crate::config::Config;
-use crate::controller::{Command, Controller, ControllerError, GROUP, LOG_TOPIC};
-use crate::limits::{
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::limits::{
     CONTROLLER_SEARCH_INTERVAL, PROVIDER_KEYS_LOOK_INTERVAL, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES,
     TLS_HANDSHAKES_AT_ONCE_MAX, TLS_LOOK_INTERVAL,
 };
-use crate::metadata::{ClusterImage, ClusterLevel};
-use crate::{drives, net, peer};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_protocol::PartitionIndex;
+use thalweg_raft::MultiRaft;
+use thalweg_reactor::{Budget, Signal, Thread, sleep, spawn, spawn_thread, unblock, within};
+use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
+
+use super::clock::{SteadyClock, wall_clock};
+use super::core::Core;
+use super::mesh::{Ends, Mesh, connect};
+use super::shared::Shared;
+use super::stop;
+use crate::controller::{Controller, ControllerError, GROUP, LOG_TOPIC};
+use crate::errors::fatal;
+use crate::{drives, net, peer, settings};
 
 /// The running reactors.
 pub struct Node {
@@ -140,7 +140,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Doors, 
 
 async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGroup>) {
     let disk = thalweg_storage::io::direct_disk();
-    match Store::open(disk, shared.config.store_config(id.0, shared.cores)).await {
+    match Store::open(disk, settings::store_config(&shared.config, id.0, shared.cores)).await {
         Ok(opened) => opened,
         Err(error) => {
             let way_on = drives::way_on_without(&shared.config, id.0, &error);
@@ -151,7 +151,7 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGr
 
 fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core {
     let config = &shared.config;
-    let raft = MultiRaft::new(config.raft_config(id.0));
+    let raft = MultiRaft::new(settings::raft_config(config, id.0));
     Core {
         id,
         migrations: super::migration::Migrations::new(store.owners_at_start().clone()),
@@ -166,10 +166,10 @@ fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core 
             config.fetch_session_slots / shared.cores,
             Arc::clone(&shared.state_memory),
         )),
-        groups: crate::coordinator::Coordinators::default(),
-        transactions: crate::coordinator::Coordinators::default(),
-        share_states: crate::coordinator::Coordinators::default(),
-        shares: crate::share::hosted::SharePartitions::default(),
+        groups: crate::shards::Coordinators::default(),
+        transactions: crate::shards::Coordinators::default(),
+        share_states: crate::shards::Coordinators::default(),
+        shares: crate::shards::share_partitions::SharePartitions::default(),
         share_sessions: RefCell::new(crate::handlers::share_session::ShareSessions::new(
             config.share.max_share_sessions.div_ceil(shared.cores),
             Arc::clone(&shared.state_memory),
@@ -228,7 +228,7 @@ impl Core {
 
     fn run_background(self: &Rc<Self>) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
-        self.store.set_scrub_budget(self.config().scrub_budget(self.shared.cores));
+        self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
         let store = self.store.clone();
         let wal = store.wal().clone();
         let this = Rc::clone(self);
@@ -290,8 +290,8 @@ impl Core {
                 voters: cluster.first_members(self.shared.config.node_id).0,
                 created: self.now(),
                 start: LogPoint::default(),
-                votes_from: thalweg_storage::types::RaftIndex::ZERO,
-                remembers: thalweg_storage::types::Term::ZERO,
+                votes_from: thalweg_raft_types::RaftIndex::ZERO,
+                remembers: thalweg_raft_types::Term::ZERO,
             };
             if let Err(error) = self.create_group(GROUP, descriptor).await {
                 fatal(&format!("no room for the controller's log: {error}"));
@@ -381,7 +381,7 @@ impl Core {
         let config = &self.shared.config;
         let register = Command::RegisterBroker {
             node_id: config.node_id.0,
-            endpoints: config.endpoints(),
+            endpoints: settings::endpoints(config),
             rack: config.broker_rack.clone(),
             rpc: config.rpc_address(),
             directory_id: self.shared.directory_id,

@@ -1,10 +1,10 @@
 //! What a core counts of the memory for state now and then, as it changes with every batch: idempotent producers, and what share groups
 //! have in hand.
 
+use thalweg_model::state_memory::{Held, Kind};
 use thalweg_storage::log::producers::ProducerEntry;
 
 use super::core::Core;
-use crate::state_memory::{Held, Kind};
 
 /// A producer with its last batches, in the tables of one partition.
 pub(crate) const PRODUCER_BYTES: usize = size_of::<ProducerEntry>() + 384;

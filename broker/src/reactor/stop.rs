@@ -4,10 +4,12 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::core::{Core, CoreId};
-use super::within;
-use crate::limits::HOUSEKEEPING_INTERVAL;
-use crate::state_memory::StateMemory;
+use thalweg_model::CoreId;
+use thalweg_model::limits::HOUSEKEEPING_INTERVAL;
+use thalweg_model::state_memory::StateMemory;
+use thalweg_reactor::within;
+
+use super::core::Core;
 
 /// How often a core looks whether it should stop. Each look wakes an idle core. All is served until it has.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(100);

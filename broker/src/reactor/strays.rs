@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use thalweg_storage::types::GroupId;
+use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
+use thalweg_model::metadata::ClusterImage;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
 
 use super::core::Core;
-use super::sleep;
 use crate::controller::GROUP;
-use crate::limits::REMOVAL_RETRY_INTERVAL;
-use crate::metadata::ClusterImage;
 
 impl Core {
     /// On the first image of a generation: keeps the files of such replicas out of the way, before others may be made in their places.

@@ -5,21 +5,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future;
+use thalweg_coordinator::ReplyToken;
+use thalweg_coordinator::transaction::{
+    Effect, Marking, Response, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
+};
+use thalweg_model::CoreId;
+use thalweg_model::metadata::{ClusterImage, Command, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex, TimestampMs};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
-use super::core::{Core, CoreId};
+use super::core::Core;
 use super::markers::TxnMarker;
 use super::mesh::Stopping;
 use super::shards::Kind;
-use crate::controller::Command;
-use crate::coordinator::transaction::{
-    Effect, Marking, Response, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
-};
-use crate::coordinator::{Coordinators, Hosted, ReplyToken};
 use crate::handlers::transactions::STATE_TOPIC;
-use crate::metadata::{ClusterImage, features};
+use crate::shards::{Coordinators, Hosted};
 
 /// What became of the marker of one partition.
 type Marked = (TopicPartition, Result<(), ErrorCode>);

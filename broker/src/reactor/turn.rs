@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use thalweg_raft::{GroupSnapshot, MultiRaft, PeerMessage, ReadyNumber, RoleChange};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
 use thalweg_storage::store::Store;
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, WalSequence};
+use thalweg_storage::types::WalSequence;
 
 use super::core::Core;
 use crate::partition::{Driver, PartitionRef, act};
@@ -16,7 +17,7 @@ impl Core {
         &self,
         group: GroupId,
         batch: bytes::Bytes,
-    ) -> Result<(thalweg_storage::types::RaftIndex, thalweg_storage::types::Term), thalweg_raft::ProposeError> {
+    ) -> Result<(thalweg_raft_types::RaftIndex, thalweg_raft_types::Term), thalweg_raft::ProposeError> {
         let proposed = self.raft.borrow_mut().propose(group, batch)?;
         self.turn.raise();
         Ok(proposed)
@@ -99,7 +100,7 @@ impl Core {
     /// Raft's clock.
     pub(crate) async fn run_ticks(self: Rc<Self>) {
         loop {
-            thalweg_reactor::sleep(crate::limits::RAFT_TICK_INTERVAL).await;
+            thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
             if self.raft.borrow_mut().tick() {
                 self.turn.raise();
             }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use thalweg_protocol::admin;
 use thalweg_protocol::messages::ApiKey;
+use thalweg_reactor::sleep;
 
 use super::core::Core;
-use super::sleep;
 use crate::net;
 
 /// Elections take less, and so do nodes that are started together.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::PartitionIndex;
 use thalweg_storage::StorageError;
 use uuid::Uuid;
 
 use super::core::Core;
-use crate::metadata::{ClusterImage, Topic};
 
 /// A replica of this core that is not there, by its topic's name and id.
 pub(crate) type WithoutRoom = (Arc<str>, Uuid, PartitionIndex);

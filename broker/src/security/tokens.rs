@@ -2,55 +2,11 @@
 
 use std::rc::Rc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use subtle::ConstantTimeEq as _;
-use thalweg_protocol::scram;
+use thalweg_model::metadata::{Command, SecurityChange};
+use thalweg_reactor::sleep;
 
-use super::Principal;
-use super::sasl::TokenSettings;
-use crate::controller::{Command, GROUP};
-use crate::metadata::{DelegationToken, SecurityChange};
-use crate::reactor::{Core, sleep};
-
-impl TokenSettings {
-    /// A token's secret, which only this key and its id make.
-    pub fn hmac(&self, token_id: &str) -> Vec<u8> {
-        scram::Mechanism::Sha512.hmac(self.secret.reveal().as_bytes(), token_id.as_bytes())
-    }
-
-    /// Whether this is the token's secret; how long it takes does not say how much of it is right.
-    pub fn is_secret_of(&self, token_id: &str, hmac: &[u8]) -> bool {
-        self.hmac(token_id).ct_eq(hmac).into()
-    }
-
-    /// What a client gives as its password.
-    pub fn password(&self, token_id: &str) -> String {
-        STANDARD.encode(self.hmac(token_id))
-    }
-}
-
-impl DelegationToken {
-    pub fn has_expired(&self, now_ms: i64) -> bool {
-        self.max_timestamp_ms < now_ms || self.expiry_timestamp_ms < now_ms
-    }
-
-    /// Whether it may be renewed and expired by `principal`.
-    pub fn may_be_renewed_by(&self, principal: &Principal) -> bool {
-        let name = principal.to_string();
-        self.owner == name || self.renewers.contains(&name)
-    }
-
-    pub fn concerns(&self, principal: &Principal) -> bool {
-        let name = principal.to_string();
-        self.concerned().any(|concerned| *concerned == name)
-    }
-
-    /// Who owns it, asked for it, or may renew it.
-    pub fn concerned(&self) -> impl Iterator<Item = &String> {
-        [&self.owner, &self.requester].into_iter().chain(&self.renewers)
-    }
-}
+use crate::controller::GROUP;
+use crate::reactor::Core;
 
 impl Core {
     /// Removes expired tokens now and then; the controller's leader does it for all.

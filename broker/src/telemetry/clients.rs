@@ -4,6 +4,8 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
+use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Compression;
@@ -12,8 +14,6 @@ use uuid::Uuid;
 
 use super::otlp;
 use super::series::Series;
-use crate::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
-use crate::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 
 /// Wanted of those of whom everything is.
 const EVERYTHING: &str = "*";

@@ -11,14 +11,13 @@ mod series;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use thalweg_model::config::client_metrics::{Subscription, Subscriptions};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
-pub use self::clients::{About, Push, Wanted};
-
 use self::clients::Clients;
-use crate::config::client_metrics::{Subscription, Subscriptions};
+pub use self::clients::{About, Push, Wanted};
 
 /// Shared by all cores and the admin thread.
 #[derive(Default)]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::limits::{TELEMETRY_POINTS_MAX, TELEMETRY_SERIES_NAME_MAX_BYTES, TELEMETRY_SERIES_PER_CLIENT_MAX};
+
 use super::clients::Wanted;
 use super::otlp::{Data, HistogramPoint, KeyValue, MetricsData, NumberPoint, Temporality};
-use crate::limits::{TELEMETRY_POINTS_MAX, TELEMETRY_SERIES_NAME_MAX_BYTES, TELEMETRY_SERIES_PER_CLIENT_MAX};
 
 /// What a value is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,6 +1,6 @@
 //! A replica that decides without the others of its group, because somebody said that they are gone for good.
 
-use thalweg_storage::types::Term;
+use thalweg_raft_types::Term;
 
 use super::Group;
 use crate::membership::{Member, MemberChange, Membership, MembershipChange};

@@ -4,7 +4,7 @@
 //! Only who has not read its own admission says that it begins (see [`Group::is_mute`]). All others have kept what they acknowledged, or have
 //! lost data, which nobody may pass over.
 
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use super::Group;
 use crate::message::{PeerMessage, PeerMessageKind};

@@ -3,7 +3,7 @@
 use std::mem;
 
 use raft::Ready;
-use thalweg_storage::types::{EntryKind, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 
 use super::{Applying, Group, Unpersisted};
 use crate::convert;

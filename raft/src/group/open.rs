@@ -2,7 +2,7 @@
 
 use raft::{RaftState, RawNode};
 use slog::Logger;
-use thalweg_storage::types::{EntryKind, GroupId, LogEntry, Term};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, Term};
 
 use super::Group;
 use crate::config::{GroupRestore, RaftConfig};

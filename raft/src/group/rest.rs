@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use raft::StateRole;
-use thalweg_storage::types::{RaftIndex, Term};
+use thalweg_raft_types::{RaftIndex, Term};
 
 use super::Group;
 use crate::message::{PeerMessage, PeerMessageKind};

@@ -2,7 +2,7 @@
 //! themselves. Drawn at random, two would now and then stand at once, split the votes, and the group would wait for a whole election
 //! timeout.
 
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use super::Group;
 use crate::timeout::mix;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_storage::types::{RaftIndex, Term};
+use thalweg_raft_types::{RaftIndex, Term};
 
 use crate::disk::Image;
 
@@ -94,11 +94,12 @@ impl Checker {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::fault::Fault;
     use bytes::Bytes;
     use thalweg_raft::Membership;
-    use thalweg_storage::types::{EntryKind, LogEntry};
+    use thalweg_raft_types::{EntryKind, LogEntry};
+
+    use super::*;
+    use crate::fault::Fault;
 
     fn log(entries: &[(u64, &'static str)]) -> Image {
         let mut image = Image::new(Membership { voters: vec![1], ..Membership::default() }, Fault::None);

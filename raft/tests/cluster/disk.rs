@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use thalweg_raft::{GroupReady, GroupRestore, GroupSnapshot, Membership, ReadyNumber};
-use thalweg_storage::types::{HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{HardState, LogEntry, RaftIndex, Term};
 
 use crate::fault::Fault;
 

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use thalweg_raft::{PeerMessage, PeerMessageKind};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use crate::simulation;
 

@@ -9,7 +9,7 @@ use thalweg_raft::{
     GroupReady, GroupStatus, Membership, MessageLimits, MultiRaft, PeerMessage, PeerMessageKind, RaftConfig, RaftError,
     Role, decode_message, encode_message,
 };
-use thalweg_storage::types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 
 use crate::checker::Checker;
 use crate::disk::{Disk, Write};

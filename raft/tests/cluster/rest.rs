@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_raft::{PeerMessage, PeerMessageKind, Role};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use crate::fault::Fault;
 use crate::harness::{Cluster, GROUP, hold};

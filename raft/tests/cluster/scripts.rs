@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use crate::harness::{Cluster, GROUP};
 

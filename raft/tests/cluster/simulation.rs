@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
 
 use crate::fault::Fault;
 use crate::harness::{Cluster, GROUP, Seen};

@@ -10,19 +10,23 @@
 //!
 //! **Invariant:** nothing here waits except in [`ring::Ring::enter`]; what blocks goes to [`unblock`]'s threads.
 
+mod budget;
 mod buffer;
 mod executor;
 mod file;
 mod ops;
 pub mod queue;
 mod ring;
+mod signal;
 mod socket;
 mod timer;
 mod wake;
 
+pub use self::budget::{Budget, Permit};
 pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};
 pub use self::file::File;
+pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
 pub use self::timer::{sleep, within};
 

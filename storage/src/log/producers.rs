@@ -14,7 +14,7 @@ use super::transactions::Control;
 mod check;
 mod snapshot;
 
-pub use self::check::{Claim, EndRequest, SequenceCheck};
+pub use self::check::{Claim, SequenceCheck};
 
 /// Batches remembered per producer: as many as a client may have in flight (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const BATCHES_RETAINED: usize = 5;

@@ -17,21 +17,23 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::{MoveReason, NodeState};
-use thalweg_storage::types::GroupId;
-
 pub use loads::{NodeLoad, Space};
 pub use placement::Placer;
+use thalweg_model::limits::{
+    BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
+};
+use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_protocol::NodeId;
+use thalweg_protocol::admin::{MoveReason, NodeState};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Signal, within};
 
 use self::loads::Loads;
 use self::plan::{Aims, Host, Move, Placed, Situation, plan};
 use super::elections::Election;
 use super::question::{Question, Reply};
-use crate::controller::{Command, GROUP};
-use crate::limits::{BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX};
-use crate::metadata::{Broker, ClusterImage, ClusterLevel, PartitionInfo};
-use crate::reactor::{Core, Signal, within};
+use crate::controller::GROUP;
+use crate::reactor::Core;
 
 /// Beside bytes, a request costs what so many bytes do; a partition of which nothing is asked counts as the second number, so that
 /// idle ones are spread by count and a little traffic moves nothing.
@@ -104,7 +106,7 @@ impl Core {
         let (mut seen, mut is_busy) = (0, false);
         loop {
             if is_busy {
-                crate::reactor::sleep(BALANCE_STEP_INTERVAL).await;
+                thalweg_reactor::sleep(BALANCE_STEP_INTERVAL).await;
             } else {
                 seen = within(self.config().balance.interval, self.balancer.wake.wait(seen)).await.unwrap_or(seen);
             }

@@ -6,10 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::NodeState;
 
-use crate::metadata::{ClusterImage, Topic};
 use crate::reactor::Core;
 
 /// Places topic after topic, and remembers what it has placed.

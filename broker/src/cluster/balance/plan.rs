@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::admin::{MoveReason, NodeState};
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 /// A replica without any data counts as so many bytes: it will grow, and costs memory and files from the first day.
 const REPLICA_BYTES: u64 = 256 * 1024 * 1024;

@@ -3,17 +3,18 @@
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_model::CoreId;
+use thalweg_model::limits::{
+    BALANCE_PLANNED_MAX, CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, PEER_ANSWER_TIME_MAX,
+};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare, NodeState, PlannedMove};
 
 use super::plan::{Aims, Situation, plan};
 use crate::cluster::question::{Question, Reply};
 use crate::controller::GROUP;
-use crate::limits::{
-    BALANCE_PLANNED_MAX, CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, PEER_ANSWER_TIME_MAX,
-};
-use crate::metadata::ClusterImage;
-use crate::reactor::{Core, CoreId};
+use crate::reactor::Core;
 
 impl Core {
     /// `None` while nobody leads the controller's group.
@@ -38,7 +39,7 @@ impl Core {
             if reply.is_some() || Instant::now() > until || self.shared.is_stopping() {
                 return reply;
             }
-            crate::reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 

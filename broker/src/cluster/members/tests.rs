@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_model::metadata::{ClusterImage, Command};
+
 use super::*;
-use crate::controller::Command;
-use crate::metadata::ClusterImage;
 
 const NODES: i32 = 5;
 const TOPIC: Uuid = Uuid::from_u128(1);

@@ -68,7 +68,7 @@ impl SnapshotFiles {
         for (_, path) in self.list().await? {
             let bytes = self.disk.read_file(&path).await?;
             let read = bytes.clone();
-            match crate::reactor::unblock(move || Snapshot::decode(&read)).await {
+            match thalweg_reactor::unblock(move || Snapshot::decode(&read)).await {
                 Ok(snapshot) => return Ok(Some((snapshot, bytes))),
                 Err(error) => {
                     tracing::error!(

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, ImageRecord, KnownLevels};
 use thalweg_protocol::records::{BatchBuilder, Compression, RecordError, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_storage::log::LogPoint;
-use thalweg_storage::types::{RaftIndex, Term};
-
-use crate::metadata::{ClusterImage, ClusterLevel, ImageRecord, KnownLevels};
 
 const FORMAT: u16 = 1;
 

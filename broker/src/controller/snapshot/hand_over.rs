@@ -2,14 +2,16 @@
 
 use std::rc::Rc;
 
+use thalweg_model::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, node_id, raft_id};
-use thalweg_storage::types::RaftIndex;
+use thalweg_raft_types::RaftIndex;
+use thalweg_reactor::unblock;
 
 use super::Snapshot;
 use crate::controller::{Controller, GROUP};
-use crate::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
-use crate::reactor::{Core, fatal, unblock};
+use crate::errors::fatal;
+use crate::reactor::Core;
 
 impl Core {
     /// On the leader. Raft asks again while nothing is offered.

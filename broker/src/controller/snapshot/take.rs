@@ -2,15 +2,17 @@
 
 use std::rc::Rc;
 
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
+use thalweg_reactor::unblock;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogConfig, LogPoint};
 
 use super::format::SnapshotError;
 use super::{Snapshot, SnapshotFiles};
 use crate::controller::{Controller, GROUP};
-use crate::metadata::ClusterLevel;
-use crate::reactor::{Core, fatal, unblock};
+use crate::errors::fatal;
+use crate::reactor::Core;
 
 /// Why there is no new snapshot. The log only grows on: nothing is lost.
 #[derive(Debug, thiserror::Error)]

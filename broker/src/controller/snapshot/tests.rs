@@ -6,17 +6,16 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use futures::executor::block_on;
+use thalweg_model::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
+use thalweg_model::metadata::{ClusterImage, Command, Endpoint, ImageRecord};
 use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_storage::io::sim::{SimDisk, SimFaults};
 use thalweg_storage::log::LogPoint;
-use thalweg_storage::types::{RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{Snapshot, SnapshotFiles};
-use crate::controller::{Command, Endpoint};
-use crate::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
-use crate::metadata::{ClusterImage, ImageRecord};
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use thalweg_raft::MessageLimits;
-use thalweg_storage::types::GroupId;
+use thalweg_raft_types::GroupId;
 
 use crate::peer::frame::tests::{append, batch};
 use crate::peer::frame::{self, Frame, HEAD_BYTES, Head, Kind};

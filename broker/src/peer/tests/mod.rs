@@ -17,12 +17,13 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use futures::channel::mpsc as futures_mpsc;
 use futures::future::LocalBoxFuture;
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::metadata::KnownLevels;
 use thalweg_protocol::NodeId;
 
-use crate::config::Config;
-use crate::metadata::KnownLevels;
 use crate::preflight::{self, Identity};
-use crate::reactor::{Core, CoreId, Doors, Node, Shared, start_with};
+use crate::reactor::{Core, Doors, Node, Shared, start_with};
 
 /// How long a test waits for what should come at once.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use thalweg_protocol::records::{BatchBuilder, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft::raft_id;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::log::{LogDescriptor, LogPoint};
-use thalweg_storage::types::GroupId;
 
 use super::*;
 
@@ -24,8 +24,8 @@ fn create(node: &TestNode) {
             voters: (1..=3).map(|node| raft_id(NodeId(node))).collect(),
             created: core.now(),
             start: LogPoint::default(),
-            votes_from: thalweg_storage::types::RaftIndex::ZERO,
-            remembers: thalweg_storage::types::Term::ZERO,
+            votes_from: thalweg_raft_types::RaftIndex::ZERO,
+            remembers: thalweg_raft_types::Term::ZERO,
         };
         core.create_group(GROUP, descriptor).await.unwrap();
     });

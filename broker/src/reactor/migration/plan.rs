@@ -1,8 +1,7 @@
 //! Which replica should migrate to which core. Sans-IO.
 
-use thalweg_storage::types::GroupId;
-
-use crate::reactor::CoreId;
+use thalweg_model::CoreId;
+use thalweg_raft_types::GroupId;
 
 /// A migration must lower the load of the busiest core by this share. Each one then narrows the spread, so none is undone.
 const GAIN_MIN_PERCENT: u64 = 10;

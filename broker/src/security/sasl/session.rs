@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_model::security::Principal;
+use thalweg_model::security::sasl::{ListenerSasl, Mechanism, Refusal};
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::scram::{self, ClientFirst, Credential};
 
-use super::{ListenerSasl, Mechanism, ProviderKeys, Refusal};
-use crate::security::Principal;
+use super::{ProviderKeys, oauthbearer};
 
 /// Kafka's: a client that authenticates again more often is told that it cannot.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -216,7 +217,7 @@ impl Session {
                 Ok(Step::Look(scram, first))
             }
             (Exchange::Begun, Mechanism::OAuthBearer) => {
-                match listener.bearer.authenticate(message, keys, now.wall_clock_ms)? {
+                match oauthbearer::authenticate(&listener.bearer, message, keys, now.wall_clock_ms)? {
                     Ok(claims) => {
                         let principal = Arc::new(Principal::user(claims.principal));
                         let identity = Identity { principal, by_token: false, expires_ms: Some(claims.expires_ms) };

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use thalweg_model::security::Principal;
+use thalweg_model::security::sasl::{ListenerSasl, LoginModule, Mechanism, Refusal};
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::scram::{self, Credential};
 
 use super::*;
-use crate::security::Principal;
 
 const SHA256: scram::Mechanism = scram::Mechanism::Sha256;
 

@@ -2,9 +2,9 @@
 
 use regex::{Captures, Regex, RegexBuilder};
 use rustls::pki_types::CertificateDer;
+use thalweg_model::security::Principal;
 
 use super::name::subject_of;
-use crate::security::Principal;
 
 /// What one expression may take when it is compiled.
 const EXPRESSION_MAX_BYTES: usize = 1 << 20;

@@ -21,6 +21,8 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
+use thalweg_model::config::{BrokerLayers, Config};
+use thalweg_model::security::{Principal, SecurityProtocol};
 
 use self::mapping::PrincipalMapper;
 pub(crate) use self::nodes::NodeTls;
@@ -29,8 +31,6 @@ pub(crate) use self::own::cryptography;
 use self::renewed::Renewed;
 use self::settings::TlsSettings;
 pub(crate) use self::stores::read_file;
-use super::{Principal, SecurityProtocol};
-use crate::config::{BrokerLayers, Config};
 
 /// What cannot be served, by the key that should change.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -67,7 +67,7 @@ impl Listeners {
     /// # Errors
     /// The first setting or file that cannot be served.
     pub fn load(config: &Config) -> Result<Self, TlsError> {
-        let load = |listener: &crate::config::Listener| {
+        let load = |listener: &thalweg_model::config::Listener| {
             let protocol = listener.protocol;
             let make = move |settings: &TlsSettings| ListenerTls::make(settings, protocol);
             protocol.has_tls().then(|| Renewed::load(&config.layers, &listener.name, protocol, make)).transpose()

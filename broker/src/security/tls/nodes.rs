@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, ServerConfig};
+use thalweg_model::config::Config;
+use thalweg_model::security::Principal;
 
 use super::mapping::PrincipalMapper;
 use super::own::Own;
 use super::renewed::Renewed;
 use super::settings::{ClientAuth, TlsSettings};
 use super::{TlsError, client, server};
-use crate::config::Config;
-use crate::security::Principal;
 
 /// Settings behind `listener.name.rpc.` are for the nodes' port alone.
 const LISTENER: &str = "rpc";

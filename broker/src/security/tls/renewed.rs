@@ -3,10 +3,11 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
+use thalweg_model::config::BrokerLayers;
+use thalweg_model::security::SecurityProtocol;
+
 use super::TlsError;
 use super::settings::TlsSettings;
-use crate::config::BrokerLayers;
-use crate::security::SecurityProtocol;
 
 type Make<T> = Box<dyn Fn(&TlsSettings) -> Result<T, TlsError> + Send + Sync>;
 

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use thalweg_model::config::BrokerLayers;
+use thalweg_model::security::SecurityProtocol;
+
 use super::TlsError;
 use super::mapping::PrincipalMapper;
-use crate::config::BrokerLayers;
-use crate::security::SecurityProtocol;
 
 /// What asks for the same settings makes the same TLS, as long as the files are the same.
 #[derive(Clone, PartialEq, Eq)]

@@ -5,10 +5,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use thalweg_model::config::{BrokerLayers, Overrides};
+use thalweg_model::security::{Principal, SecurityProtocol};
+
 use super::settings::{ClientAuth, TlsSettings};
 use super::{ListenerTls, NodeTls, stores};
-use crate::config::{BrokerLayers, Overrides};
-use crate::security::{Principal, SecurityProtocol};
 
 const KEY: &str = include_str!("testdata/key.pem");
 const CERTIFICATE: &str = include_str!("testdata/certificate.pem");

@@ -2,6 +2,7 @@
 //! the markers of transaction coordinators (`UnifiedLog.analyzeAndValidateProducerState`, `ProducerAppendInfo`).
 
 use thalweg_protocol::records::{BatchHeader, increment_sequence};
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ErrorCode, KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::{ProducerBatch, ProducerEntry, ProducerState};
@@ -35,16 +36,6 @@ pub struct Claim {
 impl Claim {
     /// Nobody asks whether the partition is in the transaction.
     pub const UNASKED: Self = Self { verified: true, lowest_sequence: None, epoch_per_transaction: false };
-}
-
-/// The end of a transaction, as a coordinator asks a leader to write it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct EndRequest {
-    pub producer: ProducerId,
-    pub epoch: ProducerEpoch,
-    pub coordinator_epoch: i32,
-    /// `transaction.version` of the transaction.
-    pub transaction_version: i8,
 }
 
 impl ProducerState {

@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use thalweg_protocol::records::{Attributes, Marker};
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ErrorCode, LeaderEpoch};
 
 use super::*;

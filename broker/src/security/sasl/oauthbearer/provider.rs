@@ -6,27 +6,17 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use thalweg_model::security::sasl::{KeySource, SaslSettings};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::keys::{Key, parse_set};
 use super::token::Token;
-use crate::security::sasl::SaslSettings;
 use crate::security::tls::{cryptography, read_file};
 
 const ANSWER_MAX_BYTES: u64 = 1 << 20;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// Names of keys that are made up have keys fetched no more often than this.
 const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
-
-/// Where keys are, and how often they are fetched.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct KeySource {
-    pub url: String,
-    pub refresh_interval: Duration,
-    /// After a failure; doubled at each further one.
-    pub retry_pause: Duration,
-    pub retry_pause_max: Duration,
-}
 
 /// What is known of all sources; shared by the cores.
 #[derive(Default)]

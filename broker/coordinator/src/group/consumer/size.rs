@@ -1,0 +1,66 @@
+//! What a consumer group or a share group takes in memory.
+//!
+//! The group is there twice, as its last request left it and as far as it is durable. Both have tables of their own and share what members say.
+
+use thalweg_protocol::StrBytes;
+
+use super::group::ConsumerGroup;
+use super::member::{Member, MemberMetadata, Partitions};
+use super::modern::Modern;
+use crate::group::weight::{Size, size_of_assigned, size_of_protocols};
+
+/// A member with empty names, in both tables, with its target and its timers.
+const MEMBER_BYTES: usize = 2 * (size_of::<Member>() + 256) + size_of::<MemberMetadata>() + 512;
+
+/// A topic in somebody's assignment, and a partition of it: in the target, with the member, and among the owners.
+const ASSIGNED_TOPIC_BYTES: usize = 512;
+const ASSIGNED_PARTITION_BYTES: usize = 256;
+
+fn size_of_name(name: &StrBytes) -> usize {
+    2 * size_of::<StrBytes>() + name.len()
+}
+
+fn size_of_metadata(metadata: &MemberMetadata) -> usize {
+    let named = [&metadata.client_id, &metadata.client_host, &metadata.regex].into_iter();
+    let optional = [&metadata.instance_id, &metadata.rack_id, &metadata.assignor].into_iter().flatten();
+    named.chain(optional).map(|name| name.len()).sum::<usize>()
+        + metadata.topics.iter().map(size_of_name).sum::<usize>()
+        + metadata.classic.as_ref().map_or(0, |classic| size_of_protocols(&classic.protocols))
+}
+
+fn size_of_partitions(target: &Partitions) -> Size {
+    size_of_assigned(target, ASSIGNED_TOPIC_BYTES, ASSIGNED_PARTITION_BYTES)
+}
+
+impl Modern {
+    pub(in crate::group) fn size(&self) -> Size {
+        self.current().or_else(|| self.durable()).map_or_else(Size::default, ConsumerGroup::size)
+    }
+}
+
+impl ConsumerGroup {
+    fn size(&self) -> Size {
+        let members = self.members.values().map(|member| Size { bytes: size_of_member(member), parts: 1 });
+        let targets = self.target.values().map(|target| size_of_partitions(target));
+        let resolved = self.resolved.keys().map(|regex| self.size_of_resolved(regex));
+        members.chain(targets).chain(resolved).sum()
+    }
+
+    /// The topics that an expression stands for.
+    fn size_of_resolved(&self, regex: &StrBytes) -> Size {
+        let topics = self.resolved.get(regex).map(|resolved| &resolved.topics);
+        let parts = 1 + topics.map_or(0, std::collections::BTreeSet::len);
+        Size { bytes: size_of_name(regex) + topics.into_iter().flatten().map(size_of_name).sum::<usize>(), parts }
+    }
+
+    /// What comes with a member, and does not depend on the others: what it says, and the topics that its expression stands for.
+    pub(in crate::group) fn size_with(&self, member: &str) -> usize {
+        let Some(member) = self.member(member) else { return 0 };
+        let resolved = member.metadata.regex().map_or(0, |regex| self.size_of_resolved(regex).bytes);
+        size_of_member(member) + resolved
+    }
+}
+
+fn size_of_member(member: &Member) -> usize {
+    MEMBER_BYTES + member.id.len() + size_of_metadata(&member.metadata)
+}

@@ -1,0 +1,131 @@
+//! Of which partitions the share coordinator keeps what a group has done: it begins with them as soon as a member subscribes, so
+//! that tools show the group there before anybody has read. What it could not begin with then, the first ShareFetch does.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use thalweg_protocol::TimestampMs;
+use uuid::Uuid;
+
+use crate::group::caller::{Caller, own};
+use crate::group::classic::Group;
+use crate::group::consumer::{ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
+use crate::group::effect::{Effect, Response};
+use crate::group::shard::GroupShard;
+
+/// `group.share.initialize.retry.interval.ms`
+const RETRY_INTERVAL_MS: i64 = 30_000;
+
+type Topics = BTreeMap<Uuid, KeptTopic>;
+
+/// Writes down what is now to be kept of the topics that members name; the partitions that the share coordinator is to be asked
+/// to begin with.
+pub(super) fn begin_new(draft: &mut Draft, terms: &Terms) -> Vec<(Uuid, i32)> {
+    let kept = draft.group.kept.clone().unwrap_or_default();
+    let asks_again = terms.now.0.saturating_sub(draft.group.kept_asked_at.0) >= RETRY_INTERVAL_MS;
+    let mut initializing = kept.initializing.clone();
+    let mut begins = Vec::new();
+    for topic in draft.group.topics.keys().filter_map(|name| terms.cluster.topic(name)) {
+        let has = |topics: &Topics, index: i32| topics.get(&topic.id).is_some_and(|it| it.partitions.contains(&index));
+        let is_new = |index: &i32| !has(&kept.initialized, *index) && (asks_again || !has(&kept.initializing, *index));
+        let new: Vec<i32> = (0..).take(topic.partitions.len()).filter(is_new).collect();
+        if !new.is_empty() {
+            begins.extend(new.iter().map(|index| (topic.id, *index)));
+            initializing.entry(topic.id).or_insert_with(|| named(&topic.name)).partitions.extend(new);
+        }
+    }
+    if !begins.is_empty() {
+        draft.group.kept_asked_at = terms.now;
+    }
+    if initializing != kept.initializing {
+        let kept = KeptTopics { initializing, ..KeptTopics::clone(&kept) };
+        draft.write(ConsumerRecord::Kept(Some(Rc::new(kept))));
+    }
+    begins
+}
+
+fn named(name: &str) -> KeptTopic {
+    KeptTopic { name: own(name), ..KeptTopic::default() }
+}
+
+impl GroupShard {
+    /// The share coordinator has begun with these partitions; answered once that is written down. With `create`, also for a group that
+    /// does not exist yet.
+    pub fn share_begun(
+        &mut self,
+        group: &str,
+        partitions: &[(Uuid, i32)],
+        create: bool,
+        caller: &Caller,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
+        let cluster = self.cx.cluster.clone();
+        self.change_kept(group, create, caller, now, |kept| {
+            for (id, index) in partitions {
+                // A topic that is gone by now is forgotten in any case.
+                let Some(name) = cluster.name_of(*id) else { continue };
+                kept.initialized.entry(*id).or_insert_with(|| named(name)).partitions.insert(*index);
+                if let Some(topic) = kept.initializing.get_mut(id) {
+                    topic.partitions.remove(index);
+                }
+            }
+            kept.initializing.retain(|_, topic| !topic.partitions.is_empty());
+        })
+    }
+
+    /// The share coordinator has forgotten what the group did with a topic.
+    pub fn share_forgotten(&mut self, group: &str, topic: Uuid, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+        self.change_kept(group, false, caller, now, |kept| forget(kept, |id| *id == topic))
+    }
+
+    fn change_kept(
+        &mut self,
+        group: &str,
+        create: bool,
+        caller: &Caller,
+        now: TimestampMs,
+        change: impl FnOnce(&mut KeptTopics),
+    ) -> Vec<Effect> {
+        self.begin(now);
+        match self.kept_changed(group, create, change) {
+            Ok(opened) => self.commit_draft(group, opened, caller.token, Response::ShareKept(0)),
+            Err(refusal) => self.cx.reply(caller.token, Response::ShareKept(refusal.code.code())),
+        }
+        self.finish()
+    }
+
+    fn kept_changed(&self, group: &str, create: bool, change: impl FnOnce(&mut KeptTopics)) -> Result<Opened, Refusal> {
+        self.check_serving()?;
+        let mut opened = self.open_share_group(group, create)?;
+        let before = opened.draft.group.kept.clone().unwrap_or_default();
+        let mut after = KeptTopics::clone(&before);
+        change(&mut after);
+        if after != *before {
+            opened.draft.write(ConsumerRecord::Kept(Some(Rc::new(after))));
+        }
+        Ok(opened)
+    }
+
+    /// A topic is gone, and what share groups did with it.
+    pub(in crate::group) fn drop_kept(&mut self, topic: Uuid) {
+        let knows = |kept: &KeptTopics| {
+            let begun = kept.initializing.contains_key(&topic) || kept.initialized.contains_key(&topic);
+            begun || kept.deleting.contains_key(&topic)
+        };
+        let concerned = |group: &&Group| {
+            let group = group.modern.current();
+            group.and_then(|group| group.kept.as_deref()).is_some_and(knows)
+        };
+        for id in self.groups.values().filter(concerned).map(|group| group.id.clone()).collect::<Vec<_>>() {
+            if let Ok(opened) = self.kept_changed(&id, false, |kept| forget(kept, |known| *known == topic)) {
+                self.commit_records(&id, opened, None);
+            }
+        }
+    }
+}
+
+fn forget(kept: &mut KeptTopics, gone: impl Fn(&Uuid) -> bool) {
+    kept.initializing.retain(|id, _| !gone(id));
+    kept.initialized.retain(|id, _| !gone(id));
+    kept.deleting.retain(|id, _| !gone(id));
+}

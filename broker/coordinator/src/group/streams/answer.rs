@@ -1,0 +1,139 @@
+//! The answer to a member's heartbeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::streams_group_heartbeat_response::{
+    Endpoint, EndpointToPartitions, Status as ToldStatus, StreamsGroupHeartbeatResponse, TaskIds, TopicPartition,
+};
+use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, TopicName};
+
+use super::advance::Told;
+use super::config::Terms;
+use super::configure::{Status, StatusCode};
+use super::group::StreamsGroup;
+use super::member::{EPOCH_JOIN, Member};
+use super::tasks::{TaskSet, Tasks};
+use crate::group::consumer::Cluster;
+use crate::group::effect::StreamsBeat;
+
+/// What is answered.
+pub(super) struct Heard<'a> {
+    pub(super) request: &'a StreamsGroupHeartbeatRequest,
+    pub(super) version: i16,
+    /// The tasks that the member says that it has.
+    pub(super) owned: Option<&'a TaskSet>,
+}
+
+/// Version that knows of descriptions of the topology, and of client tags that are missing.
+const VERSION_OF_TAGS: i16 = 1;
+
+/// Tasks are told where they changed, to who begins from nothing, and to who says that it has others: the answer that told them
+/// may have been lost. (Kafka does not tell them again: nobody would do them until the next rebalance.) Who has what is told
+/// to members that have not heard of it.
+pub(super) fn heartbeat(
+    group: &mut StreamsGroup,
+    &Heard { request, version, owned }: &Heard<'_>,
+    (before, after): (&Member, &Member),
+    told: Told,
+    terms: &Terms,
+) -> StreamsBeat {
+    let mut response = StreamsGroupHeartbeatResponse::default()
+        .with_member_id(after.id.clone())
+        .with_member_epoch(after.current.epoch)
+        .with_heartbeat_interval_ms(terms.config.heartbeat_interval_ms)
+        .with_task_offset_interval_ms(terms.config.task_offset_interval_ms)
+        .with_acceptable_recovery_lag(terms.config.acceptable_recovery_lag);
+    let tasks = after.current.assigned.tasks();
+    let changed = request.member_epoch == EPOCH_JOIN || before.current.assigned != after.current.assigned;
+    if changed || owned.is_some_and(|owned| *owned != tasks) {
+        response = response
+            .with_active_tasks(Some(task_ids(&tasks.active)))
+            .with_standby_tasks(Some(task_ids(&tasks.standby)))
+            .with_warmup_tasks(Some(task_ids(&tasks.warmup)));
+    }
+    let moved = before.current.assigned != after.current.assigned && after.metadata.user_endpoint.is_some();
+    if moved || before.metadata.user_endpoint != after.metadata.user_endpoint {
+        group.soft.endpoint_epoch = group.soft.endpoint_epoch.wrapping_add(1);
+    }
+    if group.soft.endpoint_epoch != request.endpoint_information_epoch {
+        response = response.with_partitions_by_user_endpoint(Some(endpoints(group, &terms.cluster)));
+    }
+    let mut statuses = told.statuses;
+    statuses.extend(told.configured.problem.clone());
+    statuses.extend(group.soft.shutdown_by.as_ref().map(|member| {
+        Status::new(
+            StatusCode::ShutdownApplication,
+            format!(
+                "Streams group member {member} encountered a fatal error and requested a shutdown for the entire \
+                 application."
+            ),
+        )
+    }));
+    if version >= VERSION_OF_TAGS {
+        statuses.extend(missing_tags(after, terms));
+        let is_stale = statuses.iter().any(|status| status.code == StatusCode::StaleTopology);
+        response.topology_description_required = !is_stale && group.ask_for_description(terms.now);
+    }
+    let response = response
+        .with_endpoint_information_epoch(group.soft.endpoint_epoch)
+        .with_status(Some(statuses.into_iter().map(told_status).collect()));
+    StreamsBeat { response, missing: told.configured.missing.clone() }
+}
+
+/// Without them the member's place is not known.
+fn missing_tags(member: &Member, terms: &Terms) -> Option<Status> {
+    let has = |tag: &&String| member.metadata.client_tags.iter().any(|(key, _)| **key == ***tag);
+    let missing: Vec<&str> = terms.config.rack_tags.iter().filter(|tag| !has(tag)).map(String::as_str).collect();
+    let detail = format!(
+        "Missing required client tags for rack-aware standby assignment: [{}]. Configure them via 'client.tag.<tagKey>' in \
+         your Streams config.",
+        missing.join(", ")
+    );
+    (!missing.is_empty()).then(|| Status::new(StatusCode::MissingClientTags, detail))
+}
+
+fn told_status(status: Status) -> ToldStatus {
+    ToldStatus::default().with_status_code(status.code as i8).with_status_detail(StrBytes::from_string(status.detail))
+}
+
+fn task_ids(tasks: &Tasks) -> Vec<TaskIds> {
+    let of = |(id, partitions): (&StrBytes, &BTreeSet<i32>)| {
+        TaskIds::default().with_subtopology_id(id.clone()).with_partitions(partitions.iter().copied().collect())
+    };
+    tasks.iter().map(of).collect()
+}
+
+/// Where the state of which partitions can be asked for.
+fn endpoints(group: &StreamsGroup, cluster: &Cluster) -> Vec<EndpointToPartitions> {
+    let of = |member: &Member| {
+        let (host, port) = member.metadata.user_endpoint.clone()?;
+        let tasks = member.current.assigned.tasks();
+        let told = EndpointToPartitions::default()
+            .with_user_endpoint(Endpoint::default().with_host(host).with_port(port))
+            .with_active_partitions(partitions(&tasks.active, group, cluster))
+            .with_standby_partitions(partitions(&tasks.standby, group, cluster));
+        Some(told)
+    };
+    group.members.values().filter_map(|member| of(member)).collect()
+}
+
+/// A task reads the partition of its number of every topic of its subtopology that has as many.
+fn partitions(tasks: &Tasks, group: &StreamsGroup, cluster: &Cluster) -> Vec<TopicPartition> {
+    let parts = group.topology.iter().flat_map(|topology| &topology.subtopologies);
+    let parts: BTreeMap<&StrBytes, _> = parts.map(|part| (&part.id, part)).collect();
+    let mut told = Vec::new();
+    for (id, indexes) in tasks {
+        let names: BTreeSet<&StrBytes> = parts.get(id).into_iter().flat_map(|part| part.sources()).collect();
+        for name in names {
+            let count = cluster.topic(name).map_or(0, |topic| topic.partitions.len());
+            let exists = |index: &i32| usize::try_from(*index).is_ok_and(|index| index < count);
+            told.push(
+                TopicPartition::default()
+                    .with_topic(TopicName(name.clone()))
+                    .with_partitions(indexes.iter().copied().filter(exists).collect()),
+            );
+        }
+    }
+    told
+}

@@ -1,0 +1,311 @@
+//! Kafka's `StickyTaskAssignor`: a task stays where it runs, else goes where its state is, else to the process with the
+//! least to do; standby copies go to other processes than their tasks. Among equals, where Kafka leaves the choice to its hash
+//! tables, the first by id is taken.
+
+mod copies;
+mod racks;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use thalweg_protocol::StrBytes;
+
+use self::racks::Racks;
+use super::progress::Progress;
+use super::tasks::{TaskSet, Tasks};
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct TaskId {
+    subtopology: StrBytes,
+    partition: i32,
+}
+
+/// What the assignor knows of a member.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::group::streams) struct MemberSpec {
+    pub(in crate::group::streams) process_id: StrBytes,
+    /// Values of the tags over which copies are spread, the most important tag first.
+    pub(in crate::group::streams) rack: Vec<Option<StrBytes>>,
+    /// Its target until now.
+    pub(in crate::group::streams) active: Tasks,
+    pub(in crate::group::streams) standby: Tasks,
+    /// The state on its disk: also that of tasks which it had before it was started anew.
+    pub(in crate::group::streams) progress: Rc<Progress>,
+}
+
+/// What is to be shared out.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::group::streams) struct Work {
+    /// Tasks of each subtopology.
+    pub(in crate::group::streams) tasks: BTreeMap<StrBytes, i32>,
+    /// Those that keep state: only they have standby copies.
+    pub(in crate::group::streams) stateful: BTreeSet<StrBytes>,
+    pub(in crate::group::streams) standby_replicas: usize,
+}
+
+/// A process: members in it count one by one, the state on its disk for all of them.
+#[derive(Debug, Default)]
+struct Process {
+    /// How many tasks each has.
+    members: BTreeMap<StrBytes, usize>,
+    /// The same, the member with the fewest first.
+    by_count: BTreeSet<(usize, StrBytes)>,
+    tasks: usize,
+    held: BTreeSet<TaskId>,
+}
+
+/// Tasks per member, as bits: these are in the order of the numbers, as none is negative.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Load(u64);
+
+impl Process {
+    fn add_member(&mut self, id: &StrBytes) {
+        self.members.insert(id.clone(), 0);
+        self.by_count.insert((0, id.clone()));
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "there are not as many tasks as that")]
+    fn load(&self) -> Load {
+        Load((self.tasks as f64 / self.members.len() as f64).to_bits())
+    }
+
+    fn is_lighter_than(&self, other: &Self) -> bool {
+        self.load() < other.load()
+    }
+
+    fn lightest_member(&self) -> Option<StrBytes> {
+        self.by_count.first().map(|(_, id)| id.clone())
+    }
+
+    /// How many tasks the member has now.
+    fn give(&mut self, member: &StrBytes, task: TaskId) -> usize {
+        let count = self.members.entry(member.clone()).or_default();
+        self.by_count.remove(&(*count, member.clone()));
+        *count += 1;
+        self.by_count.insert((*count, member.clone()));
+        self.tasks += 1;
+        self.held.insert(task);
+        *count
+    }
+}
+
+/// How many tasks a member may have before others are due: an even share of what is left, the remainder to whoever comes
+/// first.
+#[derive(Debug)]
+struct Quota {
+    tasks: usize,
+    members: usize,
+    share: usize,
+}
+
+impl Quota {
+    fn new(tasks: usize, members: usize) -> Self {
+        Self { tasks, members, share: share(tasks, members) }
+    }
+
+    /// A member has this many now. With its share it is done, and what is left is the others'.
+    fn note(&mut self, count: usize) {
+        if count == self.share {
+            self.members = self.members.saturating_sub(1);
+            self.tasks = self.tasks.saturating_sub(count);
+            self.share = share(self.tasks, self.members);
+        }
+    }
+}
+
+const fn share(tasks: usize, members: usize) -> usize {
+    if members == 0 { 0 } else { tasks.div_ceil(members) }
+}
+
+/// Targets by member; every member has one.
+pub(in crate::group::streams) fn assign(
+    members: &BTreeMap<StrBytes, MemberSpec>,
+    work: &Work,
+) -> BTreeMap<StrBytes, TaskSet> {
+    let mut state = State::new(members, work);
+    if !members.is_empty() {
+        state.assign_active();
+        if work.standby_replicas > 0 {
+            state.assign_standby();
+        }
+    }
+    state.targets
+}
+
+struct State<'a> {
+    members: &'a BTreeMap<StrBytes, MemberSpec>,
+    work: &'a Work,
+    processes: BTreeMap<StrBytes, Process>,
+    /// The process with the least to do first.
+    by_load: BTreeSet<(Load, StrBytes)>,
+    active_before: BTreeMap<TaskId, StrBytes>,
+    /// Who has a copy of a task's state, the best first.
+    standby_before: BTreeMap<TaskId, Vec<StrBytes>>,
+    racks: Racks,
+    targets: BTreeMap<StrBytes, TaskSet>,
+    active_quota: Quota,
+    quota: Quota,
+}
+
+impl<'a> State<'a> {
+    fn new(members: &'a BTreeMap<StrBytes, MemberSpec>, work: &'a Work) -> Self {
+        let mut processes: BTreeMap<StrBytes, Process> = BTreeMap::new();
+        let (mut active_before, mut racks) = (BTreeMap::new(), Racks::default());
+        for (id, member) in members {
+            processes.entry(member.process_id.clone()).or_default().add_member(id);
+            active_before.extend(ids(&member.active).map(|task| (task, id.clone())));
+        }
+        for member in members.values() {
+            if let Some(process) = processes.get(&member.process_id) {
+                racks.add(&member.process_id, &member.rack, process.load());
+            }
+        }
+        let count = |stateful: bool| -> usize {
+            let counted = work.tasks.iter().filter(|(id, _)| !stateful || work.stateful.contains(*id));
+            counted.map(|(_, count)| usize::try_from(*count).unwrap_or(0)).sum()
+        };
+        let (active, copies) = (count(false), count(true) * work.standby_replicas);
+        Self {
+            members,
+            work,
+            by_load: processes.iter().map(|(id, process)| (process.load(), id.clone())).collect(),
+            processes,
+            active_before,
+            standby_before: copies::owners(members, work),
+            racks,
+            targets: members.keys().map(|id| (id.clone(), TaskSet::default())).collect(),
+            active_quota: Quota::new(active, members.len()),
+            quota: Quota::new(active + copies, members.len()),
+        }
+    }
+
+    /// By subtopology and partition.
+    fn all(&self) -> Vec<TaskId> {
+        let of = |(id, count): (&StrBytes, &i32)| {
+            let id = id.clone();
+            (0..*count).map(move |partition| TaskId { subtopology: id.clone(), partition })
+        };
+        self.work.tasks.iter().flat_map(of).collect()
+    }
+
+    fn assign_active(&mut self) {
+        let mut tasks = self.all();
+        // Partition by partition, so that no member gets all of one subtopology.
+        tasks.sort_by(|a, b| (a.partition, &a.subtopology).cmp(&(b.partition, &b.subtopology)));
+        let tasks = self.keep(tasks, |state, task| state.active_before.get(task).cloned());
+        let mut tasks = self.keep(tasks, |state, task| state.lightest_with_copy(task, |_| true));
+        tasks.sort();
+        for task in tasks {
+            if let Some(member) = self.lightest(None) {
+                self.give(&member, task, true);
+            }
+        }
+    }
+
+    /// Gives tasks to those whom `owner` names and who have room; the rest comes back.
+    fn keep(&mut self, tasks: Vec<TaskId>, owner: impl Fn(&Self, &TaskId) -> Option<StrBytes>) -> Vec<TaskId> {
+        let mut left = Vec::new();
+        for task in tasks {
+            match owner(self, &task).filter(|member| self.count(member) < self.active_quota.share) {
+                Some(member) => self.give(&member, task, true),
+                None => left.push(task),
+            }
+        }
+        left
+    }
+
+    /// Of those who have a copy of the task's state and fit, the first, or one after it that has less to do, as its process has (Kafka's
+    /// `findPrevMemberWithLeastLoad`).
+    fn lightest_with_copy(&self, task: &TaskId, fits: impl Fn(&StrBytes) -> bool) -> Option<StrBytes> {
+        let mut best: Option<(&StrBytes, &Process)> = None;
+        for owner in self.standby_before.get(task)?.iter().filter(|owner| fits(owner)) {
+            let process = self.process_of(owner)?;
+            let is_lighter = |(known, of): (&StrBytes, &Process)| {
+                process.is_lighter_than(of) && self.count(owner) < self.count(known)
+            };
+            if best.is_none_or(is_lighter) {
+                best = Some((owner, process));
+            }
+        }
+        best.map(|(owner, _)| owner.clone())
+    }
+
+    fn assign_standby(&mut self) {
+        let mut tasks: Vec<TaskId> =
+            self.all().into_iter().filter(|task| self.work.stateful.contains(&task.subtopology)).collect();
+        tasks.sort_by(|a, b| (b.partition, &b.subtopology).cmp(&(a.partition, &a.subtopology)));
+        let given = self.assign_standby_by_rack(&tasks);
+        let mut left = Vec::new();
+        for task in tasks {
+            let given = given.get(&task).copied().unwrap_or(0);
+            for copies in (1..=self.work.standby_replicas.saturating_sub(given)).rev() {
+                match self.standby_for(&task, |_| true) {
+                    Some(member) => self.give(&member, task.clone(), false),
+                    None => {
+                        left.push((task, copies));
+                        break;
+                    }
+                }
+            }
+        }
+        left.sort_by(|(a, _), (b, _)| b.cmp(a));
+        for (task, copies) in left {
+            for _ in 0..copies {
+                // There may be fewer processes than copies.
+                let Some(member) = self.lightest(Some(&task)) else { break };
+                self.give(&member, task.clone(), false);
+            }
+        }
+    }
+
+    /// Who ran the task, or had a copy of it, if it fits, its process does not have it now, and it has room.
+    fn standby_for(&self, task: &TaskId, fits: impl Fn(&StrBytes) -> bool) -> Option<StrBytes> {
+        let has_room = |member: &StrBytes| self.count(member) < self.quota.share;
+        let lacks = |member: &StrBytes| {
+            fits(member) && self.process_of(member).is_some_and(|process| !process.held.contains(task))
+        };
+        let ran = self.active_before.get(task).filter(|member| has_room(member) && lacks(member));
+        ran.cloned().or_else(|| self.lightest_with_copy(task, lacks).filter(has_room))
+    }
+
+    /// Of the process with the least to do, if it is to be one without this task, the member with the least to do.
+    fn lightest(&self, without: Option<&TaskId>) -> Option<StrBytes> {
+        let fits = |process: &&Process| without.is_none_or(|task| !process.held.contains(task));
+        let mut by_load = self.by_load.iter().filter_map(|(_, id)| self.processes.get(id));
+        by_load.find(fits)?.lightest_member()
+    }
+
+    fn process_of(&self, member: &str) -> Option<&Process> {
+        self.processes.get(&self.members.get(member.as_bytes())?.process_id)
+    }
+
+    fn count(&self, member: &str) -> usize {
+        self.process_of(member).and_then(|process| process.members.get(member.as_bytes())).copied().unwrap_or(0)
+    }
+
+    fn give(&mut self, member: &StrBytes, task: TaskId, active: bool) {
+        let Some(spec) = self.members.get(member) else { return };
+        let Some(process) = self.processes.get_mut(&spec.process_id) else { return };
+        let before = process.load();
+        self.by_load.remove(&(before, spec.process_id.clone()));
+        let count = process.give(member, task.clone());
+        self.by_load.insert((process.load(), spec.process_id.clone()));
+        self.racks.note(&spec.process_id, &task, before, process.load());
+        if active {
+            self.active_quota.note(count);
+        }
+        self.quota.note(count);
+        if let Some(target) = self.targets.get_mut(member) {
+            let tasks = if active { &mut target.active } else { &mut target.standby };
+            tasks.entry(task.subtopology).or_default().insert(task.partition);
+        }
+    }
+}
+
+fn ids(tasks: &Tasks) -> impl Iterator<Item = TaskId> {
+    tasks.iter().flat_map(|(subtopology, partitions)| {
+        partitions.iter().map(|partition| TaskId { subtopology: subtopology.clone(), partition: *partition })
+    })
+}

@@ -1,0 +1,96 @@
+//! The settings of streams groups: the broker's, and those of one group.
+
+use thalweg_protocol::{StrBytes, TimestampMs};
+
+use crate::group::consumer::Cluster;
+use crate::group::shard::GroupShard;
+
+/// What the assignor is told, by the names that Kafka's records have for it.
+pub(super) const STANDBY_REPLICAS: &str = "num.standby.replicas";
+pub(super) const RACK_TAGS: &str = "rack.aware.assignment.tags";
+
+/// Kafka's settings, with its defaults. A group's own go before those of the broker.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StreamsConfig {
+    /// `group.streams.session.timeout.ms`
+    pub session_timeout_ms: i32,
+    /// `group.streams.heartbeat.interval.ms`
+    pub heartbeat_interval_ms: i32,
+    /// `group.streams.assignment.interval.ms`
+    pub assignment_interval_ms: i32,
+    /// `group.streams.initial.rebalance.delay.ms`
+    pub initial_rebalance_delay_ms: i32,
+    /// `group.streams.num.standby.replicas`
+    pub num_standby_replicas: i32,
+    /// `group.streams.max.size`
+    pub group_size_max: usize,
+    /// `group.streams.rack.aware.assignment.tags`: keys of client tags, the most important first
+    pub rack_tags: Vec<String>,
+    /// `group.streams.task.offset.interval.ms`
+    pub task_offset_interval_ms: i32,
+    /// `group.streams.acceptable.recovery.lag`
+    pub acceptable_recovery_lag: i64,
+}
+
+impl Default for StreamsConfig {
+    fn default() -> Self {
+        Self {
+            session_timeout_ms: 45_000,
+            heartbeat_interval_ms: 5_000,
+            assignment_interval_ms: 1_000,
+            initial_rebalance_delay_ms: 3_000,
+            num_standby_replicas: 0,
+            group_size_max: i32::MAX as usize,
+            rack_tags: Vec::new(),
+            task_offset_interval_ms: 60_000,
+            acceptable_recovery_lag: 10_000,
+        }
+    }
+}
+
+impl StreamsConfig {
+    /// What the assignor is told, as the group's epoch records it.
+    pub(super) fn assignment_configs(&self) -> Vec<(StrBytes, StrBytes)> {
+        let mut told = vec![(STANDBY_REPLICAS, self.num_standby_replicas.to_string())];
+        if !self.rack_tags.is_empty() {
+            told.push((RACK_TAGS, self.rack_tags.join(",")));
+        }
+        told.into_iter().map(|(key, value)| (StrBytes::from_static_str(key), StrBytes::from_string(value))).collect()
+    }
+}
+
+/// Everything that the flow of one request depends on besides the group.
+#[derive(Clone, Debug)]
+pub(super) struct Terms {
+    pub(super) cluster: Cluster,
+    pub(super) now: TimestampMs,
+    pub(super) config: StreamsConfig,
+}
+
+impl GroupShard {
+    pub(super) fn streams_terms(&self, group: &str) -> Terms {
+        let cluster = self.cx.cluster.clone();
+        let broker = &self.cx.config.streams;
+        let tags = cluster.group_text(group, "streams.rack.aware.assignment.tags").map(tags);
+        let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);
+        let config = StreamsConfig {
+            session_timeout_ms: own("streams.session.timeout.ms", broker.session_timeout_ms),
+            heartbeat_interval_ms: own("streams.heartbeat.interval.ms", broker.heartbeat_interval_ms),
+            assignment_interval_ms: own("streams.assignment.interval.ms", broker.assignment_interval_ms),
+            initial_rebalance_delay_ms: own("streams.initial.rebalance.delay.ms", broker.initial_rebalance_delay_ms),
+            num_standby_replicas: own("streams.num.standby.replicas", broker.num_standby_replicas),
+            group_size_max: broker.group_size_max,
+            rack_tags: tags.unwrap_or_else(|| broker.rack_tags.clone()),
+            task_offset_interval_ms: own("streams.task.offset.interval.ms", broker.task_offset_interval_ms),
+            acceptable_recovery_lag: cluster
+                .group_number(group, "streams.acceptable.recovery.lag")
+                .unwrap_or(broker.acceptable_recovery_lag),
+        };
+        Terms { now: self.cx.now, config, cluster }
+    }
+}
+
+/// A list of Kafka's: names between commas.
+fn tags(list: &str) -> Vec<String> {
+    list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}

@@ -1,0 +1,88 @@
+//! Members that go: by their own will, or because they were not heard of or did not give up in time.
+
+use std::rc::Rc;
+
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+
+use super::member::{EPOCH_LEFT_FOR_NOW, MemberState};
+use super::open::Opened;
+use super::static_member;
+use crate::group::caller::Caller;
+use crate::group::consumer::Refusal;
+use crate::group::effect::{Response, StreamsBeat};
+use crate::group::shard::GroupShard;
+
+impl GroupShard {
+    pub(super) fn streams_leave(
+        &mut self,
+        request: &StreamsGroupHeartbeatRequest,
+        caller: &Caller,
+    ) -> Result<(), Refusal> {
+        let id = &request.group_id;
+        self.streams_group(id)?;
+        if request.shutdown_application {
+            // Also where the member is not known, as in Kafka.
+            self.ask_to_shut_down(id, &request.member_id);
+        }
+        let group = self.streams_group(id)?;
+        let member = match &request.instance_id {
+            None => group.member(&request.member_id).ok_or_else(|| Refusal::unknown_member(&request.member_id, id))?,
+            Some(instance) => static_member::check(group.static_member(instance), &request.member_id, instance)?,
+        };
+        let member = Rc::clone(member);
+        let response = StreamsGroupHeartbeatResponse::default()
+            .with_member_id(member.id.clone())
+            .with_member_epoch(request.member_epoch)
+            .with_status(Some(Vec::new()));
+        let response = Response::StreamsHeartbeat(Box::new(StreamsBeat { response, missing: Vec::new() }));
+        let mut opened = self.open_streams_group(id, false)?;
+        if request.member_epoch == EPOCH_LEFT_FOR_NOW {
+            static_member::leave_for_now(&mut opened.draft, &member);
+            self.commit_streams(id, opened, Some((caller.token, response)));
+        } else {
+            self.dismiss_streams(id, opened, &member.id, Some((caller.token, response)));
+        }
+        Ok(())
+    }
+
+    fn ask_to_shut_down(&mut self, id: &str, member: &StrBytes) {
+        let (group, _) = self.group_and_context(id);
+        if let Some(soft) = group.and_then(|group| group.streams.soft_mut())
+            && soft.shutdown_by.is_none()
+        {
+            soft.shutdown_by = Some(crate::group::caller::own(member));
+        }
+    }
+
+    fn dismiss_streams(
+        &mut self,
+        id: &str,
+        mut opened: Opened,
+        member: &StrBytes,
+        reply: Option<(crate::group::ReplyToken, Response)>,
+    ) {
+        opened.draft.remove_member(member);
+        self.cancel_member(id, member);
+        self.commit_streams(id, opened, reply);
+    }
+
+    /// A member's session has ended, or it did not do in time what it was asked to.
+    pub(in crate::group) fn fence_streams(&mut self, id: &str, member: &StrBytes) {
+        let Ok(opened) = self.open_streams_group(id, false) else { return };
+        if opened.draft.group.member(member).is_some() {
+            self.dismiss_streams(id, opened, member, None);
+        }
+    }
+
+    /// Deadline for a member to give up what it has to.
+    pub(in crate::group) fn on_streams_revocation_timeout(&mut self, id: &str, member: &StrBytes) {
+        let is_late = self.streams_group(id).is_ok_and(|group| {
+            let current = group.member(member).map(|member| &member.current);
+            current.is_some_and(|current| current.state == MemberState::Unrevoked && current.epoch >= 0)
+        });
+        if is_late {
+            self.fence_streams(id, member);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Between the shard and the drafts of its streams groups: opening one, putting it in its group's place, timers.
+
+use thalweg_protocol::StrBytes;
+
+use super::advance::update_target;
+use super::draft::Draft;
+use super::group::StreamsGroup;
+use super::member::MemberState;
+use crate::group::append::{Change, Completion};
+use crate::group::caller::own;
+use crate::group::classic::Group;
+use crate::group::consumer::Refusal;
+use crate::group::context::Context;
+use crate::group::effect::Response;
+use crate::group::limits::GROUPS_MAX;
+use crate::group::shard::GroupShard;
+use crate::group::state::GroupState;
+use crate::group::timers::{GroupTimer, TimerKey};
+use crate::group::{ErrorCode, ReplyToken};
+
+/// A group that is being changed.
+#[derive(Debug)]
+pub(super) struct Opened {
+    pub(super) draft: Draft,
+    /// A classic group of this id, which has no members, ends with it.
+    pub(super) ends_classic: bool,
+}
+
+impl GroupShard {
+    /// The group as its last request left it.
+    pub(super) fn streams_group(&self, id: &str) -> Result<&StreamsGroup, Refusal> {
+        let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
+        group.streams.current().ok_or_else(|| not_streams(id))
+    }
+
+    /// A draft of the group. With `create` it is made where it does not exist, and takes the place of an empty classic one.
+    pub(super) fn open_streams_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
+        let new = |ends_classic| Opened { draft: Draft::new(&StreamsGroup::default()), ends_classic };
+        let Some(group) = self.group(id) else {
+            return if !create {
+                Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Streams group {id} not found.")))
+            } else if self.groups_count() >= GROUPS_MAX {
+                Err(ErrorCode::CoordinatorNotAvailable.into())
+            } else {
+                Ok(new(false))
+            };
+        };
+        if let Some(streams) = group.streams.current() {
+            return Ok(Opened { draft: Draft::new(streams), ends_classic: false });
+        }
+        match group.state() {
+            _ if !create || group.modern.current().is_some() => Err(not_streams(id)),
+            GroupState::Dead => Err(ErrorCode::CoordinatorNotAvailable.into()),
+            GroupState::Empty => Ok(new(true)),
+            _ => Err(not_streams(id)),
+        }
+    }
+
+    /// Makes a draft the group; who waits for that is answered once it is durable.
+    pub(super) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
+        let Opened { draft, ends_classic } = opened;
+        let erased = draft.erases();
+        let Draft { group: mut next, records } = draft;
+        if next.is_empty() {
+            // Whoever comes next begins anew.
+            next.soft.shutdown_by = None;
+        }
+        self.create_group(id);
+        let (group, cx) = self.group_and_context(id);
+        let Some(group) = group else { return };
+        group.streams.advance((!erased).then_some(next), records.len());
+        let mut changes = Vec::with_capacity(records.len() + 1);
+        if ends_classic && group.recorded {
+            changes.push(Change::ClassicEnds { group: group.id.clone() });
+        }
+        let of_group = |record| Change::Streams { group: group.id.clone(), record };
+        changes.extend(records.into_iter().map(of_group));
+        let in_flight = group.streams.has_in_flight();
+        let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
+        if !changes.is_empty() {
+            // What is refused, as it is too large, leaves the classic group as it is.
+            if cx.append(changes, completion) && ends_classic {
+                group.end_classic(cx);
+            }
+        } else if let Completion::Reply(token, response) = completion {
+            // What it says may rest on what is not durable yet.
+            if in_flight { cx.reply_behind_appends(token, response) } else { cx.reply(token, response) }
+        }
+    }
+
+    /// Whether the first target of the group waits for more members.
+    pub(super) fn is_streams_delayed(&self, id: &str) -> bool {
+        self.cx.timers.is_set(&delay_key(id))
+    }
+
+    pub(super) fn delay_streams(&mut self, id: &str, delay_ms: i32) {
+        let at = self.cx.after(delay_ms);
+        self.cx.timers.schedule_unless(delay_key(id), at);
+    }
+
+    /// The group has waited long enough for more members.
+    pub(in crate::group) fn on_streams_delay_over(&mut self, id: &str) {
+        let Ok(mut opened) = self.open_streams_group(id, false) else { return };
+        let configured = opened.draft.group.soft.configured.clone();
+        let Some(configured) = configured.filter(|_| !opened.draft.group.is_empty()) else { return };
+        let terms = self.streams_terms(id);
+        update_target(&mut opened.draft, &configured, false, &terms);
+        self.commit_streams(id, opened, None);
+    }
+
+    /// Members get a whole session to be heard of, and as long as ever to give up what they have to.
+    pub(in crate::group) fn watch_streams(&mut self, id: &StrBytes) {
+        let Ok(group) = self.streams_group(id) else { return };
+        let members = group.members.clone();
+        let session_timeout_ms = self.streams_terms(id).config.session_timeout_ms;
+        for member in members.values() {
+            self.watch_unless_watched(id, GroupTimer::Session(member.id.clone()), session_timeout_ms);
+            if member.current.state == MemberState::Unrevoked {
+                let revocation = GroupTimer::Revocation(member.id.clone());
+                self.watch_unless_watched(id, revocation, member.metadata.rebalance_timeout_ms);
+            }
+        }
+    }
+
+    /// A streams group without members gives its id to a classic one.
+    pub(in crate::group) fn end_empty_streams(&mut self, id: &str) {
+        let (group, cx) = self.group_and_context(id);
+        if let Some(group) = group {
+            let changes = group.erase_streams(cx);
+            cx.append(changes, Completion::Nothing);
+        }
+    }
+}
+
+impl Group {
+    /// Ends the streams group; its records are to be written.
+    pub(in crate::group) fn erase_streams(&mut self, cx: &mut Context) -> Vec<Change> {
+        cx.timers.cancel(&delay_key(&self.id));
+        let Some(group) = self.streams.current() else { return Vec::new() };
+        let mut draft = Draft::new(group);
+        draft.erase();
+        self.streams.advance(None, draft.records.len());
+        let of_group = |record| Change::Streams { group: self.id.clone(), record };
+        draft.records.into_iter().map(of_group).collect()
+    }
+}
+
+fn delay_key(id: &str) -> TimerKey {
+    TimerKey { group: own(id), timer: GroupTimer::StreamsDelay }
+}
+
+pub(super) fn not_streams(group: &str) -> Refusal {
+    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a streams group."))
+}

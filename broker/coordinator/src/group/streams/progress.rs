@@ -1,0 +1,56 @@
+//! How far the state of tasks is on the disks of a group's members. They say it with their heartbeats, and it is in no record: a new
+//! coordinator hears of it as it changes.
+
+use std::collections::BTreeMap;
+
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::StreamsGroupHeartbeatRequest;
+use thalweg_protocol::messages::streams_group_heartbeat_request::TaskOffset;
+
+use crate::group::caller::own;
+use crate::group::consumer::Refusal;
+
+/// By subtopology and partition: the sum over the task's changelogs.
+pub(super) type Offsets = BTreeMap<StrBytes, BTreeMap<i32, i64>>;
+
+/// Kafka's `MemberTaskOffsets`.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Progress {
+    pub(super) offsets: Offsets,
+    pub(super) end_offsets: Offsets,
+}
+
+impl Progress {
+    /// With what a heartbeat says; `None` if it says nothing.
+    pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Option<Self>, Refusal> {
+        if request.task_offsets.is_none() && request.task_end_offsets.is_none() {
+            return Ok(None);
+        }
+        let said = |sent: &Option<Vec<TaskOffset>>, known: &Offsets| match sent {
+            Some(sent) => parse(sent),
+            None => Ok(known.clone()),
+        };
+        let offsets = said(&request.task_offsets, &self.offsets)?;
+        Ok(Some(Self { offsets, end_offsets: said(&request.task_end_offsets, &self.end_offsets)? }))
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.offsets.values().chain(&mut self.end_offsets.values()).map(BTreeMap::len).sum()
+    }
+}
+
+fn parse(sent: &[TaskOffset]) -> Result<Offsets, Refusal> {
+    let mut offsets = Offsets::new();
+    for TaskOffset { subtopology_id, partition, offset, .. } in sent {
+        let of_part = match offsets.get_mut(subtopology_id) {
+            Some(of_part) => of_part,
+            None => offsets.entry(own(subtopology_id)).or_default(),
+        };
+        if of_part.insert(*partition, *offset).is_some() {
+            return Err(Refusal::invalid(&format!(
+                "Task offsets contain a duplicate entry for subtopology {subtopology_id} and partition {partition}."
+            )));
+        }
+    }
+    Ok(offsets)
+}

@@ -1,0 +1,68 @@
+//! The records of `__consumer_offsets` that make up a streams group. Their bytes are in [`super::codec`].
+
+use std::rc::Rc;
+
+use thalweg_protocol::{StrBytes, TimestampMs};
+
+use super::member::{CurrentTasks, MemberMetadata};
+use super::tasks::TaskSet;
+use super::topology::Topology;
+
+/// No topology has been found to have all of its topics.
+pub(super) const NOT_VALIDATED: i32 = -1;
+
+/// The epochs of a group of which nothing is written yet.
+const EPOCH_INITIAL: i32 = 1;
+
+/// Kafka's `StreamsGroupMetadataValue`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::group) struct GroupEpoch {
+    pub(super) epoch: i32,
+    pub(super) metadata_hash: i64,
+    /// The topology whose topics were all found as they should be.
+    pub(super) validated_topology_epoch: i32,
+    /// What the assignor was told last.
+    pub(super) assignment_configs: Vec<(StrBytes, StrBytes)>,
+}
+
+impl Default for GroupEpoch {
+    fn default() -> Self {
+        Self {
+            epoch: EPOCH_INITIAL,
+            metadata_hash: 0,
+            validated_topology_epoch: NOT_VALIDATED,
+            assignment_configs: Vec::new(),
+        }
+    }
+}
+
+/// Kafka's `StreamsGroupTargetAssignmentMetadataValue`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::group) struct TargetEpoch {
+    pub(super) epoch: i32,
+    /// When the target was computed; 0 where that is not known.
+    pub(super) computed_at: TimestampMs,
+}
+
+impl Default for TargetEpoch {
+    fn default() -> Self {
+        Self { epoch: EPOCH_INITIAL, computed_at: TimestampMs(0) }
+    }
+}
+
+/// One record of a streams group; without a value it is a tombstone.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::group) enum StreamsRecord {
+    Epoch(Option<GroupEpoch>),
+    Topology(Option<Rc<Topology>>),
+    Member(StrBytes, Option<Rc<MemberMetadata>>),
+    TargetEpoch(Option<TargetEpoch>),
+    Target(StrBytes, Option<Rc<TaskSet>>),
+    Current(StrBytes, Option<CurrentTasks>),
+}
+
+impl StreamsRecord {
+    pub(in crate::group) fn begins_epoch(&self) -> bool {
+        matches!(self, Self::Epoch(Some(_)))
+    }
+}

@@ -1,0 +1,82 @@
+//! Tasks: a subtopology of the application on one partition of what it reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use thalweg_protocol::StrBytes;
+
+/// By subtopology.
+pub(super) type Tasks = BTreeMap<StrBytes, BTreeSet<i32>>;
+
+/// The same, each with the epoch in which its owner got it.
+pub(super) type EpochTasks = BTreeMap<StrBytes, BTreeMap<i32, i32>>;
+
+/// What a member is to do, or says that it does.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::group) struct TaskSet {
+    pub(super) active: Tasks,
+    pub(super) standby: Tasks,
+    pub(super) warmup: Tasks,
+}
+
+/// What a member was given.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::group) struct GivenTasks {
+    pub(super) active: EpochTasks,
+    pub(super) standby: Tasks,
+    pub(super) warmup: Tasks,
+}
+
+impl TaskSet {
+    pub(super) fn is_empty(&self) -> bool {
+        self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
+    }
+
+    /// Whether any of these tasks is among them, in the same role.
+    pub(super) fn contains_any(&self, given: &GivenTasks) -> bool {
+        let active = given.active.iter().any(|(id, partitions)| {
+            self.active.get(id).is_some_and(|mine| partitions.keys().any(|partition| mine.contains(partition)))
+        });
+        active || overlap(&self.standby, &given.standby) || overlap(&self.warmup, &given.warmup)
+    }
+
+    /// Whether they all are among what was given.
+    pub(super) fn is_within(&self, given: &GivenTasks) -> bool {
+        let active = self.active.iter().all(|(id, partitions)| {
+            given.active.get(id).is_some_and(|given| partitions.iter().all(|partition| given.contains_key(partition)))
+        });
+        active && is_subset(&self.standby, &given.standby) && is_subset(&self.warmup, &given.warmup)
+    }
+}
+
+impl GivenTasks {
+    pub(super) fn is_empty(&self) -> bool {
+        self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
+    }
+
+    pub(super) fn merged(mut self, other: Self) -> Self {
+        for (id, partitions) in other.active {
+            self.active.entry(id).or_default().extend(partitions);
+        }
+        for (id, partitions) in other.standby {
+            self.standby.entry(id).or_default().extend(partitions);
+        }
+        for (id, partitions) in other.warmup {
+            self.warmup.entry(id).or_default().extend(partitions);
+        }
+        self
+    }
+
+    /// Without the epochs.
+    pub(super) fn tasks(&self) -> TaskSet {
+        let active = self.active.iter().map(|(id, partitions)| (id.clone(), partitions.keys().copied().collect()));
+        TaskSet { active: active.collect(), standby: self.standby.clone(), warmup: self.warmup.clone() }
+    }
+}
+
+fn overlap(a: &Tasks, b: &Tasks) -> bool {
+    a.iter().any(|(id, partitions)| b.get(id).is_some_and(|other| !partitions.is_disjoint(other)))
+}
+
+fn is_subset(a: &Tasks, b: &Tasks) -> bool {
+    a.iter().all(|(id, partitions)| b.get(id).is_some_and(|other| partitions.is_subset(other)))
+}

@@ -1,0 +1,187 @@
+//! What a group takes of the memory for what clients have this node remember, and whether it may take more.
+//!
+//! Offsets are counted one by one. Members are walked through whenever an eighth of them, or of what they take, may have changed; in
+//! between, what requests brought is added. So a change costs little in a group of any size, and nothing can be forgotten when members go.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
+
+use super::ErrorCode;
+use super::classic::Group;
+use super::join::Joining;
+use super::member::{Member, Protocol};
+use super::offsets::Offsets;
+use super::shard::GroupShard;
+
+/// One group gets so much of what there is for all of them.
+const GROUP_SHARE: usize = 4;
+
+/// A group without anything, with its places in tables.
+const GROUP_BYTES: usize = size_of::<Group>() + 512;
+
+/// A member with empty names, with its places in tables and its timers.
+const MEMBER_BYTES: usize = size_of::<Member>() + 512;
+
+/// Somebody who was given a member id.
+const PENDING_JOIN_BYTES: usize = 512;
+
+/// A walk is due once this part may have changed.
+const CHANGED_PART: usize = 8;
+
+/// What was counted in a walk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(in crate::group) struct Size {
+    pub(in crate::group) bytes: usize,
+    /// How many things were looked at.
+    pub(in crate::group) parts: usize,
+}
+
+/// Partitions in somebody's assignment, by topic, or tasks by the part of the application that they belong to.
+pub(in crate::group) fn size_of_assigned<K>(
+    assigned: &BTreeMap<K, BTreeSet<i32>>,
+    set_bytes: usize,
+    entry_bytes: usize,
+) -> Size {
+    let count: usize = assigned.values().map(BTreeSet::len).sum();
+    Size { bytes: set_bytes * assigned.len() + entry_bytes * count, parts: assigned.len() + count }
+}
+
+impl std::ops::Add for Size {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { bytes: self.bytes + other.bytes, parts: self.parts + other.parts }
+    }
+}
+
+impl std::iter::Sum for Size {
+    fn sum<I: Iterator<Item = Self>>(sizes: I) -> Self {
+        sizes.fold(Self::default(), std::ops::Add::add)
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Weight {
+    held: Held,
+    /// Of the members, at the last walk.
+    members: Size,
+    /// Since then.
+    changes: usize,
+    added_bytes: usize,
+}
+
+impl Weight {
+    fn is_due(&self) -> bool {
+        self.changes * CHANGED_PART >= self.members.parts || self.added_bytes * CHANGED_PART >= self.members.bytes
+    }
+}
+
+impl Group {
+    /// Counts the group after an event that brought so many bytes.
+    pub(super) fn weigh(&mut self, added_bytes: usize, memory: &Arc<StateMemory>) {
+        self.weight.changes += 1;
+        self.weight.added_bytes += added_bytes;
+        if self.weight.is_due() {
+            let members = self.members_size();
+            (self.weight.members, self.weight.changes, self.weight.added_bytes) = (members, 0, 0);
+        }
+        let members_bytes = self.weight.members.bytes + self.weight.added_bytes;
+        let bytes = GROUP_BYTES + self.id.len() + members_bytes + self.offsets.size_bytes() + self.pending.size_bytes();
+        self.weight.held.set(memory, Kind::Groups, bytes);
+    }
+
+    fn members_size(&self) -> Size {
+        let members = self.members.values().map(|member| Size { bytes: size_of_member(member), parts: 1 });
+        let pending = self.pending_joins.iter().map(|id| Size { bytes: PENDING_JOIN_BYTES + id.len(), parts: 1 });
+        let subscribed = self.subscribed.iter().flatten().map(|topic| Size { bytes: 64 + topic.len(), parts: 1 });
+        members.chain(pending).chain(subscribed).sum::<Size>() + self.modern.size() + self.streams.size()
+    }
+
+    /// What the member takes who joins, if it is one already.
+    fn size_of_known(&self, joining: &Joining) -> usize {
+        let by_instance = || self.static_members.get(joining.instance_id.as_ref()?).and_then(|id| self.member(id));
+        if let Some(member) = self.member(&joining.member_id).or_else(by_instance) {
+            return size_of_member(member);
+        }
+        self.modern.current().map_or(0, |group| {
+            let by_instance = || group.static_member(joining.instance_id.as_deref()?);
+            group.member(&joining.member_id).or_else(by_instance).map_or(0, |member| group.size_with(&member.id))
+        })
+    }
+}
+
+fn size_of_member(member: &Member) -> usize {
+    let names = [&member.id, &member.client_id, &member.client_host].into_iter().chain(&member.instance_id);
+    MEMBER_BYTES
+        + names.map(|name| name.len()).sum::<usize>()
+        + size_of_protocols(&member.protocols)
+        + member.assignment.len()
+}
+
+pub(in crate::group) fn size_of_protocols(protocols: &[Protocol]) -> usize {
+    protocols.iter().map(|protocol| size_of::<Protocol>() + protocol.name.len() + protocol.metadata.len()).sum()
+}
+
+impl GroupShard {
+    /// After an event: drops a group that holds nothing, and counts what another one holds.
+    pub(super) fn take_stock(&mut self, id: &str) {
+        let added_bytes = std::mem::take(&mut self.cx.added_bytes);
+        let (Some(group), cx) = self.group_and_context(id) else { return };
+        if group.is_vacant() {
+            self.forget_group(id);
+        } else {
+            group.weigh(added_bytes, &cx.memory);
+        }
+    }
+
+    /// Whether a group may take so much more. Where it may not for its own size, its members are told so and give up; where others have
+    /// taken everything, and it wants no more than its part, they come again.
+    pub(in crate::group) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
+        let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.held.bytes());
+        self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
+    }
+
+    /// The same for a member who joins with the classic protocol; one that is known may come back however full it is.
+    pub(super) fn check_memory_to_join(&self, id: &str, joining: &Joining) -> Result<(), ErrorCode> {
+        let names =
+            [&joining.member_id, &joining.client_id, &joining.client_host].into_iter().chain(&joining.instance_id);
+        let wanted_bytes =
+            MEMBER_BYTES + names.map(|name| name.len()).sum::<usize>() + size_of_protocols(&joining.protocols);
+        let known_bytes = self.group(id).map_or(0, |group| group.size_of_known(joining));
+        self.check_memory(id, wanted_bytes.saturating_sub(known_bytes))
+    }
+}
+
+impl super::context::Context {
+    fn check_memory(&self, held_bytes: usize, more_bytes: usize, too_large: ErrorCode) -> Result<(), ErrorCode> {
+        if more_bytes == 0 {
+            return Ok(());
+        }
+        if held_bytes.saturating_add(more_bytes) > self.memory.limit_bytes() / GROUP_SHARE {
+            self.memory.note_refusal();
+            return Err(too_large);
+        }
+        let is_modest = || held_bytes + more_bytes <= self.memory.fair_bytes(Kind::Groups);
+        self.memory
+            .check(Kind::Groups, more_bytes)
+            .map_err(|Full| if is_modest() { ErrorCode::CoordinatorNotAvailable } else { too_large })
+    }
+
+    /// Whether a group may keep an offset. One that takes the place of another always may, unless it says more.
+    pub(super) fn check_memory_for_offset(
+        &self,
+        group: &Group,
+        topic: &str,
+        partition: i32,
+        metadata: &str,
+    ) -> Result<(), ErrorCode> {
+        if group.offsets.of(topic, partition).is_some_and(|known| known.metadata.len() >= metadata.len()) {
+            return Ok(());
+        }
+        let more_bytes = Offsets::size_of_new(topic, metadata);
+        self.check_memory(group.weight.held.bytes(), more_bytes, ErrorCode::InvalidCommitOffsetSize)
+    }
+}

@@ -1,0 +1,320 @@
+//! What is written of records that were given up, as Kafka's `ShareGroupDLQStateManager.topicProduceData`.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use thalweg_model::limits::DEAD_LETTERS_DECOMPRESSED_MAX_BYTES;
+use thalweg_protocol::TimestampMs;
+use thalweg_protocol::records::{BatchBuilder, RecordError, RecordRef, RecordRefs, batches};
+
+use crate::share::partition::{GivenUp, Reason};
+
+/// Of a record, and of a header: lengths and deltas at their longest.
+const RECORD_OVERHEAD_BYTES: usize = 40;
+const HEADER_OVERHEAD_BYTES: usize = 10;
+/// Of a record without key and value, and without the names in it.
+const DESCRIPTION_BYTES: usize = 400;
+
+/// Where the records are from.
+#[derive(Clone, Debug)]
+pub struct Source {
+    pub topic: String,
+    pub partition: i32,
+    pub group: String,
+}
+
+/// What was read of them, for who wants copies.
+#[derive(Clone, Copy, Debug)]
+pub struct Copies<'a> {
+    pub chunks: &'a [Bytes],
+    /// Nothing was read from here on.
+    pub until: i64,
+}
+
+/// Records that were given up and are not written yet, in order.
+#[derive(Clone, Debug)]
+pub struct Letters {
+    source: Source,
+    given_up: VecDeque<GivenUp>,
+}
+
+/// What one write has.
+#[derive(Clone, Debug)]
+pub struct Round {
+    pub batch: Bytes,
+    /// First and last offsets of the records that the batch is about.
+    pub written: Vec<(i64, i64)>,
+    pub rest: Letters,
+}
+
+/// A batch that grows until it is full.
+struct Growing<'a> {
+    source: &'a Source,
+    builder: BatchBuilder,
+    size_max_bytes: usize,
+    now: TimestampMs,
+    is_full: bool,
+    written: Vec<(i64, i64)>,
+}
+
+impl Letters {
+    pub fn new(source: Source, mut given_up: Vec<GivenUp>) -> Self {
+        given_up.sort_by_key(|piece| piece.first);
+        Self { source, given_up: given_up.into() }
+    }
+
+    /// The first that is not written yet.
+    pub fn next(&self) -> Option<i64> {
+        self.given_up.front().map(|piece| piece.first)
+    }
+
+    /// First and last offsets of what is left.
+    pub fn rest(&self) -> Vec<(i64, i64)> {
+        self.given_up.iter().map(|piece| (piece.first, piece.last)).collect()
+    }
+
+    /// What describing all that is left takes at most.
+    pub fn size_bytes(&self) -> usize {
+        let count: u64 = self.given_up.iter().map(|piece| piece.last.abs_diff(piece.first) + 1).sum();
+        let each = DESCRIPTION_BYTES + self.source.topic.len() + self.source.group.len();
+        usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(each)
+    }
+
+    /// The next batch, with at least one letter, and no more than fit; with `copies` no further than those reach. Records that are gone, or too large to be copied, are described without key and value.
+    ///
+    /// # Errors
+    /// When a name does not fit the format.
+    pub fn round(
+        &self,
+        copies: Option<Copies<'_>>,
+        size_max_bytes: usize,
+        now: TimestampMs,
+    ) -> Result<Round, RecordError> {
+        let mut rest = self.clone();
+        let mut round = Growing {
+            source: &self.source,
+            builder: BatchBuilder::new(),
+            size_max_bytes,
+            now,
+            is_full: false,
+            written: Vec::new(),
+        };
+        let until = match copies {
+            Some(copies) => {
+                rest.copy(&copies, &mut round)?;
+                copies.until
+            }
+            None => i64::MAX,
+        };
+        rest.describe(until, &mut round)?;
+        if round.builder.is_empty() {
+            // What was read ends before the first of them.
+            rest.put(None, &mut round)?;
+        }
+        let Growing { builder, written, .. } = round;
+        Ok(Round { batch: builder.build()?.freeze(), written, rest })
+    }
+
+    fn copy(&mut self, copies: &Copies<'_>, round: &mut Growing<'_>) -> Result<(), RecordError> {
+        for batch in copies.chunks.iter().flat_map(|chunk| batches(chunk)).flatten() {
+            let Some(next) = self.next().filter(|_| !round.is_full) else { return Ok(()) };
+            if next >= batch.header.next_offset().0 || batch.header.attributes.is_control() {
+                continue;
+            }
+            // One that cannot be read leaves its records without copies.
+            let size_max_bytes = DEAD_LETTERS_DECOMPRESSED_MAX_BYTES.max(round.size_max_bytes);
+            let Ok(body) = batch.decompressed(size_max_bytes) else { continue };
+            for record in RecordRefs::new(&batch.header, &body).flatten() {
+                self.describe(record.offset.0, round)?;
+                if self.next() == Some(record.offset.0) && !round.is_full {
+                    self.put(Some(record), round)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Those before `until`, of which there is nothing to copy.
+    fn describe(&mut self, until: i64, round: &mut Growing<'_>) -> Result<(), RecordError> {
+        while !round.is_full && self.next().is_some_and(|next| next < until) {
+            self.put(None, round)?;
+        }
+        Ok(())
+    }
+
+    /// Puts the next one into the batch, if it fits.
+    fn put(&mut self, copy: Option<RecordRef<'_>>, round: &mut Growing<'_>) -> Result<(), RecordError> {
+        let Some(piece) = self.given_up.front_mut() else { return Ok(()) };
+        if round.push(piece, copy)? {
+            piece.first += 1;
+            if piece.first > piece.last {
+                self.given_up.pop_front();
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Growing<'_> {
+    /// Whether it fitted.
+    fn push(&mut self, piece: &GivenUp, copy: Option<RecordRef<'_>>) -> Result<bool, RecordError> {
+        let (key, value) = copy.map_or((None, None), |copy| (copy.key, copy.value));
+        let (offset, partition) = (piece.first.to_string(), self.source.partition.to_string());
+        let deliveries = piece.delivery_count.to_string();
+        let headers = [
+            ("__dlq.errors.topic", self.source.topic.as_str()),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.offset", &offset),
+            ("__dlq.errors.group", &self.source.group),
+            ("__dlq.errors.delivery.count", &deliveries),
+            ("__dlq.errors.message", message(piece.reason)),
+        ];
+        let described: usize = headers.iter().map(|(name, text)| name.len() + text.len() + HEADER_OVERHEAD_BYTES).sum();
+        let copied = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        let size = self.builder.size_bytes() + RECORD_OVERHEAD_BYTES + described + copied;
+        let fits = size <= self.size_max_bytes;
+        if !fits && !self.builder.is_empty() {
+            self.is_full = true;
+            return Ok(false);
+        }
+        let (key, value) = if fits { (key, value) } else { (None, None) };
+        let headers = headers.map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
+        self.builder.push(self.now, key, value, &headers)?;
+        match self.written.last_mut() {
+            Some((_, last)) if *last + 1 == piece.first => *last = piece.first,
+            _ => self.written.push((piece.first, piece.first)),
+        }
+        Ok(true)
+    }
+}
+
+/// Kafka's words.
+const fn message(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Rejected => "Offset rejected by client.",
+        Reason::DeliveredTooOften => "Offset delivery count exceeded the threshold.",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+
+    use thalweg_protocol::KafkaOffset;
+    use thalweg_protocol::records::{BatchView, Compression};
+
+    use super::*;
+
+    const NOW: TimestampMs = TimestampMs(7_000);
+    const ROOM: usize = 10_000;
+
+    fn letters(pieces: &[(i64, i64)]) -> Letters {
+        let source = Source { topic: "orders".into(), partition: 3, group: "billing".into() };
+        let piece = |(first, last): &(i64, i64)| GivenUp {
+            first: *first,
+            last: *last,
+            delivery_count: 2,
+            reason: Reason::Rejected,
+        };
+        Letters::new(source, pieces.iter().map(piece).collect())
+    }
+
+    /// Records with these offsets, whose values are their offsets and `size` bytes more.
+    fn read(base: i64, count: i64, size: usize, codec: Compression) -> Bytes {
+        let mut builder = BatchBuilder::new().with_base_offset(KafkaOffset(base)).with_compression(codec);
+        for offset in base..base + count {
+            let value = format!("{offset}{}", " ".repeat(size));
+            builder.push(TimestampMs(1), Some(b"k"), Some(value.as_bytes()), &[(b"own", None)]).unwrap();
+        }
+        builder.build().unwrap().freeze()
+    }
+
+    /// Offset and value of each letter.
+    fn said(batch: &Bytes) -> Vec<(i64, Option<String>)> {
+        let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).unwrap();
+        let records = BatchView::first(batch).unwrap().records(ROOM).unwrap();
+        let letter = records.map(|record| {
+            let record = record.unwrap();
+            let offset = text(record.headers[2].1.as_ref().unwrap()).parse().unwrap();
+            (offset, record.value.as_ref().map(|value| text(value).trim_end().to_owned()))
+        });
+        letter.collect()
+    }
+
+    #[test]
+    fn letters_say_what_was_given_up_and_why() {
+        let Round { batch, written, rest } = letters(&[(5, 5)]).round(None, ROOM, NOW).unwrap();
+        let record = BatchView::first(&batch).unwrap().records(ROOM).unwrap().next().unwrap().unwrap();
+        let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).unwrap();
+        let headers: Vec<String> = record
+            .headers
+            .iter()
+            .map(|(key, value)| format!("{}={}", text(key), text(value.as_ref().unwrap())))
+            .collect();
+        let expected = [
+            "__dlq.errors.topic=orders",
+            "__dlq.errors.partition=3",
+            "__dlq.errors.offset=5",
+            "__dlq.errors.group=billing",
+            "__dlq.errors.delivery.count=2",
+            "__dlq.errors.message=Offset rejected by client.",
+        ];
+        assert_eq!(headers, expected);
+        assert_eq!((record.key, record.value, record.timestamp), (None, None, NOW));
+        assert_eq!((written, rest.next()), (vec![(5, 5)], None));
+        assert!(batch.len() <= letters(&[(5, 5)]).size_bytes());
+    }
+
+    #[test]
+    fn what_does_not_fit_comes_in_further_batches() {
+        let mut rest = letters(&[(10, 19), (0, 4)]);
+        let (mut seen, mut rounds) = (Vec::new(), 0);
+        while rest.next().is_some() {
+            let Round { batch, rest: after, .. } = rest.round(None, 1_000, NOW).unwrap();
+            assert!(batch.len() <= 1_000, "{}", batch.len());
+            seen.extend(said(&batch).into_iter().map(|(offset, _)| offset));
+            (rest, rounds) = (after, rounds + 1);
+        }
+        assert_eq!(seen, (0..5).chain(10..20).collect::<Vec<_>>());
+        assert!(rounds > 1);
+    }
+
+    #[test]
+    fn copies_are_of_the_records_that_are_left() {
+        // 3 and 4 are compacted away, 8 and 9 were not read yet.
+        let chunks = [read(0, 3, 0, Compression::Zstd), read(5, 3, 0, Compression::None)];
+        let copies = Copies { chunks: &chunks, until: 8 };
+        let Round { batch, written, rest } = letters(&[(1, 3), (6, 9)]).round(Some(copies), ROOM, NOW).unwrap();
+        let copied = |offset: i64| (offset, Some(offset.to_string()));
+        assert_eq!(said(&batch), [copied(1), copied(2), (3, None), copied(6), copied(7)]);
+        assert_eq!((written, rest.rest()), (vec![(1, 3), (6, 7)], vec![(8, 9)]));
+        // Nothing could be read: it goes on all the same.
+        let Round { batch, rest, .. } = rest.round(Some(Copies { chunks: &[], until: 0 }), ROOM, NOW).unwrap();
+        assert_eq!((said(&batch), rest.next()), (vec![(8, None)], Some(9)));
+    }
+
+    #[test]
+    fn a_batch_that_is_too_large_once_decompressed_is_described() {
+        let copied = |size| {
+            let chunks = [read(0, 2, size, Compression::Zstd)];
+            let round = letters(&[(0, 1)]).round(Some(Copies { chunks: &chunks, until: 2 }), 1 << 20, NOW).unwrap();
+            said(&round.batch).iter().filter(|(_, value)| value.is_some()).count()
+        };
+        assert_eq!((copied(1_000), copied(DEAD_LETTERS_DECOMPRESSED_MAX_BYTES / 2)), (2, 0));
+    }
+
+    #[test]
+    fn a_record_that_is_too_large_is_described() {
+        let chunks =
+            [read(0, 1, 10, Compression::None), read(1, 1, 900, Compression::None), read(2, 1, 1, Compression::None)];
+        let mut rest = letters(&[(0, 2)]);
+        let mut seen = Vec::new();
+        while rest.next().is_some() {
+            let copies = Copies { chunks: &chunks, until: 3 };
+            let Round { batch, rest: after, .. } = rest.round(Some(copies), 800, NOW).unwrap();
+            seen.extend(said(&batch));
+            rest = after;
+        }
+        assert_eq!(seen, [(0, Some("0".to_owned())), (1, None), (2, Some("2".to_owned()))]);
+    }
+}

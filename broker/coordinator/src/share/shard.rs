@@ -1,0 +1,422 @@
+//! [`ShareStateShard`]: all share-partitions of one partition of `__share_group_state`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
+use thalweg_protocol::records::BatchBuilder;
+use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
+
+use super::codec::{self, Record, Update};
+use super::states::{States, size_of_key};
+use super::upkeep::{Snapshots, Upkeep};
+use super::{AppendToken, Effect, ErrorCode, ReplyToken, Response, StateKey};
+use crate::share::partition::{KeptState, StateChange};
+use crate::{Phase, append_error, batch};
+
+/// Share-partitions of one shard: beyond them nobody begins a new one.
+const STATES_MAX: usize = 1_000_000;
+
+/// What may be kept of one share-partition besides where it begins: no record of it outgrows a batch. A leader has at most
+/// `share.partition.max.record.locks` records under way, 10 000.
+const BATCHES_MAX: usize = 20_000;
+
+/// Of an asker that does not know it.
+const ANY_EPOCH: i32 = -1;
+
+/// Where a share-partition begins of which nobody has said it, and how much of it is done with.
+pub(super) const UNINITIALIZED: i64 = -1;
+
+/// The leader's epoch of what no leader has asked for yet (Kafka's `UNINITIALIZED_EPOCH`).
+pub(super) const UNINITIALIZED_EPOCH: i32 = 0;
+
+/// Tombstones that go into one batch.
+const TOMBSTONES_PER_BATCH_MAX: usize = 1_000;
+
+/// Kafka's settings of the share coordinator, with its defaults.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShareStateConfig {
+    /// `share.coordinator.snapshot.update.records.per.snapshot`
+    pub updates_per_snapshot: u32,
+    /// `share.coordinator.cold.partition.snapshot.interval.ms`
+    pub cold_snapshot_interval_ms: i32,
+    /// `share.coordinator.state.topic.prune.interval.ms`
+    pub prune_interval_ms: i32,
+    /// `max.message.bytes` of `__share_group_state`
+    pub batch_size_max_bytes: usize,
+}
+
+impl Default for ShareStateConfig {
+    fn default() -> Self {
+        Self {
+            updates_per_snapshot: 500,
+            cold_snapshot_interval_ms: 300_000,
+            prune_interval_ms: 300_000,
+            batch_size_max_bytes: 1_048_588,
+        }
+    }
+}
+
+/// What is kept of a share-partition.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct State {
+    pub kept: KeptState,
+    pub snapshot_epoch: i32,
+    /// Of the topic partition, when it last wrote.
+    pub leader_epoch: i32,
+    /// How many updates there are since the snapshot.
+    pub updates: u32,
+    pub created_at: TimestampMs,
+    pub written_at: TimestampMs,
+}
+
+/// A write under way, and who waits for it.
+#[derive(Debug)]
+struct Pending {
+    records: Vec<Record>,
+    /// Where the first of them stands.
+    first: Option<KafkaOffset>,
+    /// Nobody waits for any but the last batch of several.
+    replies: Vec<ReplyToken>,
+    /// Who wants to know what is kept once this is decided.
+    reads: Vec<(ReplyToken, StateKey)>,
+}
+
+/// See the [module](super). Owned by the core that owns the partition.
+#[derive(Debug)]
+pub struct ShareStateShard {
+    pub(super) phase: Phase,
+    pub(super) config: ShareStateConfig,
+    /// What a restart would find.
+    pub(super) durable: States,
+    /// With what is being written.
+    pub(super) current: States,
+    /// Where the newest snapshot of each stands: nothing before the first of them is needed.
+    pub(super) snapshots: Snapshots,
+    pub(super) upkeep: Upkeep,
+    token_next: u64,
+    pending: BTreeMap<AppendToken, Pending>,
+    /// What is kept counts there.
+    memory: Arc<StateMemory>,
+    held: Held,
+    effects: Vec<Effect>,
+}
+
+impl ShareStateShard {
+    /// An empty shard that is loading.
+    #[must_use]
+    pub fn new(config: ShareStateConfig) -> Self {
+        Self {
+            phase: Phase::Loading,
+            config,
+            durable: States::default(),
+            current: States::default(),
+            snapshots: Snapshots::default(),
+            upkeep: Upkeep::default(),
+            token_next: 0,
+            pending: BTreeMap::new(),
+            memory: StateMemory::new(usize::MAX),
+            held: Held::default(),
+            effects: Vec::new(),
+        }
+    }
+
+    /// Counts what it keeps as part of the node's memory for that.
+    #[must_use]
+    pub fn with_memory(mut self, memory: Arc<StateMemory>) -> Self {
+        self.memory = memory;
+        self
+    }
+
+    /// What is kept of a share-partition. Answered once nothing of it is being written.
+    pub fn read(&mut self, key: &StateKey, token: ReplyToken) -> Vec<Effect> {
+        if let Err(error) = self.check_serving() {
+            self.reply(token, Response::Read(Err(error)));
+        } else if let Some(pending) = self.pending.values_mut().rfind(|pending| pending.concerns(key)) {
+            pending.reads.push((token, key.clone()));
+        } else {
+            let kept = self.durable.get(key).cloned();
+            self.reply(token, Response::Read(Ok(kept)));
+        }
+        self.finish()
+    }
+
+    /// The same for a leader of this epoch: where it is a newer one than what is kept, that is written down first, and the
+    /// leaders of before are refused.
+    pub fn read_for(&mut self, key: &StateKey, leader_epoch: i32, token: ReplyToken, now: TimestampMs) -> Vec<Effect> {
+        let state = self.current.get(key).filter(|state| state.leader_epoch < leader_epoch);
+        let record = state.and_then(|state| {
+            let KeptState { state_epoch, start_offset, delivery_complete_count, .. } = state.kept;
+            let change = StateChange { start_offset, delivery_complete_count, batches: Vec::new() };
+            self.record_of(key, state_epoch, leader_epoch, &change, now).ok()
+        });
+        let mut effects = Vec::new();
+        if let Some(record) = record {
+            self.append(vec![record], None, now);
+            effects = self.finish();
+        }
+        effects.extend(self.read(key, token));
+        effects
+    }
+
+    /// Begins a share-partition, or begins it anew: nothing is done with from `start_offset` on. Each time the state's epoch
+    /// grows, and those who know an older one are refused.
+    pub fn initialize(
+        &mut self,
+        key: &StateKey,
+        state_epoch: Option<i32>,
+        start_offset: i64,
+        leader_epoch: i32,
+        token: ReplyToken,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
+        let old = self.current.get(key);
+        let (next_epoch, snapshot_epoch) =
+            old.map_or((0, 0), |old| (old.kept.state_epoch.saturating_add(1), old.snapshot_epoch.saturating_add(1)));
+        let state_epoch = state_epoch.unwrap_or(next_epoch);
+        let result = match self.check_serving() {
+            Ok(()) if old.is_none() => self.check_room(key),
+            other => other,
+        };
+        let delivery_complete_count = if start_offset == UNINITIALIZED { -1 } else { 0 };
+        let kept = KeptState { state_epoch, start_offset, delivery_complete_count, batches: Vec::new() };
+        let state = State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at: now, written_at: now };
+        match result {
+            Ok(()) => self.append(vec![Record::Snapshot(key.clone(), Some(state))], Some(token), now),
+            Err(error) => self.reply(token, Response::Written(Err(error))),
+        }
+        self.finish()
+    }
+
+    /// Whether one more may begin.
+    fn check_room(&self, key: &StateKey) -> Result<(), ErrorCode> {
+        if self.current.len() >= STATES_MAX {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        // It is there twice.
+        self.memory.check(Kind::ShareGroups, 2 * size_of_key(key)).map_err(|Full| ErrorCode::CoordinatorNotAvailable)
+    }
+
+    /// Writes down what changed of a share-partition.
+    pub fn write(
+        &mut self,
+        key: &StateKey,
+        state_epoch: i32,
+        leader_epoch: i32,
+        change: &StateChange,
+        token: ReplyToken,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
+        match self.record_of(key, state_epoch, leader_epoch, change, now) {
+            Ok(record) => self.append(vec![record], Some(token), now),
+            Err(error) => self.reply(token, Response::Written(Err(error))),
+        }
+        self.finish()
+    }
+
+    /// Whether what is kept is of a newer state than that.
+    pub(super) fn is_fenced(&self, key: &StateKey, state_epoch: i32) -> bool {
+        state_epoch != ANY_EPOCH && self.current.get(key).is_some_and(|state| state_epoch < state.kept.state_epoch)
+    }
+
+    /// Whether somebody has said where it begins.
+    pub(super) fn has_begun(&self, key: &StateKey) -> bool {
+        self.current.get(key).is_some_and(|state| state.kept.start_offset != UNINITIALIZED)
+    }
+
+    /// Whether a newer leader than that has been here.
+    pub(super) fn is_led_by_newer(&self, key: &StateKey, leader_epoch: i32) -> bool {
+        leader_epoch != ANY_EPOCH && self.current.get(key).is_some_and(|state| leader_epoch < state.leader_epoch)
+    }
+
+    pub(super) fn refuse(&mut self, token: ReplyToken, code: ErrorCode) -> Vec<Effect> {
+        self.reply(token, Response::Written(Err(code)));
+        self.finish()
+    }
+
+    pub(super) fn refuse_read(&mut self, token: ReplyToken, code: ErrorCode) -> Vec<Effect> {
+        self.reply(token, Response::Read(Err(code)));
+        self.finish()
+    }
+
+    fn record_of(
+        &self,
+        key: &StateKey,
+        state_epoch: i32,
+        leader_epoch: i32,
+        change: &StateChange,
+        now: TimestampMs,
+    ) -> Result<Record, ErrorCode> {
+        self.check_serving()?;
+        let state = self.current.get(key).ok_or(ErrorCode::InvalidRequest)?;
+        if state.kept.batches.len() + change.batches.len() > BATCHES_MAX {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        if self.is_led_by_newer(key, leader_epoch) {
+            return Err(ErrorCode::FencedLeaderEpoch);
+        }
+        if self.is_fenced(key, state_epoch) {
+            return Err(ErrorCode::FencedStateEpoch);
+        }
+        let leader_epoch = if leader_epoch == ANY_EPOCH { state.leader_epoch } else { leader_epoch };
+        if state.updates < self.config.updates_per_snapshot {
+            let update = Update { snapshot_epoch: state.snapshot_epoch, leader_epoch, change: change.clone() };
+            return Ok(Record::Update(key.clone(), update));
+        }
+        let snapshot = State {
+            kept: state.kept.merged(change),
+            snapshot_epoch: state.snapshot_epoch.saturating_add(1),
+            leader_epoch,
+            updates: 0,
+            created_at: now,
+            written_at: now,
+        };
+        Ok(Record::Snapshot(key.clone(), Some(snapshot)))
+    }
+
+    /// Forgets share-partitions; answered, where somebody waits, once that is durable.
+    pub fn delete(
+        &mut self,
+        wanted: impl Fn(&StateKey) -> bool,
+        token: Option<ReplyToken>,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
+        if let Err(error) = self.check_serving() {
+            self.reply_written(token, Err(error));
+            return self.finish();
+        }
+        let gone: Vec<StateKey> = self.current.keys().filter(|key| wanted(key)).cloned().collect();
+        if gone.is_empty() {
+            // They may only just be going.
+            match self.pending.last_entry() {
+                Some(mut newest) => newest.get_mut().replies.extend(token),
+                None => self.reply_written(token, Ok(())),
+            }
+        }
+        let count = gone.len().div_ceil(TOMBSTONES_PER_BATCH_MAX);
+        for (index, chunk) in gone.chunks(TOMBSTONES_PER_BATCH_MAX).enumerate() {
+            let records = chunk.iter().map(|key| Record::Snapshot(key.clone(), None)).collect();
+            self.append(records, if index + 1 == count { token } else { None }, now);
+        }
+        self.finish()
+    }
+
+    /// What is kept of a group.
+    pub fn of_group<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (&'a StateKey, &'a State)> {
+        self.durable.iter().filter(move |(key, _)| &*key.group == group)
+    }
+
+    /// Whether requests are answered with more than an error.
+    pub fn check_serving(&self) -> Result<(), ErrorCode> {
+        self.phase.check_serving()
+    }
+
+    pub(super) fn append(&mut self, records: Vec<Record>, reply: Option<ReplyToken>, now: TimestampMs) {
+        // As Kafka's: a base sequence of 0, though there is no producer id.
+        let builder = BatchBuilder::new().with_producer(ProducerId::NONE, ProducerEpoch(-1), 0);
+        let encoded = records.iter().map(codec::encode);
+        match batch::build(builder, encoded, self.config.batch_size_max_bytes, now) {
+            Ok(batch) => {
+                let token = AppendToken(self.token_next);
+                self.token_next += 1;
+                records.iter().for_each(|record| self.current.replay(record));
+                let replies = reply.into_iter().collect();
+                self.pending.insert(token, Pending { records, first: None, replies, reads: Vec::new() });
+                self.effects.push(Effect::Append { token, batch });
+            }
+            Err(error) => self.reply_written(reply, Err(append_error(error))),
+        }
+    }
+
+    /// Where an append stands, if it comes to be in the log.
+    pub fn placed(&mut self, token: AppendToken, first: KafkaOffset) {
+        if let Some(pending) = self.pending.get_mut(&token) {
+            pending.first = Some(first);
+        }
+    }
+
+    /// Reports the fate of an append. A token that is not known (of before an unload) is ignored.
+    pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>) -> Vec<Effect> {
+        if let Some(pending) = self.pending.remove(&token) {
+            self.complete(pending, result.map_err(append_error));
+        }
+        self.finish()
+    }
+
+    fn complete(&mut self, pending: Pending, result: Result<(), ErrorCode>) {
+        for (at, record) in (0..).zip(&pending.records) {
+            match result {
+                Ok(()) => self.durable.replay(record),
+                Err(_) => self.rebuild(record),
+            }
+            if let (Ok(()), Some(first)) = (result, pending.first) {
+                self.snapshots.note(record, KafkaOffset(first.0 + at));
+            }
+        }
+        self.reply_written(pending.replies, result);
+        for (token, key) in pending.reads {
+            // Who reads to keep older leaders out must not go on before they are.
+            let kept = result.map(|()| self.durable.get(&key).cloned());
+            self.reply(token, Response::Read(kept));
+        }
+    }
+
+    /// A write failed: the share-partition is what is durable, and what is still under way.
+    fn rebuild(&mut self, failed: &Record) {
+        let Some(key) = failed.key() else { return };
+        self.current.set(key, self.durable.get(key).cloned());
+        let records = self.pending.values().flat_map(|pending| pending.records.iter());
+        for record in records.filter(|record| record.key() == Some(key)) {
+            self.current.replay(record);
+        }
+    }
+
+    /// The partition is led elsewhere: everybody who waits is told, and all is forgotten.
+    pub fn unload(&mut self) -> Vec<Effect> {
+        self.phase = Phase::Unloaded;
+        for (_, pending) in std::mem::take(&mut self.pending) {
+            self.reply_written(pending.replies, Err(ErrorCode::NotCoordinator));
+            for (token, _) in pending.reads {
+                self.reply(token, Response::Read(Err(ErrorCode::NotCoordinator)));
+            }
+        }
+        self.durable = States::default();
+        self.snapshots = Snapshots::default();
+        self.current = States::default();
+        self.finish()
+    }
+
+    fn reply_written(&mut self, tokens: impl IntoIterator<Item = ReplyToken>, result: Result<(), ErrorCode>) {
+        tokens.into_iter().for_each(|token| self.reply(token, Response::Written(result)));
+    }
+
+    fn reply(&mut self, token: ReplyToken, response: Response) {
+        self.effects.push(Effect::Reply { token, response: Box::new(response) });
+    }
+
+    /// Counts what is kept.
+    pub(super) fn take_stock(&mut self) {
+        let size_bytes = self.durable.size_bytes() + self.current.size_bytes();
+        self.held.set(&self.memory, Kind::ShareGroups, size_bytes);
+    }
+
+    pub(super) fn finish(&mut self) -> Vec<Effect> {
+        self.take_stock();
+        std::mem::take(&mut self.effects)
+    }
+}
+
+impl Pending {
+    fn concerns(&self, key: &StateKey) -> bool {
+        self.records.iter().any(|record| record.key() == Some(key))
+    }
+}
+
+impl Record {
+    fn key(&self) -> Option<&StateKey> {
+        match self {
+            Self::Snapshot(key, _) | Self::Update(key, _) => Some(key),
+            Self::Other(_) => None,
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The state of a cluster: its metadata and the commands that change them, settings, ACLs and quotas.
+//!
+//! The crate has no event loop, storage or network. Only `config::load` and `config::machine` read files.
+
+pub mod config;
+mod core_id;
+pub mod limits;
+pub mod metadata;
+pub mod quota;
+pub mod security;
+pub mod state_memory;
+
+pub use core_id::CoreId;

@@ -1,0 +1,475 @@
+//! What each command of the controller's log makes of the image.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use thalweg_protocol::PartitionIndex;
+use thalweg_protocol::admin::NodeState;
+use thalweg_raft_types::{GroupId, RaftIndex};
+use uuid::Uuid;
+
+use super::{Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Rejection, Seat, Topic};
+
+/// The directory of replicas that are in none.
+const LOST: Uuid = Uuid::max();
+
+impl ClusterImage {
+    /// Applies one command. The same commands in the same order give the same image on every node.
+    pub fn apply(&mut self, command: Command) -> Result<Outcome, Rejection> {
+        self.version += 1;
+        match command {
+            Command::RegisterBroker { node_id, endpoints, rack, rpc, directory_id } => {
+                let known = self.brokers.get(&node_id);
+                let known = known.map(|known| (known.state, known.is_full, known.is_owed_vote));
+                let (state, is_full, is_owed_vote) = known.unwrap_or_default();
+                let broker = Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote };
+                self.brokers.insert(node_id, Arc::new(broker));
+                Ok(Outcome::Done)
+            }
+            Command::SetNodeState { node_id, state } => self.set_state(node_id, state),
+            Command::SetNodeFull { node_id, is_full } => self.change_broker(node_id, |broker| broker.is_full = is_full),
+            Command::OweVote { node_id, is_owed } => {
+                self.change_broker(node_id, |broker| broker.is_owed_vote = is_owed)
+            }
+            Command::LoseCores { node_id, directory_id, cores, lost, migrated } => {
+                let migrated: BTreeMap<u64, usize> = migrated.into_iter().collect();
+                self.lose_cores(node_id, directory_id, |group| {
+                    lost.contains(migrated.get(&group.0).unwrap_or(&((group.0 % cores.max(1) as u64) as usize)))
+                })
+            }
+            Command::UnregisterBroker { node_id } if self.replica_count(node_id) > 0 => {
+                Err(Rejection::HasReplicas(node_id))
+            }
+            Command::UnregisterBroker { node_id } => {
+                self.brokers.remove(&node_id);
+                Ok(Outcome::Done)
+            }
+            Command::CreateTopic { name, id, internal, assignments, configs } => {
+                self.create_topic(name, id, internal, assignments, configs)
+            }
+            Command::DeleteTopic { id } => self.delete_topic(id),
+            Command::AddPartitions { id, existing, assignments } => self.add_partitions(id, existing, assignments),
+            Command::ReassignPartition { id, partition, assigned: Some(seen), .. }
+                if self.assigned(id, partition).is_some_and(|now| now != seen) =>
+            {
+                Ok(Outcome::Done)
+            }
+            Command::ReassignPartition { id, partition, replicas, .. } => self.reassign(id, partition, replicas),
+            Command::AdmitReplica { id, partition, node_id, directory_id, index } => {
+                self.change_seat(id, partition, node_id, |seat| {
+                    if seat.home == directory_id && seat.votes_from.is_none() {
+                        seat.votes_from = Some(RaftIndex(index));
+                    }
+                })
+            }
+            Command::ReseatReplica { id, partition, node_id, directory_id } => {
+                self.change_seat(id, partition, node_id, |seat| {
+                    if seat.home != directory_id {
+                        *seat = Seat::latecomer(directory_id);
+                    }
+                })
+            }
+            Command::KeepReplica { id, partition, node_id, assigned } => {
+                let version = self.version;
+                self.change_partition(id, partition, |info| {
+                    if info.assigned == assigned {
+                        info.keep_only(node_id, version);
+                    }
+                })
+            }
+            Command::GoOnAlone { generation, voted } => Ok(self.go_on_alone(generation, &voted)),
+            Command::FinishReassignment { id, partition, assigned } => {
+                self.change_partition(id, partition, |info| info.finish(assigned))
+            }
+            Command::SetTopicConfigs { id, set, unset } => {
+                self.change_topic(id, |topic| change_configs(&mut topic.configs, set, &unset))
+            }
+            Command::SetBrokerConfigs { node_id, set, unset } => {
+                let mut configs = self.broker_configs.get(&node_id).map(|old| (**old).clone()).unwrap_or_default();
+                change_configs(&mut configs, set, &unset);
+                self.broker_configs.insert(node_id, Arc::new(configs));
+                Ok(Outcome::Done)
+            }
+            Command::SetFeatures { levels } => {
+                self.features.extend(levels);
+                Ok(Outcome::Done)
+            }
+            Command::RaiseLevel { level } => {
+                self.level = self.level.max(level);
+                Ok(Outcome::Done)
+            }
+            Command::SetClientMetrics { name, set, unset } => {
+                let mut settings =
+                    self.client_metrics.get(name.as_str()).map(|old| (**old).clone()).unwrap_or_default();
+                change_configs(&mut settings, set, &unset);
+                if settings.is_empty() {
+                    self.client_metrics.remove(name.as_str());
+                } else {
+                    self.client_metrics.insert(name.into(), Arc::new(settings));
+                }
+                Ok(Outcome::Done)
+            }
+            Command::SetGroupConfigs { group, set, unset } => {
+                let group: Arc<str> = group.into();
+                let mut configs = self.group_configs.get(&group).map(|old| (**old).clone()).unwrap_or_default();
+                change_configs(&mut configs, set, &unset);
+                if configs.is_empty() {
+                    self.group_configs.remove(&group);
+                } else {
+                    self.group_configs.insert(group, Arc::new(configs));
+                }
+                Ok(Outcome::Done)
+            }
+            Command::ChangeSecurity { change } => self.security.apply(change),
+            Command::AllocateProducerIds { count, .. } => {
+                let first = self.next_producer_id;
+                self.next_producer_id = first.saturating_add(count);
+                Ok(Outcome::ProducerIds(first))
+            }
+        }
+    }
+
+    fn change_broker(&mut self, node_id: i32, change: impl FnOnce(&mut Broker)) -> Result<Outcome, Rejection> {
+        let broker = self.brokers.get_mut(&node_id).ok_or(Rejection::NotRegistered(node_id))?;
+        change(Arc::make_mut(broker));
+        Ok(Outcome::Done)
+    }
+
+    /// What is left at home moves to the new directory; the rest stays behind in the old one, and is replaced.
+    fn lose_cores(
+        &mut self,
+        node_id: i32,
+        directory_id: Uuid,
+        is_lost: impl Fn(GroupId) -> bool,
+    ) -> Result<Outcome, Rejection> {
+        let broker = self.brokers.get_mut(&node_id).ok_or(Rejection::NotRegistered(node_id))?;
+        let before = std::mem::replace(&mut Arc::make_mut(broker).directory_id, directory_id);
+        if before == directory_id {
+            return Ok(Outcome::Done);
+        }
+        let is_there = |info: &PartitionInfo| info.seat(node_id).is_some_and(|seat| seat.is_home(before));
+        let there = self.topics.values().filter(|topic| topic.partitions.iter().any(is_there));
+        let mut changed: Vec<Topic> = there.map(|topic| Topic::clone(topic)).collect();
+        for info in changed.iter_mut().flat_map(|topic| &mut topic.partitions).filter(|info| is_there(info)) {
+            let home = if is_lost(info.group) { LOST } else { directory_id };
+            if let Some(seat) = info.seat_mut(node_id) {
+                seat.home = home;
+            }
+        }
+        self.topics.extend(changed.into_iter().map(|topic| (Arc::clone(&topic.name), Arc::new(topic))));
+        Ok(Outcome::Done)
+    }
+
+    fn set_state(&mut self, node_id: i32, state: NodeState) -> Result<Outcome, Rejection> {
+        let broker = self.brokers.get(&node_id).ok_or(Rejection::NotRegistered(node_id))?;
+        let broker = Arc::new(Broker { state, ..Broker::clone(broker) });
+        if state == NodeState::Decommissioning {
+            self.check_leaving(node_id)?;
+        }
+        self.brokers.insert(node_id, broker);
+        Ok(Outcome::Done)
+    }
+
+    /// Whether those that stay are enough for every partition that this node, or another one that leaves, has a replica of.
+    fn check_leaving(&self, node: i32) -> Result<(), Rejection> {
+        let leaves = |broker: &Broker| broker.node_id == node || broker.state == NodeState::Decommissioning;
+        let left = self.brokers.values().filter(|broker| !leaves(broker)).count();
+        let partitions =
+            self.topics.values().flat_map(|topic| topic.partitions.iter().zip(0..).map(move |at| (topic, at)));
+        for (topic, (info, index)) in partitions {
+            let target = info.target();
+            let is_concerned = target.iter().any(|node| self.brokers.get(node).is_some_and(|broker| leaves(broker)));
+            if target.len() > left && is_concerned {
+                let partition = format!("{}-{index}", topic.name);
+                return Err(Rejection::TooFewNodes { node, left, replicas: target.len(), partition });
+            }
+        }
+        Ok(())
+    }
+
+    fn create_topic(
+        &mut self,
+        name: String,
+        id: Uuid,
+        internal: bool,
+        assignments: Vec<Vec<i32>>,
+        configs: BTreeMap<String, String>,
+    ) -> Result<Outcome, Rejection> {
+        if let Some(there) = self.topics.get(name.as_str()) {
+            // The same command again: its proposer did not hear of the first.
+            return if there.id == id { Ok(Outcome::Done) } else { Err(Rejection::TopicExists(name)) };
+        }
+        self.check_registered(&assignments)?;
+        let name: Arc<str> = name.into();
+        let partitions = self.place_all(&name, 0, assignments);
+        self.names.insert(id, Arc::clone(&name));
+        self.topics_version = self.version;
+        self.topics.insert(Arc::clone(&name), Arc::new(Topic { id, name, internal, partitions, configs }));
+        Ok(Outcome::Done)
+    }
+
+    /// A node may have been unregistered since the replicas were chosen. Before [`ClusterLevel::SNAPSHOTS`] nobody looked, and a log means today
+    /// what it meant then.
+    fn check_registered(&self, assignments: &[Vec<i32>]) -> Result<(), Rejection> {
+        let mut nodes = assignments.iter().flatten().filter(|_| self.level >= ClusterLevel::SNAPSHOTS);
+        match nodes.find(|node| !self.brokers.contains_key(*node)) {
+            Some(unknown) => Err(Rejection::UnknownBroker(*unknown)),
+            None => Ok(()),
+        }
+    }
+
+    /// Partitions that have the same first replica get numbers in a row, from [`ClusterLevel::SNAPSHOTS`] on. Cores take the groups of their node
+    /// in turn: so what a node leads is spread over all of them, however many nodes there are.
+    fn place_all(&mut self, topic: &Arc<str>, first: usize, assignments: Vec<Vec<i32>>) -> Vec<PartitionInfo> {
+        let mut assignments: Vec<_> = assignments.into_iter().enumerate().collect();
+        if self.level >= ClusterLevel::SNAPSHOTS {
+            assignments.sort_by_key(|(_, replicas)| replicas.first().copied());
+        }
+        let index = |place| PartitionIndex(i32::try_from(first + place).unwrap_or(i32::MAX));
+        let placed =
+            assignments.into_iter().map(|(place, replicas)| (place, self.place(topic, index(place), replicas)));
+        let mut placed: Vec<_> = placed.collect();
+        placed.sort_by_key(|(place, _)| *place);
+        placed.into_iter().map(|(_, partition)| partition).collect()
+    }
+
+    /// Gives a partition its group. Numbers are never used twice; 0 is the controller's.
+    fn place(&mut self, topic: &Arc<str>, index: PartitionIndex, replicas: Vec<i32>) -> PartitionInfo {
+        self.next_group += 1;
+        let group = GroupId(self.next_group);
+        self.groups.insert(group, (Arc::clone(topic), index));
+        let seats = replicas.iter().map(|node| Seat::founder(self.directory_of(*node))).collect();
+        PartitionInfo {
+            group,
+            seats,
+            adding: Vec::new(),
+            removing: Vec::new(),
+            settled: Vec::new(),
+            kept_of: Vec::new(),
+            founders: replicas.clone(),
+            replicas,
+            assigned: self.version,
+            leadership: Arc::new(Leadership::default()),
+        }
+    }
+
+    fn directory_of(&self, node: i32) -> Uuid {
+        self.brokers.get(&node).map(|broker| broker.directory_id).unwrap_or_default()
+    }
+
+    /// When the target of a partition was set.
+    fn assigned(&self, id: Uuid, partition: i32) -> Option<u64> {
+        Some(self.topic_by_id(id)?.partition(PartitionIndex(partition))?.assigned)
+    }
+
+    fn reassign(&mut self, id: Uuid, partition: i32, replicas: Option<Vec<i32>>) -> Result<Outcome, Rejection> {
+        let found = self.topic_by_id(id).and_then(|topic| topic.partition(PartitionIndex(partition)));
+        let is_reassigning = found.ok_or(Rejection::UnknownTopic)?.is_reassigning();
+        let target = replicas.unwrap_or_default();
+        if target.is_empty() && !is_reassigning {
+            return Err(Rejection::NoReassignment);
+        }
+        if let Some(unknown) = target.iter().find(|node| !self.brokers.contains_key(*node)) {
+            return Err(Rejection::UnknownBroker(*unknown));
+        }
+        let version = self.version;
+        let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
+        self.change_partition(id, partition, |info| {
+            if target.is_empty() {
+                info.call_off(version);
+            } else {
+                info.reassign(target, version, |node| homes.get(&node).copied().unwrap_or_default());
+            }
+        })
+    }
+
+    /// A seat that is no more is not changed.
+    fn change_seat(
+        &mut self,
+        id: Uuid,
+        partition: i32,
+        node: i32,
+        change: impl FnOnce(&mut Seat),
+    ) -> Result<Outcome, Rejection> {
+        self.change_partition(id, partition, |info| {
+            if let Some(seat) = info.seat_mut(node) {
+                change(seat);
+            }
+        })
+    }
+
+    fn change_partition(
+        &mut self,
+        id: Uuid,
+        partition: i32,
+        change: impl FnOnce(&mut PartitionInfo),
+    ) -> Result<Outcome, Rejection> {
+        self.change_topic(id, |topic| {
+            let at = usize::try_from(partition).ok();
+            if let Some(info) = at.and_then(|at| topic.partitions.get_mut(at)) {
+                change(info);
+            }
+        })
+    }
+
+    fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
+        let name = self.names.remove(&id).ok_or(Rejection::UnknownTopic)?;
+        for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
+            self.groups.remove(&info.group);
+        }
+        self.topics_version = self.version;
+        Ok(Outcome::Done)
+    }
+
+    fn add_partitions(&mut self, id: Uuid, existing: usize, assignments: Vec<Vec<i32>>) -> Result<Outcome, Rejection> {
+        let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
+        let (name, count) = (Arc::clone(&topic.name), topic.partitions.len());
+        if count != existing {
+            return Err(Rejection::PartitionsChanged(count));
+        }
+        self.check_registered(&assignments)?;
+        let added = self.place_all(&name, existing, assignments);
+        self.topics_version = self.version;
+        self.change_topic(id, |topic| topic.partitions.extend(added))
+    }
+
+    fn change_topic(&mut self, id: Uuid, change: impl FnOnce(&mut Topic)) -> Result<Outcome, Rejection> {
+        let mut topic = Topic::clone(self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?);
+        change(&mut topic);
+        self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
+        Ok(Outcome::Done)
+    }
+}
+
+pub(super) fn change_configs(configs: &mut BTreeMap<String, String>, set: BTreeMap<String, String>, unset: &[String]) {
+    configs.extend(set);
+    for key in unset {
+        configs.remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+
+    use thalweg_protocol::NodeId;
+
+    use super::*;
+    use crate::CoreId;
+
+    fn image(nodes: i32, level: ClusterLevel) -> ClusterImage {
+        let mut image = ClusterImage { level, ..ClusterImage::default() };
+        (0..nodes).for_each(|node_id| register(&mut image, node_id, Uuid::from_u128(1)));
+        image
+    }
+
+    fn register(image: &mut ClusterImage, node_id: i32, directory_id: Uuid) {
+        let endpoints = Vec::new();
+        image.apply(Command::RegisterBroker { node_id, endpoints, rack: None, rpc: None, directory_id }).unwrap();
+    }
+
+    fn create(image: &mut ClusterImage, assignments: Vec<Vec<i32>>) -> Result<Outcome, Rejection> {
+        let (name, id) = ("t".to_owned(), Uuid::from_u128(1));
+        image.apply(Command::CreateTopic { name, id, internal: false, assignments, configs: BTreeMap::new() })
+    }
+
+    fn decommission(image: &mut ClusterImage, node_id: i32) -> Result<Outcome, Rejection> {
+        image.apply(Command::SetNodeState { node_id, state: NodeState::Decommissioning })
+    }
+
+    #[test]
+    fn logs_of_before_give_partitions_the_groups_that_they_had() {
+        let groups = |level| {
+            let mut image = image(3, level);
+            create(&mut image, vec![vec![2], vec![0], vec![1], vec![0]]).unwrap();
+            image.topic("t").unwrap().partitions.iter().map(|info| info.group.0).collect::<Vec<_>>()
+        };
+        assert_eq!(groups(ClusterLevel::FIRST), [1, 2, 3, 4], "their directories carry these numbers");
+        assert_eq!(groups(ClusterLevel::SNAPSHOTS), [4, 1, 3, 2]);
+    }
+
+    #[test]
+    fn replicas_of_lost_cores_come_back_as_latecomers() {
+        let [nowhere, old, new] = [0, 1, 2].map(Uuid::from_u128);
+        // Old releases registered their brokers, and seated their replicas, without a directory.
+        for (seated, registered) in [(old, old), (nowhere, old), (nowhere, nowhere)] {
+            let mut image = image(3, ClusterLevel::FULL_NODES);
+            register(&mut image, 0, seated);
+            create(&mut image, vec![vec![0, 1, 2]; 4]).unwrap();
+            register(&mut image, 0, registered);
+            let lose = Command::LoseCores {
+                node_id: 0,
+                directory_id: new,
+                cores: 2,
+                lost: vec![1],
+                migrated: vec![(1, 0), (2, 1)],
+            };
+            image.apply(lose.clone()).unwrap();
+            // Whoever does not hear that it was heard says it again.
+            image.apply(lose).unwrap();
+            for partition in 0..4 {
+                let id = Uuid::from_u128(1);
+                let info = |image: &ClusterImage| {
+                    image.topic("t").unwrap().partition(PartitionIndex(partition)).unwrap().clone()
+                };
+                let before = info(&image);
+                let is_lost = [2, 3].contains(&before.group.0);
+                assert_eq!(image.is_lost(&before, NodeId(0)), is_lost, "{before:?}");
+                assert!(!image.is_lost(&before, NodeId(1)), "{before:?}");
+                if !is_lost {
+                    assert_eq!(before.may_open(0, new), Some(RaftIndex::ZERO), "{before:?}");
+                    continue;
+                }
+                assert_eq!(before.may_open(0, new), None, "{before:?}");
+                // What the leader tells, once the group did without it, and again when it was taken in.
+                image.apply(Command::ReseatReplica { id, partition, node_id: 0, directory_id: new }).unwrap();
+                assert_eq!(info(&image).may_open(0, new), None, "it would vote without what it had promised");
+                image.apply(Command::AdmitReplica { id, partition, node_id: 0, directory_id: new, index: 9 }).unwrap();
+                assert_eq!(info(&image).may_open(0, new), Some(RaftIndex(9)));
+            }
+        }
+    }
+
+    #[test]
+    fn replicas_are_not_given_to_nodes_that_are_gone() {
+        let mut image = image(3, ClusterLevel::SNAPSHOTS);
+        image.apply(Command::UnregisterBroker { node_id: 2 }).unwrap();
+        assert_eq!(create(&mut image, vec![vec![0, 1], vec![1, 2]]), Err(Rejection::UnknownBroker(2)));
+        create(&mut image, vec![vec![0, 1]]).unwrap();
+        let more = Command::AddPartitions { id: Uuid::from_u128(1), existing: 1, assignments: vec![vec![2]] };
+        assert_eq!(image.apply(more), Err(Rejection::UnknownBroker(2)));
+    }
+
+    #[test]
+    fn two_nodes_do_not_both_leave_where_there_is_room_for_one() {
+        let mut image = image(4, ClusterLevel::SNAPSHOTS);
+        create(&mut image, vec![vec![0, 1, 2]]).unwrap();
+        decommission(&mut image, 2).unwrap();
+        // It has no replica, but the one that leaves needs it.
+        assert!(matches!(decommission(&mut image, 3), Err(Rejection::TooFewNodes { left: 2, replicas: 3, .. })));
+        image.apply(Command::SetNodeState { node_id: 2, state: NodeState::Active }).unwrap();
+        decommission(&mut image, 3).unwrap();
+    }
+
+    /// How many partitions each core of node 0 leads, of a topic whose leaders go round.
+    fn led_by_core(nodes: i32, cores: usize) -> Vec<usize> {
+        let mut image = image(nodes, ClusterLevel::SNAPSHOTS);
+        let partitions = nodes * i32::try_from(cores).unwrap() * 2;
+        create(&mut image, (0..partitions).map(|index| vec![index % nodes, (index + 1) % nodes]).collect()).unwrap();
+        let mut led = vec![0; cores];
+        for (info, index) in image.topic("t").unwrap().partitions.iter().zip(0..) {
+            assert_eq!(info.replicas.first(), Some(&(index % nodes)), "partitions keep their places");
+            if info.replicas.first() == Some(&0) {
+                led[CoreId::of(info.group, cores).0] += 1;
+            }
+        }
+        led
+    }
+
+    #[test]
+    fn every_core_leads_as_many_partitions_as_the_others() {
+        for (nodes, cores) in [(1, 1), (1, 8), (3, 2), (4, 4), (4, 8), (12, 6)] {
+            assert_eq!(led_by_core(nodes, cores), vec![2; cores], "{nodes} nodes with {cores} cores");
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! An image as records, and back: what a snapshot of the controller's log is made of.
+//!
+//! The format is documented in `docs/formats/controller-snapshot.md`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use thalweg_protocol::PartitionIndex;
+use thalweg_protocol::admin::NodeState;
+use thalweg_raft_types::{GroupId, RaftIndex};
+use uuid::Uuid;
+
+use super::{
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fork, Generation, PartitionInfo, Seat, SecurityChange, Topic,
+};
+
+type Configs = BTreeMap<String, String>;
+
+/// One thing that an image holds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(tag = "record", rename_all = "snake_case", deny_unknown_fields)]
+pub enum ImageRecord {
+    /// What counts, and is not in any of the others.
+    Counters {
+        version: u64,
+        topics_version: u64,
+        next_group: u64,
+        next_producer_id: i64,
+        level: ClusterLevel,
+        /// Of Kafka's features, by name.
+        features: BTreeMap<String, i16>,
+        #[serde(default, skip_serializing_if = "Generation::is_first")]
+        generation: Generation,
+        /// One for each generation.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        forks: Vec<Fork>,
+    },
+    Broker {
+        node_id: i32,
+        endpoints: Vec<Endpoint>,
+        rack: Option<String>,
+        rpc: Option<String>,
+        directory_id: Uuid,
+        /// Absent for one that does all.
+        #[serde(default, skip_serializing_if = "is_active")]
+        state: NodeState,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_full: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_owed_vote: bool,
+    },
+    Topic {
+        name: String,
+        id: Uuid,
+        internal: bool,
+        configs: Configs,
+        partitions: Vec<PartitionRecord>,
+    },
+    /// `node_id` is null for the default of all brokers.
+    BrokerConfigs {
+        node_id: Option<i32>,
+        configs: Configs,
+    },
+    GroupConfigs {
+        group: String,
+        configs: Configs,
+    },
+    ClientMetrics {
+        name: String,
+        configs: Configs,
+    },
+    /// What made a part of it. There is none below [`ClusterLevel::SECURITY`].
+    Security {
+        change: SecurityChange,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PartitionRecord {
+    group: u64,
+    replicas: Vec<ReplicaRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    adding: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    removing: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    settled: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    kept_of: Vec<i32>,
+    founders: Vec<i32>,
+    assigned: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReplicaRecord {
+    node: i32,
+    home: Uuid,
+    /// Absent until the group has taken it in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    votes_from: Option<u64>,
+}
+
+fn is_active(state: &NodeState) -> bool {
+    *state == NodeState::Active
+}
+
+impl ClusterImage {
+    /// Everything that the controller's log made, in an order that is the same on every node. Who leads is not part of it.
+    pub fn records(&self) -> impl Iterator<Item = ImageRecord> {
+        // By name, so that nothing that is added is forgotten here.
+        let Self {
+            version,
+            topics,
+            names: _,
+            brokers,
+            broker_configs,
+            level,
+            features,
+            client_metrics,
+            group_configs,
+            security,
+            groups: _,
+            topics_version,
+            next_group,
+            next_producer_id,
+            generation,
+            forks,
+        } = self;
+        let counters = ImageRecord::Counters {
+            version: *version,
+            topics_version: *topics_version,
+            next_group: *next_group,
+            next_producer_id: *next_producer_id,
+            level: *level,
+            features: features.clone(),
+            generation: *generation,
+            forks: forks.clone(),
+        };
+        let brokers = brokers.values().map(|broker| {
+            let Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote } =
+                Broker::clone(broker);
+            ImageRecord::Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote }
+        });
+        let topics = topics.values().map(|topic| {
+            let Topic { id, name, internal, partitions, configs } = topic.as_ref();
+            let partitions = partitions.iter().map(PartitionRecord::of).collect();
+            let (name, configs) = (name.to_string(), configs.clone());
+            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions }
+        });
+        let broker_configs = broker_configs
+            .iter()
+            .map(|(node_id, configs)| ImageRecord::BrokerConfigs { node_id: *node_id, configs: (**configs).clone() });
+        let group_configs = group_configs.iter().map(|(group, configs)| ImageRecord::GroupConfigs {
+            group: group.to_string(),
+            configs: (**configs).clone(),
+        });
+        let client_metrics = client_metrics
+            .iter()
+            .map(|(name, configs)| ImageRecord::ClientMetrics { name: name.to_string(), configs: (**configs).clone() });
+        std::iter::once(counters)
+            .chain(brokers)
+            .chain(topics)
+            .chain(broker_configs)
+            .chain(group_configs)
+            .chain(client_metrics)
+            .chain(security.records())
+    }
+
+    /// Puts one record into an image that is being built from all of them.
+    pub fn restore(&mut self, record: ImageRecord) {
+        match record {
+            ImageRecord::Counters {
+                version,
+                topics_version,
+                next_group,
+                next_producer_id,
+                level,
+                features,
+                generation,
+                forks,
+            } => {
+                (self.version, self.topics_version) = (version, topics_version);
+                (self.next_group, self.next_producer_id) = (next_group, next_producer_id);
+                (self.level, self.features) = (level, features);
+                (self.generation, self.forks) = (generation, forks);
+            }
+            ImageRecord::Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote } => {
+                let broker = Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote };
+                self.brokers.insert(node_id, Arc::new(broker));
+            }
+            ImageRecord::Topic { name, id, internal, configs, partitions } => {
+                let name: Arc<str> = name.into();
+                for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
+                    self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
+                }
+                self.names.insert(id, Arc::clone(&name));
+                let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
+                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs };
+                self.topics.insert(name, Arc::new(topic));
+            }
+            ImageRecord::BrokerConfigs { node_id, configs } => {
+                self.broker_configs.insert(node_id, Arc::new(configs));
+            }
+            ImageRecord::GroupConfigs { group, configs } => {
+                self.group_configs.insert(group.into(), Arc::new(configs));
+            }
+            ImageRecord::Security { change } => {
+                // What is in an image was possible once.
+                let _ = self.security.apply(change);
+            }
+            ImageRecord::ClientMetrics { name, configs } => {
+                self.client_metrics.insert(name.into(), Arc::new(configs));
+            }
+        }
+    }
+
+    /// Who leads, and who is in sync, is not in the controller's log: what this node knows of it goes over into an image that
+    /// did not come from the one it has.
+    pub fn keep_leadership_of(&mut self, known: &Self) {
+        let kept = |topic: &Arc<Topic>| {
+            let mut topic = Topic::clone(topic);
+            for info in &mut topic.partitions {
+                if let Some(known) = known.partition_of_group(info.group) {
+                    info.leadership = Arc::clone(&known.leadership);
+                }
+            }
+            (Arc::clone(&topic.name), Arc::new(topic))
+        };
+        self.topics = self.topics.values().map(kept).collect();
+    }
+}
+
+impl PartitionRecord {
+    fn of(info: &PartitionInfo) -> Self {
+        let replica = |(node, seat): (&i32, &Seat)| ReplicaRecord {
+            node: *node,
+            home: seat.home,
+            votes_from: seat.votes_from.map(|index| index.0),
+        };
+        let PartitionInfo {
+            group,
+            replicas,
+            seats,
+            adding,
+            removing,
+            settled,
+            kept_of,
+            founders,
+            assigned,
+            leadership: _,
+        } = info;
+        Self {
+            group: group.0,
+            replicas: replicas.iter().zip(seats).map(replica).collect(),
+            adding: adding.clone(),
+            removing: removing.clone(),
+            settled: settled.clone(),
+            kept_of: kept_of.clone(),
+            founders: founders.clone(),
+            assigned: *assigned,
+        }
+    }
+
+    fn into_info(self) -> PartitionInfo {
+        let seat = |replica: &ReplicaRecord| Seat { home: replica.home, votes_from: replica.votes_from.map(RaftIndex) };
+        PartitionInfo {
+            group: GroupId(self.group),
+            seats: self.replicas.iter().map(seat).collect(),
+            replicas: self.replicas.iter().map(|replica| replica.node).collect(),
+            adding: self.adding,
+            removing: self.removing,
+            settled: self.settled,
+            kept_of: self.kept_of,
+            founders: self.founders,
+            assigned: self.assigned,
+            leadership: Arc::default(),
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! How fast connections may come: from each address, and in all (KIP-612). On the core that accepts them.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::find::{IP, QuotaTable};
+use super::rate::{Rate, Windows};
+use crate::limits::QUOTA_ADDRESSES_MAX;
+
+pub const KEY: &str = "connection_creation_rate";
+
+/// What is to come of a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// It is served, after this time, in which no other is accepted.
+    After(Duration),
+    /// Its address has too many: it is closed after this time, unread.
+    CloseAfter(Duration),
+}
+
+pub struct ConnectionRates {
+    /// Connections that wait to be closed.
+    pub held: usize,
+    windows: Windows,
+    all: Rate,
+    by_address: HashMap<IpAddr, Rate>,
+    /// The window in which idle ones were last looked for: until it is over, there are no others.
+    swept: Option<u64>,
+    quotas: QuotaTable,
+    /// The quotas of addresses, read.
+    limits: HashMap<IpAddr, f64>,
+    default: Option<f64>,
+}
+
+impl ConnectionRates {
+    pub fn new(windows: Windows) -> Self {
+        Self {
+            held: 0,
+            windows,
+            all: Rate::new(windows),
+            by_address: HashMap::new(),
+            swept: None,
+            quotas: QuotaTable::default(),
+            limits: HashMap::new(),
+            default: None,
+        }
+    }
+
+    /// Judges a connection that was just accepted; `per_second` is `max.connection.creation.rate`. Nobody waits for longer than a window.
+    pub fn judge(&mut self, now: Duration, address: IpAddr, per_second: f64, quotas: &QuotaTable) -> Verdict {
+        self.read(quotas);
+        let wait = self.all.record(now, 1, per_second).min(self.windows.size());
+        let address = address.to_canonical();
+        let Some(limit) = self.limits.get(&address).copied().or(self.default) else { return Verdict::After(wait) };
+        if self.by_address.len() >= QUOTA_ADDRESSES_MAX {
+            self.forget_idle(now);
+        }
+        if self.by_address.len() >= QUOTA_ADDRESSES_MAX && !self.by_address.contains_key(&address) {
+            return Verdict::After(wait);
+        }
+        let rate = self.by_address.entry(address).or_insert_with(|| Rate::new(self.windows));
+        let excess = rate.record(now, 1, limit).min(self.windows.size());
+        if excess.is_zero() {
+            return Verdict::After(wait);
+        }
+        // It does not come about, for nobody's count.
+        rate.take_back(1);
+        self.all.take_back(1);
+        Verdict::CloseAfter(excess)
+    }
+
+    /// Whether it had to look.
+    pub(crate) fn forget_idle(&mut self, now: Duration) -> bool {
+        let window = Some(self.windows.at(now));
+        let looks = self.swept != window;
+        if looks {
+            self.swept = window;
+            self.by_address.retain(|_, rate| !rate.is_idle(now));
+        }
+        looks
+    }
+
+    fn read(&mut self, quotas: &QuotaTable) {
+        if self.quotas.ptr_eq(quotas) {
+            return;
+        }
+        self.quotas = quotas.clone();
+        let rates = quotas.iter().filter_map(|(entity, set)| Some((entity.get(IP)?, set.get(KEY)?.parse().ok()?)));
+        self.default = None;
+        self.limits.clear();
+        for (address, rate) in rates {
+            match address {
+                None => self.default = Some(rate),
+                Some(address) => {
+                    if let Ok(address) = address.parse::<IpAddr>() {
+                        self.limits.insert(address.to_canonical(), rate);
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Client quotas: their kinds, their lookup, and the accounts of usage. `broker/src/quota/` applies them to requests.
+
+pub mod accounts;
+pub mod connections;
+pub mod find;
+mod kind;
+pub mod rate;
+#[cfg(test)]
+mod tests;
+pub mod tokens;
+
+use std::sync::Arc;
+
+use thalweg_protocol::StrBytes;
+
+use self::accounts::{Account, Accounts};
+use self::find::QuotaTable;
+pub use self::kind::Kind;
+use crate::security::Principal;
+
+/// One quota and what was used of it.
+pub struct Quota {
+    pub per_second: f64,
+    pub account: Arc<Account>,
+}
+
+/// The quotas that count for a client: found once for each connection, until something changes.
+pub struct ClientQuotas {
+    pub generation: u64,
+    principal: Arc<Principal>,
+    client_id: Option<StrBytes>,
+    /// By kind, in the order of [`Kind::ALL`].
+    quotas: [Option<Quota>; 4],
+}
+
+impl ClientQuotas {
+    pub fn find(
+        accounts: &Accounts,
+        table: &QuotaTable,
+        generation: u64,
+        principal: Arc<Principal>,
+        client_id: Option<StrBytes>,
+    ) -> Self {
+        let now = accounts.now();
+        // What is kept must not pin the frame that it came in.
+        let client_id = client_id.map(|id| StrBytes::from_string(id.to_string()));
+        let quotas = Kind::ALL.map(|kind| {
+            let found = find::find(table, kind, &principal.name, client_id.as_deref().unwrap_or_default())?;
+            Some(Quota { per_second: found.per_second, account: accounts.of(now, &found) })
+        });
+        Self { generation, principal, client_id, quotas }
+    }
+
+    pub fn is_for(&self, generation: u64, principal: &Principal, client_id: Option<&StrBytes>) -> bool {
+        self.generation == generation && *self.principal == *principal && self.client_id.as_ref() == client_id
+    }
+
+    pub fn of(&self, kind: Kind) -> Option<&Quota> {
+        self.quotas.get(kind as usize)?.as_ref()
+    }
+
+    /// Whether any counts.
+    pub fn any(&self) -> bool {
+        self.quotas.iter().any(Option::is_some)
+    }
+}

@@ -1,0 +1,31 @@
+//! Who may do what: Kafka's access rules. `docs/security-acls.md` says what each API asks for.
+
+mod authorizer;
+mod filter;
+mod index;
+mod names;
+mod rights;
+mod small_map;
+#[cfg(test)]
+mod tests;
+
+pub use authorizer::Authorizer;
+pub use filter::AclFilter;
+pub use index::{AclIndex, Subject};
+pub use names::{ANY, Operation, ResourceType, pattern, permission};
+pub use rights::Rights;
+use serde::{Deserialize, Serialize};
+
+/// One access rule: Kafka's `AclBinding`. The numbers are those of Kafka's protocol.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Acl {
+    pub resource_type: i8,
+    pub resource_name: String,
+    pub pattern_type: i8,
+    /// `User:alice`, or `User:*` for everybody.
+    pub principal: String,
+    pub host: String,
+    pub operation: i8,
+    pub permission: i8,
+}

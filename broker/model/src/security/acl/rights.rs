@@ -1,0 +1,32 @@
+//! What a client may do, for cores that do not have its connection.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use super::{AclIndex, Authorizer, Operation, ResourceType, Subject};
+use crate::security::Principal;
+
+/// As of when it was asked for; by default, everything.
+#[derive(Clone, Default, Debug)]
+pub struct Rights(Option<Arc<Known>>);
+
+#[derive(Debug)]
+struct Known {
+    authorizer: Arc<Authorizer>,
+    rules: AclIndex,
+    principal: Arc<Principal>,
+    address: IpAddr,
+}
+
+impl Rights {
+    pub fn new(authorizer: Arc<Authorizer>, rules: AclIndex, principal: Arc<Principal>, address: IpAddr) -> Self {
+        Self(Some(Arc::new(Known { authorizer, rules, principal, address })))
+    }
+
+    pub fn allow(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+        self.0.as_ref().is_none_or(|known| {
+            let Known { authorizer, rules, principal, address } = &**known;
+            authorizer.allows(rules, Subject { principal, address: *address }, operation, resource, name)
+        })
+    }
+}

@@ -1,0 +1,258 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::net::IpAddr;
+
+use proptest::prelude::*;
+
+use super::{Acl, *};
+use crate::security::Principal;
+
+/// `topic prefixed name principal host operation allow`
+fn rule(text: &str) -> Acl {
+    let words: Vec<&str> = text.split(' ').collect();
+    let &[resource, pattern_type, name, principal, host, operation, permission] = &words[..] else { panic!("{text}") };
+    Acl {
+        resource_type: match resource {
+            "topic" => 2,
+            "group" => 3,
+            _ => 4,
+        },
+        resource_name: name.to_owned(),
+        pattern_type: if pattern_type == "prefixed" { pattern::PREFIXED } else { pattern::LITERAL },
+        principal: format!("User:{principal}"),
+        host: host.to_owned(),
+        operation: match operation {
+            "all" => 2,
+            "read" => 3,
+            "write" => 4,
+            "alter" => 7,
+            "describe" => 8,
+            "alter-configs" => 11,
+            other => panic!("{other}"),
+        },
+        permission: if permission == "deny" { permission::DENY } else { permission::ALLOW },
+    }
+}
+
+fn index(rules: &[&str]) -> AclIndex {
+    let mut index = AclIndex::default();
+    rules.iter().for_each(|text| index.insert(&rule(text)));
+    index
+}
+
+fn judge(index: &AclIndex, who: &str, host: &str, operation: Operation, topic: &str) -> Option<bool> {
+    let principal = Principal::user(who);
+    let subject = Subject { principal: &principal, address: host.parse().unwrap() };
+    index.judge(subject, operation, ResourceType::Topic, topic)
+}
+
+#[test]
+fn rules_are_found_by_name_prefix_and_wildcard() {
+    let index = index(&[
+        "topic literal orders alice * read allow",
+        "topic prefixed pay alice * write allow",
+        "topic literal * bob 10.0.0.1 all allow",
+        "topic prefixed pay-secret alice * all deny",
+        "topic literal open * * alter-configs allow",
+    ]);
+    let ask = |who, host, operation, topic| judge(&index, who, host, operation, topic);
+    let (near, far) = ("10.0.0.1", "10.0.0.2");
+    assert_eq!(ask("alice", near, Operation::Read, "orders"), Some(true));
+    assert_eq!(ask("alice", near, Operation::Describe, "orders"), Some(true), "implied by read");
+    assert_eq!(ask("alice", near, Operation::Write, "orders"), Some(false));
+    assert_eq!(ask("alice", near, Operation::Read, "orders-2"), Some(false));
+    assert_eq!(ask("alice", near, Operation::Write, "pay"), Some(true));
+    assert_eq!(ask("alice", near, Operation::Write, "payments"), Some(true));
+    assert_eq!(ask("alice", near, Operation::Write, "pay-secrets"), Some(false), "denied, whoever allows");
+    assert_eq!(ask("bob", near, Operation::Delete, "anything"), Some(true));
+    assert_eq!(ask("bob", far, Operation::Delete, "anything"), Some(false));
+    assert_eq!(ask("carol", far, Operation::DescribeConfigs, "open"), Some(true), "implied by alter-configs");
+}
+
+#[test]
+fn to_deny_reading_is_not_to_deny_describing() {
+    let index = index(&["topic literal t alice * read deny", "topic literal t alice * write allow"]);
+    assert_eq!(judge(&index, "alice", "::1", Operation::Read, "t"), Some(false));
+    assert_eq!(judge(&index, "alice", "::1", Operation::Describe, "t"), Some(true));
+}
+
+#[test]
+fn super_users_and_what_nobody_made_a_rule_for() {
+    let rules = index(&["topic literal t * * all deny"]);
+    let (admin, other) = (Principal::user("admin"), Principal::user("other"));
+    let mut authorizer = Authorizer { super_users: [admin.clone()].into(), allows_without_rules: false };
+    let allows = |authorizer: &Authorizer, principal: &Principal, topic: &str| {
+        let subject = Subject { principal, address: IpAddr::from([127, 0, 0, 1]) };
+        authorizer.allows(&rules, subject, Operation::Read, ResourceType::Topic, topic)
+    };
+    assert!(allows(&authorizer, &admin, "t") && !allows(&authorizer, &other, "t") && !allows(&authorizer, &other, "u"));
+    authorizer.allows_without_rules = true;
+    assert!(!allows(&authorizer, &other, "t") && allows(&authorizer, &other, "u"));
+}
+
+#[test]
+fn some_topic_is_enough_unless_what_denies_covers_it() {
+    let some = |rules: &[&str]| {
+        let principal = Principal::user("alice");
+        let subject = Subject { principal: &principal, address: IpAddr::from([127, 0, 0, 1]) };
+        index(rules).allows_some(subject, Operation::Write, ResourceType::Topic)
+    };
+    assert!(!some(&[]));
+    assert!(some(&["topic literal t alice * write allow"]));
+    assert!(!some(&["topic literal t alice * read allow"]) && !some(&["topic literal t bob * write allow"]));
+    assert!(some(&["topic prefixed t alice * all allow", "topic literal t alice * write deny"]));
+    assert!(!some(&["topic prefixed tt alice * all allow", "topic prefixed t alice * write deny"]));
+    assert!(!some(&["topic literal tt alice * all allow", "topic prefixed t * * write deny"]));
+    assert!(!some(&["topic literal t alice * all allow", "topic literal * alice * write deny"]));
+    assert!(some(&["topic literal * alice * all allow", "topic prefixed t alice * write deny"]));
+}
+
+/// Every producer without a transactional id asks this.
+#[test]
+fn the_rules_of_others_cost_nothing() {
+    const RULES: usize = 20_000;
+    let rules =
+        |operation| (0..RULES).map(move |name| rule(&format!("topic literal t{name} u{name} * {operation} allow")));
+    let mut index = AclIndex::default();
+    rules("write").for_each(|acl| index.insert(&acl));
+    let principal = Principal::user("alice");
+    let subject = Subject { principal: &principal, address: IpAddr::from([127, 0, 0, 1]) };
+    let began = std::time::Instant::now();
+    for _ in 0..RULES {
+        assert!(!index.allows_some(subject, Operation::Write, ResourceType::Topic));
+    }
+    // Looking at all of them each time takes minutes.
+    assert!(began.elapsed() < std::time::Duration::from_secs(10), "{:?}", began.elapsed());
+    rules("write").for_each(|acl| index.remove(&acl));
+    assert!(!index.allows_some(
+        Subject { principal: &Principal::user("u1"), ..subject },
+        Operation::Write,
+        ResourceType::Topic
+    ));
+}
+
+/// All rules, one by one, in the order in which they were made.
+fn naive(
+    rules: &[Acl],
+    subject: Subject<'_>,
+    operation: Operation,
+    resource: ResourceType,
+    name: &str,
+) -> Option<bool> {
+    let about = |acl: &&Acl| {
+        let names = match acl.pattern_type {
+            pattern::PREFIXED => name.starts_with(&acl.resource_name),
+            _ => acl.resource_name == "*" || acl.resource_name == name,
+        };
+        acl.resource_type == resource as i8 && names
+    };
+    let about: Vec<&Acl> = rules.iter().filter(about).collect();
+    let for_subject = about.iter().filter(|acl| {
+        (acl.principal == "User:*" || acl.principal == subject.principal.to_string())
+            && (acl.host == "*" || acl.host == subject.address.to_string())
+    });
+    let (mut denied, mut allowed) = (false, false);
+    for acl in for_subject {
+        let same = acl.operation == 2 || acl.operation == operation as i8;
+        let implied = match operation {
+            Operation::Describe => [3, 4, 6, 7].contains(&acl.operation),
+            Operation::DescribeConfigs => acl.operation == 11,
+            _ => false,
+        };
+        denied |= acl.permission == permission::DENY && same;
+        allowed |= acl.permission == permission::ALLOW && (same || implied);
+    }
+    (!about.is_empty()).then_some(allowed && !denied)
+}
+
+fn any_acl() -> impl Strategy<Value = Acl> {
+    let name = prop_oneof![Just("*".to_owned()), "[abä]{1,3}"];
+    let principal = prop_oneof![Just("User:*"), Just("User:alice"), Just("User:bob"), Just("Group:alice")];
+    let host = prop_oneof![Just("*"), Just("10.0.0.1"), Just("not an address")];
+    (2..=3i8, name, 3..=4i8, principal, host, 2..=11i8, 2..=3i8).prop_map(
+        |(resource_type, resource_name, pattern_type, principal, host, operation, permission)| Acl {
+            resource_type,
+            resource_name,
+            pattern_type,
+            principal: principal.to_owned(),
+            host: host.to_owned(),
+            operation,
+            permission,
+        },
+    )
+}
+
+proptest! {
+    #[test]
+    fn the_index_judges_as_all_rules_one_by_one(
+        acls in proptest::collection::btree_set(any_acl(), 0..24),
+        gone in proptest::collection::vec(any::<proptest::sample::Index>(), 0..12),
+        names in proptest::collection::vec("[abä*]{0,4}", 8),
+    ) {
+        let mut left: Vec<Acl> = acls.into_iter().collect();
+        let mut index = AclIndex::default();
+        left.iter().for_each(|acl| index.insert(acl));
+        for at in gone {
+            if !left.is_empty() {
+                index.remove(&left.remove(at.index(left.len())));
+            }
+        }
+        for who in ["alice", "carol"].map(Principal::user) {
+            for address in [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from) {
+                let subject = Subject { principal: &who, address };
+                for operation in [Operation::Read, Operation::Describe, Operation::DescribeConfigs, Operation::Create] {
+                    for name in &names {
+                        let expected = naive(&left, subject, operation, ResourceType::Topic, name);
+                        prop_assert_eq!(index.judge(subject, operation, ResourceType::Topic, name), expected);
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn filters_find_what_kafkas_find() {
+    let rules = ["literal ab", "literal *", "prefixed a", "prefixed b", "prefixed ab"];
+    let found = |pattern_type: i8, name: Option<&str>| {
+        let filter = AclFilter {
+            resource_type: ANY,
+            resource_name: name,
+            pattern_type,
+            principal: None,
+            host: None,
+            operation: ANY,
+            permission: ANY,
+        };
+        let matches = |text: &&&str| filter.matches(&rule(&format!("topic {text} alice * read allow")));
+        rules.iter().filter(matches).copied().collect::<Vec<_>>()
+    };
+    assert_eq!(found(pattern::ANY, None), rules);
+    assert_eq!(found(pattern::MATCH, None), rules);
+    assert_eq!(found(pattern::LITERAL, None), ["literal ab", "literal *"]);
+    assert_eq!(found(pattern::ANY, Some("ab")), ["literal ab", "prefixed ab"]);
+    assert_eq!(found(pattern::PREFIXED, Some("ab")), ["prefixed ab"]);
+    assert_eq!(found(pattern::MATCH, Some("ab")), ["literal ab", "literal *", "prefixed a", "prefixed ab"]);
+    assert_eq!(found(pattern::MATCH, Some("*")), ["literal *"]);
+
+    let acl = rule("group literal g alice 10.0.0.1 read deny");
+    let all = AclFilter {
+        resource_type: 3,
+        resource_name: Some("g"),
+        pattern_type: pattern::LITERAL,
+        principal: Some("User:alice"),
+        host: Some("10.0.0.1"),
+        operation: 3,
+        permission: permission::DENY,
+    };
+    assert!(all.matches(&acl));
+    for other in [
+        AclFilter { resource_type: 2, ..all.clone() },
+        AclFilter { principal: Some("User:bob"), ..all.clone() },
+        AclFilter { host: Some("*"), ..all.clone() },
+        AclFilter { operation: 4, ..all.clone() },
+        AclFilter { permission: permission::ALLOW, ..all.clone() },
+    ] {
+        assert!(!other.matches(&acl), "{other:?}");
+    }
+}

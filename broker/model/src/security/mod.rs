@@ -1,0 +1,9 @@
+//! Principals, ACLs and the settings of authentication.
+
+pub mod acl;
+mod principal;
+mod protocol;
+pub mod sasl;
+
+pub use principal::Principal;
+pub use protocol::SecurityProtocol;

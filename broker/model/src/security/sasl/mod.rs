@@ -1,0 +1,71 @@
+//! SASL mechanisms and their settings. The exchange with a client is in `broker/src/security/sasl/`.
+
+mod jaas;
+mod oauthbearer;
+mod plain;
+mod settings;
+
+use std::fmt;
+
+use thalweg_protocol::scram;
+
+pub use self::jaas::LoginModule;
+pub use self::oauthbearer::{BearerRules, KeySource, Provider};
+pub use self::plain::Users;
+pub use self::settings::{ListenerSasl, SaslSettings, TokenSettings};
+
+/// A way to authenticate that this broker knows.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Mechanism {
+    Plain,
+    Scram(scram::Mechanism),
+    OAuthBearer,
+}
+
+impl Mechanism {
+    pub const ALL: [Self; 4] =
+        [Self::Plain, Self::Scram(scram::Mechanism::Sha256), Self::Scram(scram::Mechanism::Sha512), Self::OAuthBearer];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "PLAIN",
+            Self::Scram(mechanism) => mechanism.name(),
+            Self::OAuthBearer => "OAUTHBEARER",
+        }
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
+    }
+}
+
+/// Why a client is not authenticated.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// The client may read this.
+    Told(String),
+    /// It is only told that its credentials are wrong: more would say, for example, which users there are.
+    Credentials,
+    /// It is told nothing and its connection ends, so that it tries again: whether its credentials are good cannot be said.
+    NotNow(&'static str),
+}
+
+/// Text that no log and no answer shows.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(String);
+
+impl Secret {
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+
+    pub fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
+}

@@ -1,0 +1,69 @@
+//! The settings of OAUTHBEARER (RFC 7628): required claims and trusted providers.
+
+use std::time::Duration;
+
+use super::LoginModule;
+
+pub(super) const LOGIN_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+
+/// What a token must say. Without a provider these are the options `unsecuredValidator…` of the login module.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BearerRules {
+    pub principal_claim: String,
+    pub scope_claim: String,
+    pub required_scope: Vec<String>,
+    pub clock_skew_ms: i64,
+    pub provider: Option<Provider>,
+}
+
+/// Whose tokens are believed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Provider {
+    pub keys: KeySource,
+    /// A token must be meant for one of these; where there are none, it may be for anybody.
+    pub audiences: Vec<String>,
+    /// What the provider must call itself.
+    pub issuer: Option<String>,
+}
+
+impl Default for BearerRules {
+    fn default() -> Self {
+        let (principal_claim, scope_claim) = ("sub".to_owned(), "scope".to_owned());
+        Self { principal_claim, scope_claim, required_scope: Vec::new(), clock_skew_ms: 0, provider: None }
+    }
+}
+
+impl BearerRules {
+    pub fn of_module(module: &LoginModule) -> Result<Self, String> {
+        let option = |name: &str| {
+            let text = module.option(&format!("unsecuredValidator{name}")).map(str::trim);
+            text.filter(|text| !text.is_empty()).map(ToOwned::to_owned)
+        };
+        let default = Self::default();
+        let skew = option("AllowableClockSkewMs").map(|text| text.parse::<i64>().ok().filter(|skew| *skew >= 0));
+        let clock_skew_ms = match skew {
+            None => 0,
+            Some(Some(skew)) => skew,
+            Some(None) => {
+                return Err("unsecuredValidatorAllowableClockSkewMs must be a number, not negative".to_owned());
+            }
+        };
+        Ok(Self {
+            principal_claim: option("PrincipalClaimName").unwrap_or(default.principal_claim),
+            scope_claim: option("ScopeClaimName").unwrap_or(default.scope_claim),
+            required_scope: option("RequiredScope").unwrap_or_default().split_whitespace().map(str::to_owned).collect(),
+            clock_skew_ms,
+            provider: None,
+        })
+    }
+}
+
+/// Where keys are, and how often they are fetched.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct KeySource {
+    pub url: String,
+    pub refresh_interval: Duration,
+    /// After a failure; doubled at each further one.
+    pub retry_pause: Duration,
+    pub retry_pause_max: Duration,
+}

@@ -1,0 +1,89 @@
+//! ACL checks of a request.
+//!
+//! A handler asks with [`Context::check`] for what its client needs, and tells the error as it tells others; with
+//! [`Context::is_allowed`] it leaves out what its client may not see.
+
+use std::sync::Arc;
+
+use thalweg_model::security::acl::{AclIndex, Authorizer, Operation, ResourceType, Rights, Subject};
+use thalweg_protocol::error::ErrorCode;
+
+use crate::dispatch::Context;
+
+/// What an answer has in place of authorized operations that nobody asked for.
+pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
+
+impl Context {
+    /// Whether the client may do this to the resource of this name.
+    pub fn is_allowed(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+        self.asks_authorizer(|authorizer, rules, who| authorizer.allows(rules, who, operation, resource, name))
+    }
+
+    /// The same for the cluster, which has one name.
+    pub fn is_allowed_to_cluster(&self, operation: Operation) -> bool {
+        self.is_allowed(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+    }
+
+    /// Whether there may be a resource of the type that the client may do this to.
+    pub fn is_allowed_somewhere(&self, operation: Operation, resource: ResourceType) -> bool {
+        self.asks_authorizer(|authorizer, rules, who| authorizer.allows_some(rules, who, operation, resource))
+    }
+
+    /// The error that a client is answered which asks for what it may not do.
+    pub fn check(&self, operation: Operation, resource: ResourceType, name: &str) -> Result<(), ErrorCode> {
+        if self.is_allowed(operation, resource, name) {
+            return Ok(());
+        }
+        self.core.shared.metrics.requests_denied.add(1);
+        tracing::debug!(principal = %self.peer.principal(), client = %self.peer.address, ?operation, ?resource, name, "denied");
+        Err(resource.refusal())
+    }
+
+    pub fn check_topic(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+        self.check(operation, ResourceType::Topic, name)
+    }
+
+    pub fn check_group(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+        self.check(operation, ResourceType::Group, name)
+    }
+
+    pub fn check_transactional_id(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+        self.check(operation, ResourceType::TransactionalId, name)
+    }
+
+    pub fn check_cluster(&self, operation: Operation) -> Result<(), ErrorCode> {
+        self.check(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+    }
+
+    /// All that the client may do to a resource, a bit for each operation (KIP-430).
+    pub fn authorized_operations(&self, resource: ResourceType, name: &str) -> i32 {
+        let allowed = resource.operations().iter().filter(|operation| self.is_allowed(**operation, resource, name));
+        allowed.fold(0, |bits, operation| bits | 1 << *operation as i8)
+    }
+
+    /// The client's current rights, for use on another core.
+    pub fn rights(&self) -> Rights {
+        let Some(authorizer) = &self.core.shared.config.authorizer else { return Rights::default() };
+        let rules = self.core.image.borrow().security.acl_index.clone();
+        Rights::new(Arc::clone(authorizer), rules, self.peer.principal(), self.peer.address.ip().to_canonical())
+    }
+
+    /// Without an authorizer, everybody may do everything.
+    fn asks_authorizer(&self, ask: impl FnOnce(&Authorizer, &AclIndex, Subject<'_>) -> bool) -> bool {
+        let Some(authorizer) = &self.core.shared.config.authorizer else { return true };
+        let principal = self.peer.principal();
+        let who = Subject { principal: &principal, address: self.peer.address.ip().to_canonical() };
+        ask(authorizer, &self.core.image.borrow().security.acl_index, who)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn it_is_documented_what_each_api_asks_for() {
+        let page = include_str!("../../../docs/security-acls.md");
+        let missing = crate::dispatch::APIS.iter().map(|api| format!("{:?} ({})", api.key, api.key as i16));
+        let missing: Vec<_> = missing.filter(|api| !page.contains(api)).collect();
+        assert!(missing.is_empty(), "docs/security-acls.md says nothing of {missing:?}");
+    }
+}

@@ -1,0 +1,198 @@
+//! Driving shards, whatever they coordinate: loading them from their partitions, proposing what they append, keeping time.
+
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use futures::StreamExt as _;
+use futures::channel::mpsc;
+use thalweg_coordinator::{Effect, Effects, Shard};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
+
+use super::{Hosted, PendingAppend};
+use crate::partition::replay::{ReplayError, replay};
+use crate::partition::{Host, PartitionRef};
+
+/// Whoever has shards of a kind beside their partitions: a core of the reactor, or a host of the simulation.
+pub trait ShardHost<S: Shard>: Host {
+    /// Never jumps.
+    fn coordinator_time(&self) -> TimestampMs;
+    fn partition_of(&self, hosted: &Hosted<S>) -> Option<PartitionRef>;
+    /// Carries out what the shard asks for besides answers and writes.
+    fn run(&self, hosted: &Rc<Hosted<S>>, errand: S::Errand);
+    /// The shard may be due sooner than before. A host that looks at its shards often enough need not care.
+    fn note_deadline(&self, _: &Hosted<S>) {}
+}
+
+/// Reads a shard from its partition, and has it serve. False where it does not: it cannot be read, or its partition is led elsewhere
+/// by now.
+pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) -> bool {
+    let replayed = match host.store().log(hosted.group) {
+        Some(log) => replay(&log, KafkaOffset::ZERO, |batch| hosted.shard.borrow_mut().load(batch.bytes)).await,
+        None => Err(ReplayError::NotHere(hosted.group)),
+    };
+    let serves = match replayed {
+        // It was unloaded in the middle: what was read since is only the end of it.
+        _ if hosted.appends.is_closed() => false,
+        Ok(()) => true,
+        Err(error) => {
+            tracing::error!(%error, "a partition is not served: what it coordinates cannot be loaded");
+            false
+        }
+    };
+    let effects = {
+        let mut shard = hosted.shard.borrow_mut();
+        if serves { shard.loaded(host.coordinator_time()) } else { shard.unload() }
+    };
+    act_on(host, hosted, effects);
+    hosted.loaded.set(true);
+    hosted.ready.raise();
+    serves
+}
+
+/// Tells the shard what became of its writes, in their order, for as long as it is here.
+pub async fn report_appends<S: Shard>(
+    host: &impl ShardHost<S>,
+    hosted: &Rc<Hosted<S>>,
+    mut queue: mpsc::UnboundedReceiver<PendingAppend>,
+) {
+    while let Some((token, fate)) = queue.next().await {
+        let result = fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
+        let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
+        act_on(host, hosted, effects);
+    }
+}
+
+pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
+    for effect in effects {
+        match effect {
+            Effect::Reply { token, response } => hosted.answer(token, *response),
+            Effect::Append { token, batch } => {
+                let appended = host.partition_of(hosted).map(|partition| {
+                    let mut partition = partition.borrow_mut();
+                    let first = partition.log.borrow().next_offset();
+                    partition.lead_append(host, BytesMut::from(batch)).map(|_| (first, partition.await_all()))
+                });
+                let fate = match appended {
+                    Some(Ok((first, fate))) => {
+                        hosted.shard.borrow_mut().placed(token, first);
+                        fate
+                    }
+                    _ => futures::channel::oneshot::channel().1,
+                };
+                // The queue ends with the shard itself.
+                let _ = hosted.appends.unbounded_send((token, fate));
+            }
+            Effect::Errand(errand) => host.run(hosted, errand),
+        }
+    }
+    host.note_deadline(hosted);
+}
+
+/// Lets a shard do what has become due.
+pub fn tick<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
+    let now = host.coordinator_time();
+    let due = hosted.shard.borrow().next_deadline().is_some_and(|deadline| deadline <= now);
+    if due && hosted.loaded.get() {
+        let effects = hosted.shard.borrow_mut().tick(now);
+        act_on(host, hosted, effects);
+    }
+}
+
+/// The partition is led elsewhere: everybody who waits for what the shard coordinates is told.
+pub fn unload<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
+    let effects = hosted.shard.borrow_mut().unload();
+    act_on(host, hosted, effects);
+    hosted.appends.close_channel();
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use bytes::Bytes;
+    use futures::executor::LocalPool;
+    use futures::task::LocalSpawnExt as _;
+    use thalweg_coordinator::share::{Errand, ShareStateConfig, ShareStateShard};
+    use thalweg_protocol::PartitionIndex;
+    use thalweg_raft::ProposeError;
+    use thalweg_raft_types::{GroupId, RaftIndex, Term};
+    use thalweg_storage::io::sim::SimDisk;
+    use thalweg_storage::log::{LogConfig, LogDescriptor, LogPoint};
+    use thalweg_storage::store::{Store, StoreConfig};
+
+    use super::*;
+    use crate::shards::Coordinators;
+
+    const GROUP: GroupId = GroupId(1);
+
+    /// A host whose partitions nobody writes to.
+    struct Quiet(Store);
+
+    impl Host for Quiet {
+        fn propose(&self, _: GroupId, _: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
+            unreachable!("nothing is written")
+        }
+
+        fn store(&self) -> &Store {
+            &self.0
+        }
+
+        fn verifies_transactions(&self) -> bool {
+            false
+        }
+
+        fn note_produced(&self, _: u64) {}
+
+        fn has_room_for_producer(&self) -> bool {
+            true
+        }
+    }
+
+    impl ShardHost<ShareStateShard> for Quiet {
+        fn coordinator_time(&self) -> TimestampMs {
+            TimestampMs(0)
+        }
+
+        fn partition_of(&self, _: &Hosted<ShareStateShard>) -> Option<PartitionRef> {
+            None
+        }
+
+        fn run(&self, _: &Rc<Hosted<ShareStateShard>>, errand: Errand) {
+            unreachable!("{errand:?}")
+        }
+    }
+
+    /// Loads the shard of an empty partition; `meanwhile` happens before that comes to its end.
+    fn load_while(meanwhile: impl FnOnce(&Quiet, &Rc<Hosted<ShareStateShard>>)) -> (bool, Result<(), ErrorCode>) {
+        let mut pool = LocalPool::new();
+        let (store, _) = pool.run_until(Store::open(SimDisk::new(1).disk(), StoreConfig::default())).unwrap();
+        let wal = store.wal().clone();
+        pool.spawner().spawn_local(async move { wal.run().await.unwrap() }).unwrap();
+        let descriptor = LogDescriptor {
+            topic_id: [1; 16],
+            topic: "t".to_owned(),
+            partition: PartitionIndex(0),
+            dir: "/data/t-0".into(),
+            voters: vec![1],
+            created: TimestampMs(0),
+            start: LogPoint::default(),
+            votes_from: RaftIndex::ZERO,
+            remembers: thalweg_raft_types::Term::ZERO,
+        };
+        pool.run_until(store.create(GROUP, descriptor, LogConfig::default())).unwrap();
+        let (host, shards) = (Quiet(store), Coordinators::default());
+        let (hosted, _queue) = shards.host(GROUP, ShareStateShard::new(ShareStateConfig::default()));
+        meanwhile(&host, &hosted);
+        let serves = pool.run_until(load(&host, &hosted));
+        assert!(hosted.loaded.get(), "who waits for it goes on");
+        let phase = hosted.shard.borrow().check_serving();
+        (serves, phase)
+    }
+
+    #[test]
+    fn a_shard_that_was_unloaded_while_it_was_read_does_not_serve() {
+        assert_eq!(load_while(|_, _| ()), (true, Ok(())));
+        assert_eq!(load_while(unload), (false, Err(ErrorCode::NotCoordinator)));
+    }
+}

@@ -1,0 +1,110 @@
+//! The vocabulary of a Raft log. `thalweg-raft` and `thalweg-storage` share it, so that neither depends on the other.
+
+use thalweg_protocol::LeaderEpoch;
+
+/// Declares a `u64` counter as a type of its own.
+#[macro_export]
+macro_rules! number {
+    ($(#[$doc:meta])* $name:ident) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+        pub struct $name(pub u64);
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                self.0.fmt(f)
+            }
+        }
+
+        impl From<u64> for $name {
+            fn from(value: u64) -> Self {
+                Self(value)
+            }
+        }
+
+        impl $name {
+            /// Zero: before the first.
+            pub const ZERO: Self = Self(0);
+
+            /// The one after this.
+            #[must_use]
+            pub const fn next(self) -> Self {
+                Self(self.0 + 1)
+            }
+
+            /// The one before this; zero stays zero.
+            #[must_use]
+            pub const fn previous(self) -> Self {
+                Self(self.0.saturating_sub(1))
+            }
+        }
+    };
+}
+
+number! {
+    /// A Raft group. Group 0 is the controller; every partition is a group of its own, numbered by the controller.
+    GroupId
+}
+
+/// A map by group with a fast hash. The controller assigns the keys, so clients cannot cause collisions.
+pub type GroupMap<T> = rustc_hash::FxHashMap<GroupId, T>;
+
+number! {
+    /// Index of an entry in one group's Raft log; the first entry has index 1.
+    RaftIndex
+}
+number! {
+    /// Raft term. Kafka's leader epoch is one less.
+    Term
+}
+
+impl Term {
+    /// The Kafka leader epoch of a leader of this term. Kafka counts from 0, Raft's first elected term is 1; term 0 has
+    /// no leader and gives -1: no epoch.
+    ///
+    /// # Panics
+    /// When the term does not fit 31 bits: two thousand million elections of one group.
+    pub fn leader_epoch(self) -> LeaderEpoch {
+        match i32::try_from(self.0) {
+            Ok(term) => LeaderEpoch(term - 1),
+            Err(_) => panic!("term {self} is beyond Kafka's leader epochs"),
+        }
+    }
+}
+
+impl From<LeaderEpoch> for Term {
+    fn from(epoch: LeaderEpoch) -> Self {
+        Self(u64::try_from(i64::from(epoch.0) + 1).unwrap_or(0))
+    }
+}
+
+/// The content of a Raft entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+#[repr(u8)]
+pub enum EntryKind {
+    /// One Kafka record batch, stamped with its base offset and leader epoch. The only kind that takes Kafka offsets.
+    Batch = 0,
+    /// The empty entry a new leader appends.
+    Noop = 1,
+    /// A membership change (`ConfChangeV2`, encoded by the `raft/` crate).
+    Membership = 2,
+}
+
+/// One entry of one group's Raft log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LogEntry {
+    pub index: RaftIndex,
+    pub term: Term,
+    pub kind: EntryKind,
+    /// The batch; empty for a no-op.
+    pub data: bytes::Bytes,
+}
+
+/// Raft's durable state besides its entries. The commit index is a hint: nothing waits for it to be durable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct HardState {
+    pub term: Term,
+    /// Raft id of the candidate that got this node's vote in `term`; 0 for none.
+    pub vote: u64,
+    pub commit: RaftIndex,
+}
