@@ -15,8 +15,8 @@ use criterion::{Criterion, Throughput};
 use futures::StreamExt as _;
 use futures::channel::mpsc as questions;
 use futures::stream::FuturesUnordered;
+use thalweg_broker::cores::{Core, Shared, start_with};
 use thalweg_broker::preflight;
-use thalweg_broker::reactor::{Core, Shared, start_with};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 
@@ -87,7 +87,7 @@ fn mesh_hop(criterion: &mut Criterion) {
         };
         Box::pin(serve) as futures::future::LocalBoxFuture<'static, ()>
     };
-    let node = start_with(&shared, thalweg_broker::reactor::Doors::default(), Box::new(guest)).unwrap();
+    let node = start_with(&shared, thalweg_broker::cores::Listeners::default(), Box::new(guest)).unwrap();
 
     let measure = |target, jobs, in_flight| {
         let (answer, answered) = answers::channel();

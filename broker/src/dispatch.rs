@@ -12,10 +12,10 @@ use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, StrBytes, VersionRange, admin};
 
+use crate::cores::Core;
 use crate::handlers;
-use crate::net::{Peer, RequestMemory};
+use crate::net::{Client, RequestMemory};
 use crate::quota::Meter;
-use crate::reactor::Core;
 
 /// What a request becomes.
 pub enum Answer {
@@ -60,7 +60,7 @@ impl Started {
 #[derive(Clone)]
 pub struct Context {
     pub core: Rc<Core>,
-    pub peer: Rc<Peer>,
+    pub client: Rc<Client>,
     pub version: i16,
     pub correlation_id: i32,
     pub client_id: Option<StrBytes>,
@@ -109,87 +109,91 @@ pub static APIS: &[Api] = &[
     Api {
         key: ApiKey::Produce,
         versions: VersionRange { min: 3, max: 13 },
-        start: handlers::k00_produce::start,
+        start: handlers::produce::k00_produce::start,
         in_order: false,
     },
-    raw_api!(Fetch, 4..=18, handlers::k01_fetch::start),
-    api!(ListOffsets, 1..=11, handlers::k02_list_offsets::handle),
-    api!(Metadata, 0..=13, handlers::k03_metadata::handle),
-    api!(OffsetCommit, 2..=10, handlers::k08_offset_commit::handle),
-    api!(OffsetFetch, 1..=10, handlers::k09_offset_fetch::handle),
-    api!(FindCoordinator, 0..=6, handlers::k10_find_coordinator::handle),
-    api!(JoinGroup, 0..=9, handlers::k11_join_group::handle),
-    api!(Heartbeat, 0..=4, handlers::k12_heartbeat::handle),
-    api!(LeaveGroup, 0..=5, handlers::k13_leave_group::handle),
-    api!(SyncGroup, 0..=5, handlers::k14_sync_group::handle),
-    api!(DescribeGroups, 0..=6, handlers::k15_describe_groups::handle),
-    api!(ListGroups, 0..=5, handlers::k16_list_groups::handle),
-    raw_api!(SaslHandshake, 0..=1, handlers::k17_sasl_handshake::start),
-    raw_api!(ApiVersions, 0..=5, handlers::k18_api_versions::start),
-    api!(CreateTopics, 2..=7, handlers::k19_create_topics::handle),
-    api!(DeleteTopics, 1..=6, handlers::k20_delete_topics::handle),
-    api!(DeleteRecords, 0..=2, handlers::k21_delete_records::handle),
-    api!(InitProducerId, 0..=5, handlers::k22_init_producer_id::handle),
-    api!(OffsetForLeaderEpoch, 2..=4, handlers::k23_offset_for_leader_epoch::handle),
-    api!(AddPartitionsToTxn, 0..=5, handlers::k24_add_partitions_to_txn::handle),
-    api!(AddOffsetsToTxn, 0..=4, handlers::k25_add_offsets_to_txn::handle),
-    api!(EndTxn, 0..=5, handlers::k26_end_txn::handle),
-    api!(WriteTxnMarkers, 1..=2, handlers::k27_write_txn_markers::handle),
-    api!(TxnOffsetCommit, 0..=6, handlers::k28_txn_offset_commit::handle),
-    api!(DescribeAcls, 1..=3, handlers::k29_describe_acls::handle),
-    api!(CreateAcls, 1..=3, handlers::k30_create_acls::handle),
-    api!(DeleteAcls, 1..=3, handlers::k31_delete_acls::handle),
-    api!(DescribeConfigs, 1..=4, handlers::k32_describe_configs::handle),
-    api!(AlterConfigs, 0..=2, handlers::k33_alter_configs::handle),
-    api!(AlterReplicaLogDirs, 1..=2, handlers::k34_alter_replica_log_dirs::handle),
-    api!(DescribeLogDirs, 1..=5, handlers::k35_describe_log_dirs::handle),
-    raw_api!(SaslAuthenticate, 0..=2, handlers::k36_sasl_authenticate::start),
-    api!(CreatePartitions, 0..=3, handlers::k37_create_partitions::handle),
-    api!(CreateDelegationToken, 1..=3, handlers::k38_create_delegation_token::handle),
-    api!(RenewDelegationToken, 1..=2, handlers::k39_renew_delegation_token::handle),
-    api!(ExpireDelegationToken, 1..=2, handlers::k40_expire_delegation_token::handle),
-    api!(DescribeDelegationToken, 1..=3, handlers::k41_describe_delegation_token::handle),
-    api!(DeleteGroups, 0..=3, handlers::k42_delete_groups::handle),
-    api!(ElectLeaders, 0..=2, handlers::k43_elect_leaders::handle),
-    api!(IncrementalAlterConfigs, 0..=1, handlers::k44_incremental_alter_configs::handle),
-    api!(AlterPartitionReassignments, 0..=1, handlers::k45_alter_partition_reassignments::handle),
-    api!(ListPartitionReassignments, 0..=0, handlers::k46_list_partition_reassignments::handle),
-    api!(OffsetDelete, 0..=0, handlers::k47_offset_delete::handle),
-    api!(DescribeClientQuotas, 0..=1, handlers::k48_describe_client_quotas::handle),
-    api!(AlterClientQuotas, 0..=1, handlers::k49_alter_client_quotas::handle),
-    api!(DescribeUserScramCredentials, 0..=0, handlers::k50_describe_user_scram_credentials::handle),
-    api!(AlterUserScramCredentials, 0..=0, handlers::k51_alter_user_scram_credentials::handle),
-    api!(DescribeQuorum, 0..=2, handlers::k55_describe_quorum::handle),
-    api!(UpdateFeatures, 0..=2, handlers::k57_update_features::handle),
-    api!(DescribeCluster, 0..=2, handlers::k60_describe_cluster::handle),
-    api!(DescribeProducers, 0..=0, handlers::k61_describe_producers::handle),
-    api!(UnregisterBroker, 0..=0, handlers::k64_unregister_broker::handle),
-    api!(DescribeTransactions, 0..=0, handlers::k65_describe_transactions::handle),
-    api!(ListTransactions, 0..=2, handlers::k66_list_transactions::handle),
-    api!(ConsumerGroupHeartbeat, 0..=1, handlers::k68_consumer_group_heartbeat::handle),
-    api!(ConsumerGroupDescribe, 0..=1, handlers::k69_consumer_group_describe::handle),
-    api!(GetTelemetrySubscriptions, 0..=0, handlers::k71_get_telemetry_subscriptions::handle),
-    api!(PushTelemetry, 0..=0, handlers::k72_push_telemetry::handle),
-    api!(ListConfigResources, 0..=1, handlers::k74_list_config_resources::handle),
-    api!(DescribeTopicPartitions, 0..=0, handlers::k75_describe_topic_partitions::handle),
-    api!(ShareGroupHeartbeat, 1..=1, handlers::k76_share_group_heartbeat::handle),
-    api!(ShareGroupDescribe, 1..=1, handlers::k77_share_group_describe::handle),
-    raw_api!(ShareFetch, 1..=2, handlers::k78_share_fetch::start),
-    api!(ShareAcknowledge, 1..=2, handlers::k79_share_acknowledge::handle),
-    api!(AddRaftVoter, 0..=1, handlers::k80_add_raft_voter::handle),
-    api!(RemoveRaftVoter, 0..=0, handlers::k81_remove_raft_voter::handle),
-    api!(InitializeShareGroupState, 0..=0, handlers::k83_initialize_share_group_state::handle),
-    api!(ReadShareGroupState, 0..=0, handlers::k84_read_share_group_state::handle),
-    api!(WriteShareGroupState, 0..=1, handlers::k85_write_share_group_state::handle),
-    api!(DeleteShareGroupState, 0..=0, handlers::k86_delete_share_group_state::handle),
-    api!(ReadShareGroupStateSummary, 0..=1, handlers::k87_read_share_group_state_summary::handle),
-    api!(StreamsGroupHeartbeat, 0..=1, handlers::k88_streams_group_heartbeat::handle),
-    api!(StreamsGroupDescribe, 0..=1, handlers::k89_streams_group_describe::handle),
-    api!(DescribeShareGroupOffsets, 0..=1, handlers::k90_describe_share_group_offsets::handle),
-    api!(AlterShareGroupOffsets, 0..=0, handlers::k91_alter_share_group_offsets::handle),
-    api!(DeleteShareGroupOffsets, 0..=0, handlers::k92_delete_share_group_offsets::handle),
-    api!(StreamsGroupTopologyDescriptionUpdate, 0..=0, handlers::k93_streams_group_topology_description_update::handle),
-    api!(UnregisterController, 0..=0, handlers::k94_unregister_controller::handle),
+    raw_api!(Fetch, 4..=18, handlers::fetch::k01_fetch::start),
+    api!(ListOffsets, 1..=11, handlers::fetch::k02_list_offsets::handle),
+    api!(Metadata, 0..=13, handlers::topics::k03_metadata::handle),
+    api!(OffsetCommit, 2..=10, handlers::groups::k08_offset_commit::handle),
+    api!(OffsetFetch, 1..=10, handlers::groups::k09_offset_fetch::handle),
+    api!(FindCoordinator, 0..=6, handlers::groups::k10_find_coordinator::handle),
+    api!(JoinGroup, 0..=9, handlers::groups::k11_join_group::handle),
+    api!(Heartbeat, 0..=4, handlers::groups::k12_heartbeat::handle),
+    api!(LeaveGroup, 0..=5, handlers::groups::k13_leave_group::handle),
+    api!(SyncGroup, 0..=5, handlers::groups::k14_sync_group::handle),
+    api!(DescribeGroups, 0..=6, handlers::groups::k15_describe_groups::handle),
+    api!(ListGroups, 0..=5, handlers::groups::k16_list_groups::handle),
+    raw_api!(SaslHandshake, 0..=1, handlers::security::k17_sasl_handshake::start),
+    raw_api!(ApiVersions, 0..=5, handlers::clients::k18_api_versions::start),
+    api!(CreateTopics, 2..=7, handlers::topics::k19_create_topics::handle),
+    api!(DeleteTopics, 1..=6, handlers::topics::k20_delete_topics::handle),
+    api!(DeleteRecords, 0..=2, handlers::topics::k21_delete_records::handle),
+    api!(InitProducerId, 0..=5, handlers::transactions::k22_init_producer_id::handle),
+    api!(OffsetForLeaderEpoch, 2..=4, handlers::fetch::k23_offset_for_leader_epoch::handle),
+    api!(AddPartitionsToTxn, 0..=5, handlers::transactions::k24_add_partitions_to_txn::handle),
+    api!(AddOffsetsToTxn, 0..=4, handlers::transactions::k25_add_offsets_to_txn::handle),
+    api!(EndTxn, 0..=5, handlers::transactions::k26_end_txn::handle),
+    api!(WriteTxnMarkers, 1..=2, handlers::transactions::k27_write_txn_markers::handle),
+    api!(TxnOffsetCommit, 0..=6, handlers::transactions::k28_txn_offset_commit::handle),
+    api!(DescribeAcls, 1..=3, handlers::security::k29_describe_acls::handle),
+    api!(CreateAcls, 1..=3, handlers::security::k30_create_acls::handle),
+    api!(DeleteAcls, 1..=3, handlers::security::k31_delete_acls::handle),
+    api!(DescribeConfigs, 1..=4, handlers::configs::k32_describe_configs::handle),
+    api!(AlterConfigs, 0..=2, handlers::configs::k33_alter_configs::handle),
+    api!(AlterReplicaLogDirs, 1..=2, handlers::cluster::k34_alter_replica_log_dirs::handle),
+    api!(DescribeLogDirs, 1..=5, handlers::cluster::k35_describe_log_dirs::handle),
+    raw_api!(SaslAuthenticate, 0..=2, handlers::security::k36_sasl_authenticate::start),
+    api!(CreatePartitions, 0..=3, handlers::topics::k37_create_partitions::handle),
+    api!(CreateDelegationToken, 1..=3, handlers::security::k38_create_delegation_token::handle),
+    api!(RenewDelegationToken, 1..=2, handlers::security::k39_renew_delegation_token::handle),
+    api!(ExpireDelegationToken, 1..=2, handlers::security::k40_expire_delegation_token::handle),
+    api!(DescribeDelegationToken, 1..=3, handlers::security::k41_describe_delegation_token::handle),
+    api!(DeleteGroups, 0..=3, handlers::groups::k42_delete_groups::handle),
+    api!(ElectLeaders, 0..=2, handlers::cluster::k43_elect_leaders::handle),
+    api!(IncrementalAlterConfigs, 0..=1, handlers::configs::k44_incremental_alter_configs::handle),
+    api!(AlterPartitionReassignments, 0..=1, handlers::cluster::k45_alter_partition_reassignments::handle),
+    api!(ListPartitionReassignments, 0..=0, handlers::cluster::k46_list_partition_reassignments::handle),
+    api!(OffsetDelete, 0..=0, handlers::groups::k47_offset_delete::handle),
+    api!(DescribeClientQuotas, 0..=1, handlers::clients::k48_describe_client_quotas::handle),
+    api!(AlterClientQuotas, 0..=1, handlers::clients::k49_alter_client_quotas::handle),
+    api!(DescribeUserScramCredentials, 0..=0, handlers::security::k50_describe_user_scram_credentials::handle),
+    api!(AlterUserScramCredentials, 0..=0, handlers::security::k51_alter_user_scram_credentials::handle),
+    api!(DescribeQuorum, 0..=2, handlers::cluster::k55_describe_quorum::handle),
+    api!(UpdateFeatures, 0..=2, handlers::cluster::k57_update_features::handle),
+    api!(DescribeCluster, 0..=2, handlers::cluster::k60_describe_cluster::handle),
+    api!(DescribeProducers, 0..=0, handlers::transactions::k61_describe_producers::handle),
+    api!(UnregisterBroker, 0..=0, handlers::cluster::k64_unregister_broker::handle),
+    api!(DescribeTransactions, 0..=0, handlers::transactions::k65_describe_transactions::handle),
+    api!(ListTransactions, 0..=2, handlers::transactions::k66_list_transactions::handle),
+    api!(ConsumerGroupHeartbeat, 0..=1, handlers::groups::k68_consumer_group_heartbeat::handle),
+    api!(ConsumerGroupDescribe, 0..=1, handlers::groups::k69_consumer_group_describe::handle),
+    api!(GetTelemetrySubscriptions, 0..=0, handlers::clients::k71_get_telemetry_subscriptions::handle),
+    api!(PushTelemetry, 0..=0, handlers::clients::k72_push_telemetry::handle),
+    api!(ListConfigResources, 0..=1, handlers::configs::k74_list_config_resources::handle),
+    api!(DescribeTopicPartitions, 0..=0, handlers::topics::k75_describe_topic_partitions::handle),
+    api!(ShareGroupHeartbeat, 1..=1, handlers::share::k76_share_group_heartbeat::handle),
+    api!(ShareGroupDescribe, 1..=1, handlers::share::k77_share_group_describe::handle),
+    raw_api!(ShareFetch, 1..=2, handlers::share::k78_share_fetch::start),
+    api!(ShareAcknowledge, 1..=2, handlers::share::k79_share_acknowledge::handle),
+    api!(AddRaftVoter, 0..=1, handlers::cluster::k80_add_raft_voter::handle),
+    api!(RemoveRaftVoter, 0..=0, handlers::cluster::k81_remove_raft_voter::handle),
+    api!(InitializeShareGroupState, 0..=0, handlers::share::k83_initialize_share_group_state::handle),
+    api!(ReadShareGroupState, 0..=0, handlers::share::k84_read_share_group_state::handle),
+    api!(WriteShareGroupState, 0..=1, handlers::share::k85_write_share_group_state::handle),
+    api!(DeleteShareGroupState, 0..=0, handlers::share::k86_delete_share_group_state::handle),
+    api!(ReadShareGroupStateSummary, 0..=1, handlers::share::k87_read_share_group_state_summary::handle),
+    api!(StreamsGroupHeartbeat, 0..=1, handlers::streams::k88_streams_group_heartbeat::handle),
+    api!(StreamsGroupDescribe, 0..=1, handlers::streams::k89_streams_group_describe::handle),
+    api!(DescribeShareGroupOffsets, 0..=1, handlers::share::k90_describe_share_group_offsets::handle),
+    api!(AlterShareGroupOffsets, 0..=0, handlers::share::k91_alter_share_group_offsets::handle),
+    api!(DeleteShareGroupOffsets, 0..=0, handlers::share::k92_delete_share_group_offsets::handle),
+    api!(
+        StreamsGroupTopologyDescriptionUpdate,
+        0..=0,
+        handlers::streams::k93_streams_group_topology_description_update::handle
+    ),
+    api!(UnregisterController, 0..=0, handlers::cluster::k94_unregister_controller::handle),
 ];
 
 /// The API with this key, if it is served.
@@ -198,9 +202,14 @@ pub fn find(key: i16) -> Option<&'static Api> {
 }
 
 /// Starts one request: its header decides who handles it. An error ends the connection.
-pub fn start(core: &Rc<Core>, peer: &Rc<Peer>, mut frame: Bytes, memory: Rc<RequestMemory>) -> Result<Started, String> {
-    if peer.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) {
-        let answer = handlers::sasl::take_bare(Rc::clone(core), Rc::clone(peer), frame);
+pub fn start(
+    core: &Rc<Core>,
+    client: &Rc<Client>,
+    mut frame: Bytes,
+    memory: Rc<RequestMemory>,
+) -> Result<Started, String> {
+    if client.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) {
+        let answer = handlers::security::sasl::take_bare(Rc::clone(core), Rc::clone(client), frame);
         return Ok(Started::in_turn(answer));
     }
     let size_bytes = frame.len();
@@ -208,7 +217,7 @@ pub fn start(core: &Rc<Core>, peer: &Rc<Peer>, mut frame: Bytes, memory: Rc<Requ
     let RequestHead { api_key, api_version, correlation_id, client_id } = head;
     // While the request waits, a name must not hold the whole of it.
     let client_id = if size_bytes > IDLE_READ_BYTES { client_id.as_deref().map(own) } else { client_id };
-    if let Some(session) = peer.sasl() {
+    if let Some(session) = client.sasl() {
         session.borrow_mut().admit(api_key, Instant::now())?;
     }
     if !core.answers(api_key) {
@@ -216,7 +225,7 @@ pub fn start(core: &Rc<Core>, peer: &Rc<Peer>, mut frame: Bytes, memory: Rc<Requ
     }
     let mut context = Context {
         core: Rc::clone(core),
-        peer: Rc::clone(peer),
+        client: Rc::clone(client),
         version: api_version,
         correlation_id,
         client_id,
@@ -225,7 +234,7 @@ pub fn start(core: &Rc<Core>, peer: &Rc<Peer>, mut frame: Bytes, memory: Rc<Requ
     };
     if (api_key, api_version) == (admin::API_KEY, admin::VERSION) {
         core.shared.metrics.requests.add(1);
-        let answer = handlers::admin::answer(context, frame).boxed_local();
+        let answer = handlers::cluster::admin::answer(context, frame).boxed_local();
         return Ok(Started::in_turn(answer));
     }
     let api =
@@ -234,7 +243,7 @@ pub fn start(core: &Rc<Core>, peer: &Rc<Peer>, mut frame: Bytes, memory: Rc<Requ
     if !(api.versions.min..=api.versions.max).contains(&api_version) {
         // KIP-511: a client that asks for our versions in one we do not know is told in v0 which we do.
         if api.key == ApiKey::ApiVersions {
-            let answer = handlers::k18_api_versions::unsupported(context).boxed_local();
+            let answer = handlers::clients::k18_api_versions::unsupported(context).boxed_local();
             return Ok(Started::in_turn(answer));
         }
         let (key, range) = (api.key, api.versions);

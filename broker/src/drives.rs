@@ -19,7 +19,7 @@ use thalweg_storage::store::{BEGIN_ANEW, LostCores, missing_cores};
 use thalweg_storage::{StorageError, is_of_drive};
 
 use self::mounts::Mounts;
-use crate::reactor::run_alone;
+use crate::cores::run_alone;
 
 /// How often this process has started itself anew, one time soon after the other.
 const RESTARTS: &str = "THALWEG_RESTARTS";

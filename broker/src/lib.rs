@@ -3,6 +3,8 @@
 pub mod admin;
 pub mod cluster;
 pub mod controller;
+pub mod coordination;
+pub mod cores;
 pub mod dispatch;
 pub mod drives;
 pub mod errors;
@@ -14,7 +16,7 @@ pub mod peer;
 pub mod preflight;
 pub mod probe;
 pub mod quota;
-pub mod reactor;
+pub mod replicas;
 pub mod security;
 pub mod settings;
 pub mod shards;

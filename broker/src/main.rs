@@ -11,10 +11,10 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
+use thalweg_broker::cores::{Listeners, Shared};
 use thalweg_broker::peer::NodeSecrets;
-use thalweg_broker::reactor::{self, Doors, Shared};
 use thalweg_broker::security::tls;
-use thalweg_broker::{admin, drives, net, preflight, probe};
+use thalweg_broker::{admin, cores, drives, net, preflight, probe};
 use thalweg_model::config::{Config, HostPort, Loaded};
 
 use self::log_lines::Lines;
@@ -66,7 +66,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     preflight::check_kernel()?;
     let tls = tls::Listeners::load(&config).map_err(|error| error.to_string())?;
     let node_secrets = NodeSecrets::load(&config)?;
-    reactor::check_cpus(&config)?;
+    cores::check_cpus(&config)?;
     if arguments.check {
         println!("These settings are good.");
         return Ok(());
@@ -100,9 +100,9 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     }
     stop_on_signals(&shared)?;
     announce(&shared);
-    reactor::rehome(&shared)?;
+    cores::rehome(&shared)?;
     drives::note_mounts(&shared.config);
-    let node = reactor::start(&shared, Doors { clients: listeners, nodes: rpc_listener })?;
+    let node = cores::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
     let ended = node.join();
     tracing::info!(uptime = ?began.elapsed(), "stopped");
     // The directories' locks are held until here.

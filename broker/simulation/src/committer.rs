@@ -2,9 +2,8 @@
 //! goes back, whoever coordinates.
 
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
 use thalweg_coordinator::ReplyToken;
-use thalweg_coordinator::group::{Caller, Response};
+use thalweg_coordinator::group::{Caller, OFFSETS_TOPIC, Response};
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};

@@ -4,15 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
-use thalweg_broker::handlers::share::STATE_TOPIC as SHARE_TOPIC;
-use thalweg_broker::handlers::transactions::STATE_TOPIC;
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::shards::drive::ShardHost;
 use thalweg_broker::shards::{Coordinators, Hosted, drive};
-use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard};
-use thalweg_coordinator::share::{ShareStateConfig, ShareStateShard};
-use thalweg_coordinator::transaction::{Marking, TopicPartition, TransactionConfig, TransactionShard};
+use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC};
+use thalweg_coordinator::share::{STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
+use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
 use thalweg_coordinator::{Effects, ReplyToken, Shard, share};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::{Driver, Host, PartitionRef};
-use thalweg_broker::reactor::Offer;
+use thalweg_broker::replicas::Offer;
 use thalweg_raft::{GroupSnapshot, Membership, MultiRaft, PeerMessage, ProposeError, ReadyNumber, RoleChange};
 use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::{LogPoint, read_entries};

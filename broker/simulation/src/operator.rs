@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
-use thalweg_broker::handlers::share::STATE_TOPIC as SHARE_TOPIC;
-use thalweg_broker::handlers::transactions::STATE_TOPIC;
+use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
+use thalweg_coordinator::transaction::STATE_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;

@@ -17,7 +17,7 @@ use thalweg_broker::cluster::repair::UncommittedTails;
 use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
 use thalweg_broker::partition::{Partition, PartitionRef, act};
 use thalweg_broker::peer::{Life, Liveness};
-use thalweg_broker::reactor::{EarlyMessages, admit, restore_of};
+use thalweg_broker::replicas::{EarlyMessages, admit, restore_of};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};

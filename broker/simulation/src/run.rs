@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use thalweg_broker::controller::GROUP;
-use thalweg_broker::handlers::groups::OFFSETS_TOPIC;
-use thalweg_broker::handlers::share::STATE_TOPIC as SHARE_TOPIC;
+use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, RaftIndex};

@@ -2,9 +2,8 @@
 //! and a leader that another one followed writes nothing any more.
 
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::handlers::share::STATE_TOPIC;
 use thalweg_coordinator::share::partition::StateChange;
-use thalweg_coordinator::share::{Ask, Response, StateKey};
+use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
 use thalweg_protocol::StrBytes;
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;

@@ -3,9 +3,8 @@
 
 use bytes::Bytes;
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::handlers::transactions::STATE_TOPIC;
 use thalweg_broker::partition::{Produced, Sent};
-use thalweg_coordinator::transaction::{Producer, Response, TopicPartition, TransactionVersion};
+use thalweg_coordinator::transaction::{Producer, Response, STATE_TOPIC, TopicPartition, TransactionVersion};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;

@@ -7,7 +7,7 @@ use thalweg_broker::cluster::members::{Step, next_step};
 use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::Moment;
 use thalweg_broker::peer::{Life, PeerState};
-use thalweg_broker::reactor::{copies, descriptor_of, look_at_followers, tell_groups};
+use thalweg_broker::replicas::{copies, descriptor_of, look_at_followers, tell_groups};
 use thalweg_model::metadata::{Change, ClusterImage, Command, Topic, changes};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex};
 use thalweg_raft::raft_id;

@@ -15,7 +15,7 @@ use axum::routing::get;
 use thalweg_protocol::TimestampMs;
 
 use self::listener::Limited;
-use crate::reactor::Shared;
+use crate::cores::Shared;
 
 /// Serves until the process ends. The listener is bound already.
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {

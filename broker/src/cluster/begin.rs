@@ -13,9 +13,9 @@ use thalweg_protocol::NodeId;
 use super::forming::{Decision, Hello, decide};
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
+use crate::cores::{Core, Shared};
 use crate::errors::fatal;
 use crate::preflight;
-use crate::reactor::{Core, Shared};
 
 /// How often the bootstrap servers are asked.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);

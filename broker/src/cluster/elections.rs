@@ -19,7 +19,7 @@ use thalweg_reactor::within;
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// A partition, and who shall lead it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -14,8 +14,8 @@ use thalweg_reactor::within;
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
 use crate::controller::GROUP;
+use crate::cores::Core;
 use crate::partition::propose_members;
-use crate::reactor::Core;
 
 impl Core {
     /// On the first core. A node that does not lead the controller's group asks the one that does.

@@ -21,8 +21,8 @@ use thalweg_raft_types::{GroupId, Term};
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;
+use crate::cores::Core;
 use crate::partition::propose_members;
-use crate::reactor::Core;
 
 /// Between two looks for partitions that may go on by `unclean.leader.election.enable`. One that is without a leader twice is without one
 /// for good: elections take less.

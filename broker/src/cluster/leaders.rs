@@ -16,7 +16,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
 
 use super::question::{LeaderNotice, Question, Reply};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// In a notice of who led until now: it lost the others, and nobody leads.
 const NOBODY: i32 = -1;

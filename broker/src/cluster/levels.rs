@@ -13,7 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 
 use crate::controller::GROUP;
-use crate::reactor::{Core, Shared};
+use crate::cores::{Core, Shared};
 
 /// How often the controller's leader looks whether the level can be raised.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);

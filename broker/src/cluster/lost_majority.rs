@@ -26,7 +26,7 @@ use super::generation::PROMISE_TIME;
 use super::identity::ClusterIdentity;
 use super::question::{Question, Reply};
 use crate::controller::{Controller, GROUP, changes_in};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Between two looks whether somebody leads the metadata.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

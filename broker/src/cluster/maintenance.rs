@@ -10,7 +10,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 
-use crate::reactor::Core;
+use crate::cores::Core;
 
 impl Core {
     /// Looks whenever this core came to lead something, or the nodes' duties changed.

@@ -17,9 +17,9 @@ use thalweg_reactor::unblock;
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
 use crate::controller::{Controller, GROUP};
+use crate::cores::Core;
 use crate::errors::fatal;
 use crate::preflight;
-use crate::reactor::Core;
 
 impl Core {
     /// On the first core: a node of this cluster has metadata of this generation.

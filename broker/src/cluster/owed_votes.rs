@@ -12,7 +12,7 @@ use thalweg_raft::raft_id;
 
 use super::voters::{Placing, Standing};
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Between two looks for nodes that are to vote again.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

@@ -24,8 +24,8 @@ use super::share::{ShareQuestion, ShareReply};
 use super::transactions::{Marking, Vouching};
 use super::voters::Placing;
 use crate::controller::{ControllerError, QuorumState};
+use crate::cores::Core;
 use crate::peer::{AskError, PeerRequest, PeerResponse};
-use crate::reactor::Core;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -9,7 +9,7 @@ use thalweg_raft_types::{EntryKind, GroupId};
 use thalweg_storage::store::Store;
 
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Between two looks whether the controller knows how it is.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

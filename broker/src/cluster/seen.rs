@@ -6,7 +6,7 @@
 use thalweg_model::metadata::{Broker, ClusterImage, Leader, PartitionInfo};
 use thalweg_protocol::NodeId;
 
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// A partition's replicas, as a client is to see them.
 pub(crate) struct Seen {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future;
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::share::partition::KeptState;
-use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, StrBytes};
@@ -15,9 +15,8 @@ use thalweg_reactor::sleep;
 use uuid::Uuid;
 
 use super::question::{Question, Reply};
-use crate::handlers::share::{self, STATE_TOPIC};
-use crate::handlers::{coordinators, groups};
-use crate::reactor::Core;
+use crate::cores::Core;
+use crate::handlers::{coordinators, share};
 
 /// How often a coordinator that moves or begins is asked again, and when (Kafka's `PersisterStateManager` does the same).
 const ATTEMPTS_MAX: usize = 25;
@@ -117,7 +116,7 @@ impl Core {
 
     /// Whether the group has members; an error if there is none of this name, or it is no share group.
     pub(crate) async fn share_group_has_members(self: &Rc<Self>, group: &StrBytes) -> Result<bool, ErrorCode> {
-        match coordinators::leader_for(self, groups::OFFSETS_TOPIC, group) {
+        match coordinators::leader_for(self, thalweg_coordinator::group::OFFSETS_TOPIC, group) {
             Some(node) if node != self.shared.config.node_id => {
                 match self.ask_of_shares(node, ShareQuestion::HasMembers(group.to_string())).await? {
                     ShareReply::HasMembers(has) => Ok(has),

@@ -14,8 +14,9 @@ use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
 
 use super::question::{Question, Reply};
+use crate::coordination::TxnMarker;
+use crate::cores::Core;
 use crate::handlers::transactions;
-use crate::reactor::{Core, TxnMarker};
 
 /// Asks the coordinator whether partitions are in a transaction, or to take them in (KIP-890).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::question::{Question, Reply};
 use crate::controller::{GROUP, QuorumState};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// What a node shall be in the controller's group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -26,7 +26,7 @@ pub(crate) use told::changes_in;
 use crate::cluster::levels;
 
 /// The controller's Raft group.
-pub const GROUP: GroupId = GroupId(0);
+pub const GROUP: GroupId = GroupId::CONTROLLER;
 
 /// The name under which the controller's log is kept, as Kafka's.
 pub const LOG_TOPIC: &str = "__cluster_metadata";

@@ -13,8 +13,8 @@ use thalweg_raft::ProposeError;
 use thalweg_reactor::within;
 
 use super::{Applied, Controller, GROUP, log};
+use crate::cores::{Core, Stopping};
 use crate::partition::{AppendError, Host, Partition};
-use crate::reactor::{Core, Stopping};
 
 /// Why a change did not come about, or is not known to have.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -10,9 +10,9 @@ use thalweg_storage::log::LogRef;
 
 use super::quorum::{Look, QuorumState};
 use super::{Controller, GROUP};
+use crate::cores::Core;
 use crate::errors::fatal;
 use crate::partition::replay::{ReplayError, replay};
-use crate::reactor::Core;
 
 impl Controller {
     /// Applies a log from an offset to what is committed; what is committed later comes by [`Self::apply`].

@@ -7,9 +7,9 @@ use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_M
 use thalweg_model::metadata::{ClusterLevel, Command, SecurityChange};
 use thalweg_protocol::error::ErrorCode;
 
-use super::creation::Refused;
+use super::topics::creation::Refused;
 use crate::controller::ControllerError;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Waits for it a moment: the level of a cluster that has just begun is about to rise.
 pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused> {

@@ -8,10 +8,10 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 
-use super::creation;
+use super::topics::creation;
 use crate::cluster::balance::Placer;
+use crate::cores::Core;
 use crate::dispatch::Context;
-use crate::reactor::Core;
 
 /// Creates a coordinator's topic if it is not there yet.
 pub async fn ensure_topic(context: &Context, name: &str) -> Result<(), ErrorCode> {

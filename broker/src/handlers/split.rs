@@ -12,8 +12,8 @@ use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 
 use super::topics;
+use crate::cores::Core;
 use crate::dispatch::Context;
-use crate::reactor::Core;
 
 /// One partition that a request names, with what it asks of it.
 pub struct Asked<Q> {

@@ -5,8 +5,8 @@ use thalweg_protocol::messages::{
     BrokerId, alter_configs_response, fetch_response, incremental_alter_configs_response, produce_response,
 };
 
-use super::creation::Refused;
 use super::topics::BrokerAddress;
+use super::topics::creation::Refused;
 
 /// What became of one resource of AlterConfigs or IncrementalAlterConfigs.
 pub struct Altered {

@@ -25,9 +25,9 @@ use super::placement::Placement;
 use super::request_memory::RequestMemory;
 use super::session::Session;
 use super::transport::{Secured, Transport};
-use super::{Luggage, Peer, Software};
+use super::{Client, Luggage, Software};
+use crate::cores::Core;
 use crate::dispatch::{self, Answer, Started, Starting};
-use crate::reactor::Core;
 use crate::security::sasl;
 
 /// A request on its way: its answer, and the memory it holds until that answer is sent.
@@ -101,17 +101,17 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     let secured = transport.secured().map(Rc::clone);
     let (abort, registration) = futures::future::AbortHandle::new_pair();
     let placement = Placement::new(core.id, moves);
-    let peer = core.connections.open(address, listener, placement, luggage, abort);
+    let client = core.connections.open(address, listener, placement, luggage, abort);
     let metrics = &core.shared.metrics;
     if moves == 0 { &metrics.connections_opened } else { &metrics.connections_moved }.add(1);
-    let both = run(Rc::clone(&core), Rc::clone(&peer), Frames { transport, buffer: received }, moves == 0);
+    let both = run(Rc::clone(&core), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);
     let ended = futures::future::Abortable::new(both, registration).await;
-    core.connections.close(peer.id);
+    core.connections.close(client.id);
     match ended {
         Ok(Ok(Left::Moves { to, stream, session, received })) => {
             core.shared.admission.move_to(core.id.0, to.0);
-            let moves = peer.placement.moves_after();
-            let luggage = peer.luggage();
+            let moves = client.placement.moves_after();
+            let luggage = client.luggage();
             let arrival = Arrival { stream, address, listener, moves, received, session, luggage };
             core.tell(to, move |core| thalweg_reactor::spawn(serve(core, arrival)).detach());
             return;
@@ -124,21 +124,21 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     if let Some(secured) = secured {
         secured.say_goodbye().await;
     }
-    if let Some(member) = peer.luggage().share_session {
-        core.end_share_session(member, peer.name);
+    if let Some(member) = client.luggage().share_session {
+        core.end_share_session(member, client.name);
     }
     core.shared.admission.release(core.id.0, address.ip());
 }
 
-async fn run(core: Rc<Core>, peer: Rc<Peer>, mut frames: Frames, is_new: bool) -> Result<Left, Ended> {
+async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: bool) -> Result<Left, Ended> {
     if is_new && let Some(secured) = frames.transport.secured() {
-        greet(&core, &peer, secured).await?;
+        greet(&core, &client, secured).await?;
     }
     let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
     // The writer is a task of its own: answers go out while the reader waits for bytes.
-    let (writer, writer_abort) = abortable(write_answers(Rc::clone(&peer), frames.transport.clone(), queued));
+    let (writer, writer_abort) = abortable(write_answers(Rc::clone(&client), frames.transport.clone(), queued));
     let writer = thalweg_reactor::spawn(writer);
-    let to = match read_requests(&core, &peer, &mut frames, queue).await {
+    let to = match read_requests(&core, &client, &mut frames, queue).await {
         Ok(core) => Some(core),
         Err(Ended::ByClient) => None,
         Err(ended) => {
@@ -158,8 +158,8 @@ async fn run(core: Rc<Core>, peer: Rc<Peer>, mut frames: Frames, is_new: bool) -
 }
 
 /// Shakes hands with a new client of a TLS listener, and learns from its certificate who it is. It has as long as a request has.
-async fn greet(core: &Core, peer: &Peer, secured: &Secured) -> Result<(), Ended> {
-    let Some(tls) = core.shared.tls.of(peer.listener) else { return Err(Ended::ByClient) };
+async fn greet(core: &Core, client: &Client, secured: &Secured) -> Result<(), Ended> {
+    let Some(tls) = core.shared.tls.of(client.listener) else { return Err(Ended::ByClient) };
     let time_max = core.shared.config.request_receive_max;
     match within(time_max, secured.accept(&tls.server, &core.handshakes)).await {
         Some(Ok(true)) => {}
@@ -167,12 +167,12 @@ async fn greet(core: &Core, peer: &Peer, secured: &Secured) -> Result<(), Ended>
         Some(Err(error)) => return Err(Ended::Tls(format!("the handshake failed: {error}"))),
         None => return Err(Ended::Tls(format!("the handshake was not done within {time_max:?}"))),
     }
-    peer.touch();
+    client.touch();
     // Who has SASL to do has yet to say who it is.
     if !tls.protocol.has_sasl() {
         let principal = tls.principal(secured.peer_certificate().as_ref()).map_err(Ended::Tls)?;
-        tracing::debug!(client = %peer.address, %principal, "a TLS connection");
-        peer.authenticate(Arc::new(principal));
+        tracing::debug!(client = %client.address, %principal, "a TLS connection");
+        client.authenticate(Arc::new(principal));
     }
     Ok(())
 }
@@ -180,30 +180,30 @@ async fn greet(core: &Core, peer: &Peer, secured: &Secured) -> Result<(), Ended>
 /// Starts one request after the other, until the connection ends or is to move: then it says where to.
 async fn read_requests(
     core: &Rc<Core>,
-    peer: &Rc<Peer>,
+    client: &Rc<Client>,
     frames: &mut Frames,
     mut queue: mpsc::Sender<InFlight>,
 ) -> Result<CoreId, Ended> {
     loop {
-        let length = match frames.prefix(peer).await? {
-            Some(prefix) => frame_len(prefix, &limits(&core.shared.config, peer))?,
+        let length = match frames.prefix(client).await? {
+            Some(prefix) => frame_len(prefix, &limits(&core.shared.config, client))?,
             None => return Err(Ended::ByClient),
         };
         frames.make_room(length.min(FRAME_ROOM_BYTES));
         // A frame takes memory from the budget only when its beginning is there: a length alone claims nothing.
         frames.buffer_up_to(length.min(READ_BUFFER_BYTES)).await?;
-        let permit = admit(core, peer, length).await;
+        let permit = admit(core, client, length).await;
         frames.make_room(length.min(LARGE_FRAME_BYTES));
         let frame = frames.body(length).await?;
-        peer.frame_began.set(None);
-        peer.touch();
+        client.frame_began.set(None);
+        client.touch();
         if core.shared.is_stopping() {
             // Not taken: the client asks again, elsewhere or later. What was taken before is still answered.
             return Err(Ended::ByClient);
         }
         core.shared.metrics.request_bytes.add(length as u64 + 4);
         let memory = Rc::new(RequestMemory::new(permit));
-        let started = dispatch::start(core, peer, frame, Rc::clone(&memory));
+        let started = dispatch::start(core, client, frame, Rc::clone(&memory));
         let Started { starting, in_order } = started.map_err(Ended::Request)?;
         let answer = match starting {
             Starting::Ordered(answer) => answer,
@@ -215,25 +215,25 @@ async fn read_requests(
         } else {
             (None, None)
         };
-        peer.requests_in_flight.set(peer.requests_in_flight.get() + 1);
+        client.requests_in_flight.set(client.requests_in_flight.get() + 1);
         if queue.send(InFlight { answer, memory, done }).await.is_err() {
             return Err(Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
         }
         if let Some(done) = wait {
-            await_answer(peer, &frames.transport, done).await?;
+            await_answer(client, &frames.transport, done).await?;
         }
-        core.wait_out(peer).await;
-        if let Some(core) = peer.placement.destination() {
+        core.wait_out(client).await;
+        if let Some(core) = client.placement.destination() {
             return Ok(core);
         }
     }
 }
 
 /// Waits until a request is answered. It is given up where its client has left: what it waits for may be far away.
-async fn await_answer(peer: &Peer, transport: &Transport, mut done: oneshot::Receiver<()>) -> Result<(), Ended> {
-    let mut seen = peer.looks.count();
+async fn await_answer(client: &Client, transport: &Transport, mut done: oneshot::Receiver<()>) -> Result<(), Ended> {
+    let mut seen = client.looks.count();
     loop {
-        match future::select(&mut done, pin!(peer.looks.wait(seen))).await {
+        match future::select(&mut done, pin!(client.looks.wait(seen))).await {
             Either::Left((answered, _)) => {
                 return answered.map_err(|_| Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
             }
@@ -244,18 +244,19 @@ async fn await_answer(peer: &Peer, transport: &Transport, mut done: oneshot::Rec
 }
 
 /// Who has not said who it is may say little.
-fn limits(config: &Config, peer: &Peer) -> FrameLimits {
+fn limits(config: &Config, client: &Client) -> FrameLimits {
     let known = config.socket_request_max_bytes;
-    let request_size_max_bytes = if peer.is_stranger() { known.min(config.sasl.receive_size_max_bytes) } else { known };
+    let request_size_max_bytes =
+        if client.is_stranger() { known.min(config.sasl.receive_size_max_bytes) } else { known };
     FrameLimits { request_size_max_bytes }
 }
 
 /// Waits for a frame's memory; a spent budget leaves the rest of it in the socket. Large frames have a budget of their own,
 /// so that a few of them cannot keep everybody else waiting; and so have small ones, which are here already: clients that send the rest
 /// of theirs slowly must not keep others from their heartbeats. The wait is not counted against the client.
-async fn admit(core: &Rc<Core>, peer: &Peer, length: usize) -> Permit {
-    let began = peer.frame_began.take();
-    let budget = if length > READ_BUFFER_BYTES && peer.is_stranger() {
+async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
+    let began = client.frame_began.take();
+    let budget = if length > READ_BUFFER_BYTES && client.is_stranger() {
         // Nobody else waits for one who may never say who it is.
         &core.strangers_memory
     } else if length > LARGE_FRAME_BYTES {
@@ -267,41 +268,41 @@ async fn admit(core: &Rc<Core>, peer: &Peer, length: usize) -> Permit {
     };
     let permit = budget.take(length).await;
     core.wait_for_room().await;
-    peer.frame_began.set(began.map(|_| Instant::now()));
+    client.frame_began.set(began.map(|_| Instant::now()));
     permit
 }
 
 async fn write_answers(
-    peer: Rc<Peer>,
+    client: Rc<Client>,
     transport: Transport,
     mut queued: mpsc::Receiver<InFlight>,
 ) -> std::io::Result<()> {
     while let Some(InFlight { answer, memory, done }) = queued.next().await {
         match answer.await {
             Answer::Send(pieces) => {
-                transport.send_and_tell(pieces, || peer.sending.set(Some(Instant::now()))).await?;
-                peer.sending.set(None);
+                transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
+                client.sending.set(None);
             }
             Answer::Nothing => {}
             Answer::Last(pieces, why) => {
-                transport.send_and_tell(pieces, || peer.sending.set(Some(Instant::now()))).await?;
-                tracing::warn!(client = %peer.address, "closing the connection: {why}");
-                peer.abort.abort();
+                transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
+                tracing::warn!(client = %client.address, "closing the connection: {why}");
+                client.abort.abort();
                 return Ok(());
             }
             Answer::NotYet => {
-                peer.abort.abort();
+                client.abort.abort();
                 return Ok(());
             }
             Answer::Close(why) => {
-                tracing::warn!(client = %peer.address, "closing the connection: {why}");
-                peer.abort.abort();
+                tracing::warn!(client = %client.address, "closing the connection: {why}");
+                client.abort.abort();
                 return Ok(());
             }
         }
         memory.release();
-        peer.touch();
-        peer.requests_in_flight.set(peer.requests_in_flight.get() - 1);
+        client.touch();
+        client.requests_in_flight.set(client.requests_in_flight.get() - 1);
         if let Some(done) = done {
             // The reader may be gone; its answers are sent all the same.
             let _ = done.send(());
@@ -319,9 +320,9 @@ struct Frames {
 
 impl Frames {
     /// The four bytes before a frame; `None` where the client closed between frames.
-    async fn prefix(&mut self, peer: &Peer) -> Result<Option<[u8; 4]>, Ended> {
-        if !self.buffer.is_empty() && peer.frame_began.get().is_none() {
-            peer.frame_began.set(Some(Instant::now()));
+    async fn prefix(&mut self, client: &Client) -> Result<Option<[u8; 4]>, Ended> {
+        if !self.buffer.is_empty() && client.frame_began.get().is_none() {
+            client.frame_began.set(Some(Instant::now()));
         }
         while self.buffer.len() < 4 {
             if self.buffer.is_empty() {
@@ -331,7 +332,7 @@ impl Frames {
             if !self.receive(IDLE_READ_BYTES, false).await? {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(Ended::InRequest) };
             }
-            peer.frame_began.set(Some(Instant::now()));
+            client.frame_began.set(Some(Instant::now()));
         }
         let prefix = self.buffer.split_to(4);
         Ok(prefix.as_ref().try_into().ok())

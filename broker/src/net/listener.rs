@@ -10,7 +10,7 @@ use thalweg_model::quota::connections::Verdict;
 use thalweg_reactor::{Listener, sleep, spawn};
 
 use super::connection::{Arrival, serve};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// How long a port may still be taken at start: after `kill -9` the kernel closes a ring's sockets a moment later than it
 /// reports the process gone.

@@ -28,15 +28,15 @@ use thalweg_reactor::Signal;
 pub(crate) use transport::{Secured, Transport};
 
 use self::placement::Placement;
-use crate::handlers::share_session::Member;
+use crate::cores::Core;
+use crate::handlers::share::session::Member;
 use crate::quota::Pause;
-use crate::reactor::Core;
 use crate::security::sasl::Session;
 
 /// The connections of one core.
 #[derive(Default)]
 pub struct Connections {
-    open: RefCell<HashMap<u64, Rc<Peer>>>,
+    open: RefCell<HashMap<u64, Rc<Client>>>,
     next_id: Cell<u64>,
 }
 
@@ -52,7 +52,7 @@ impl ConnectionName {
 }
 
 /// One client, as handlers and housekeeping see it.
-pub struct Peer {
+pub struct Client {
     pub id: u64,
     pub name: ConnectionName,
     pub address: SocketAddr,
@@ -114,10 +114,10 @@ impl Connections {
         placement: Placement,
         luggage: Luggage,
         abort: AbortHandle,
-    ) -> Rc<Peer> {
+    ) -> Rc<Client> {
         let id = self.next_id.get();
         self.next_id.set(id + 1);
-        let peer = Rc::new(Peer {
+        let client = Rc::new(Client {
             id,
             name: luggage.name.unwrap_or(ConnectionName(placement.here(), id)),
             address,
@@ -136,8 +136,8 @@ impl Connections {
             placement,
             abort,
         });
-        self.open.borrow_mut().insert(id, Rc::clone(&peer));
-        peer
+        self.open.borrow_mut().insert(id, Rc::clone(&client));
+        client
     }
 
     fn close(&self, id: u64) {
@@ -150,44 +150,44 @@ impl Connections {
 
     /// Requests that were read and are not answered yet.
     pub fn requests_in_flight(&self) -> usize {
-        self.open.borrow().values().map(|peer| peer.requests_in_flight.get()).sum()
+        self.open.borrow().values().map(|client| client.requests_in_flight.get()).sum()
     }
 
     /// Closes connections that said nothing for `idle_max`, those that began a frame and never finished it, and those that take nothing of
     /// their answer for `unread_max`.
     pub fn reap(&self, now: Instant, idle_max: Duration, frame_max: Duration, unread_max: Duration) {
-        for peer in self.open.borrow().values() {
-            let idle = peer.requests_in_flight.get() == 0 && now.duration_since(peer.active.get()) > idle_max;
-            let stuck = peer.frame_began.get().is_some_and(|began| now.duration_since(began) > frame_max);
+        for client in self.open.borrow().values() {
+            let idle = client.requests_in_flight.get() == 0 && now.duration_since(client.active.get()) > idle_max;
+            let stuck = client.frame_began.get().is_some_and(|began| now.duration_since(began) > frame_max);
             if stuck {
-                tracing::warn!(client = %peer.address, "closing a connection whose request did not arrive whole within {frame_max:?}");
+                tracing::warn!(client = %client.address, "closing a connection whose request did not arrive whole within {frame_max:?}");
             }
-            let unread = peer.sending.get().is_some_and(|last| now.duration_since(last) > unread_max);
+            let unread = client.sending.get().is_some_and(|last| now.duration_since(last) > unread_max);
             if unread {
-                tracing::warn!(client = %peer.address, "closing a connection that read nothing of its answer for {unread_max:?}");
+                tracing::warn!(client = %client.address, "closing a connection that read nothing of its answer for {unread_max:?}");
             }
-            let undecided = peer.sasl().map_or(Duration::ZERO, |session| session.borrow().undecided_for(now));
+            let undecided = client.sasl().map_or(Duration::ZERO, |session| session.borrow().undecided_for(now));
             if undecided > AUTHENTICATION_TIME_MAX {
-                tracing::warn!(client = %peer.address, "closing a connection that did not authenticate within {AUTHENTICATION_TIME_MAX:?}");
+                tracing::warn!(client = %client.address, "closing a connection that did not authenticate within {AUTHENTICATION_TIME_MAX:?}");
             }
-            if peer.requests_in_flight.get() > 0 && now.duration_since(peer.active.get()) > HANG_UP_NOTICED_AFTER {
-                peer.looks.raise();
+            if client.requests_in_flight.get() > 0 && now.duration_since(client.active.get()) > HANG_UP_NOTICED_AFTER {
+                client.looks.raise();
             }
             if idle || stuck || unread || undecided > AUTHENTICATION_TIME_MAX {
-                peer.abort.abort();
+                client.abort.abort();
             }
         }
     }
 
     /// Closes every connection.
     pub fn close_all(&self) {
-        for peer in self.open.borrow().values() {
-            peer.abort.abort();
+        for client in self.open.borrow().values() {
+            client.abort.abort();
         }
     }
 }
 
-impl Peer {
+impl Client {
     /// A request of this client, one of many like it, concerns these cores.
     pub fn asks(&self, owners: impl Iterator<Item = CoreId>) {
         self.placement.note(owners);

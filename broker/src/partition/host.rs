@@ -3,12 +3,9 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_model::state_memory::Kind;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
-
-use crate::reactor::{Core, PRODUCER_BYTES};
 
 /// See the module.
 pub trait Host {
@@ -24,29 +21,6 @@ pub trait Host {
     fn note_produced(&self, bytes: u64);
     /// Whether one more idempotent producer can be remembered. Says so to operators where it cannot.
     fn has_room_for_producer(&self) -> bool;
-}
-
-impl Host for Core {
-    fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
-        self.propose(group, batch)
-    }
-
-    fn store(&self) -> &Store {
-        &self.store
-    }
-
-    fn verifies_transactions(&self) -> bool {
-        self.live_config.borrow().transaction_partition_verification_enable
-    }
-
-    fn note_produced(&self, bytes: u64) {
-        self.shared.metrics.produced_batches.add(1);
-        self.shared.metrics.produced_bytes.add(bytes);
-    }
-
-    fn has_room_for_producer(&self) -> bool {
-        self.shared.state_memory.check(Kind::Producers, PRODUCER_BYTES).is_ok()
-    }
 }
 
 impl<H: Host> Host for Rc<H> {

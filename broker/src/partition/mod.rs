@@ -211,7 +211,7 @@ impl Partition {
             [] => 0,
             outgoing => majority(outgoing),
         });
-        let allowed = if self.group == crate::controller::GROUP {
+        let allowed = if self.group == GroupId::CONTROLLER {
             // Its entries are applied from memory, so all of them must be there after a start.
             DirectAppends::Never
         } else if members.voters.len() == 2 || !members.voters_outgoing.is_empty() {

@@ -20,7 +20,7 @@ use super::secret::demand;
 use super::serve::{Arrival, serve};
 use super::wire::{Ended, Progress, Wire};
 use super::{Life, secure};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// After a failed accept: out of descriptors, most likely.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

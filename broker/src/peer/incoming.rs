@@ -9,8 +9,8 @@ use thalweg_raft_types::GroupId;
 use super::liveness::{Life, PeerState};
 use super::request::{PeerRequest, PeerResponse};
 use crate::controller::GROUP;
-use crate::handlers::produce_own;
-use crate::reactor::Core;
+use crate::cores::Core;
+use crate::handlers::produce::internal;
 
 /// Who asks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,7 +47,7 @@ impl Core {
                 self.answer_request(&request).await
             }
             PeerRequest::Piece(piece) => self.answer_piece(asker.node, piece).await,
-            PeerRequest::Kafka(request) => produce_own::answer(self, request).await,
+            PeerRequest::Kafka(request) => internal::answer(self, request).await,
         }
     }
 }

@@ -61,7 +61,7 @@ pub use self::request::{CONTENTS, PIECE_MAX_BYTES, PeerRequest, PeerResponse, Pi
 use self::said::Said;
 pub use self::secret::NodeSecrets;
 pub use self::traffic::Traffic;
-use crate::reactor::Shared;
+use crate::cores::Shared;
 
 /// The other nodes, as one core sees them.
 pub struct Peers {

@@ -10,7 +10,7 @@ use thalweg_protocol::NodeId;
 
 use super::handshake::Facts;
 use super::{Event, PeerState};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// A timer may be early by less than this.
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(1);

@@ -19,7 +19,7 @@ use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Why there is no answer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -19,8 +19,8 @@ use super::incoming::Asker;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
 use crate::controller::GROUP;
+use crate::cores::Core;
 use crate::net::{TlsSession, Transport};
-use crate::reactor::Core;
 use crate::settings;
 
 /// Messages of one frame that are acted on before others get their turn.

@@ -15,10 +15,10 @@ use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::set_throttle_time;
 
 use super::Pause;
+use crate::cores::Core;
 use crate::dispatch::{Answer, Context, Pending, Starting};
-use crate::handlers::creation::Refused;
-use crate::net::Peer;
-use crate::reactor::Core;
+use crate::handlers::topics::creation::Refused;
+use crate::net::Client;
 
 /// The longest that a client is told to wait: what fits the field.
 const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
@@ -26,7 +26,7 @@ const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 /// Shared by the request's handler and whoever sends its answer.
 pub struct Meter {
     core: Rc<Core>,
-    peer: Rc<Peer>,
+    client: Rc<Client>,
     api: ApiKey,
     version: i16,
     quotas: Rc<ClientQuotas>,
@@ -56,11 +56,11 @@ impl Meter {
     /// `None` where no quota counts for the client. A produce request counts when it is here: what follows it on the connection
     /// waits, however many are under way.
     pub fn start(context: &Context, api: ApiKey, size_bytes: usize) -> Option<Rc<Self>> {
-        let Context { core, peer, client_id, .. } = context;
-        let quotas = if is_exempt(api) { None } else { peer.quotas(core, client_id.as_ref()) }?;
+        let Context { core, client, client_id, .. } = context;
+        let quotas = if is_exempt(api) { None } else { client.quotas(core, client_id.as_ref()) }?;
         let meter = Self {
             core: Rc::clone(core),
-            peer: Rc::clone(peer),
+            client: Rc::clone(client),
             api,
             version: context.version,
             quotas,
@@ -173,7 +173,7 @@ impl Meter {
 
     fn pause(&self) {
         if let Some((_, until)) = self.throttled.get() {
-            self.peer.pause(Pause { until, generation: self.quotas.generation });
+            self.client.pause(Pause { until, generation: self.quotas.generation });
         }
     }
 

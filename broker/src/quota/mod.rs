@@ -16,9 +16,9 @@ use thalweg_model::quota::find::QuotaTable;
 use thalweg_model::quota::rate::Windows;
 use thalweg_reactor::{Signal, within};
 
+use crate::cores::Core;
 use crate::dispatch::Context;
-use crate::net::Peer;
-use crate::reactor::Core;
+use crate::net::Client;
 
 /// Whether there are quotas, as one core knows it.
 pub struct Quotas {
@@ -65,14 +65,14 @@ pub struct Pause {
 impl Context {
     /// Nothing more is read from the client for this time.
     pub fn pause(&self, time: Duration) {
-        self.peer.pause(Pause { until: Instant::now() + time, generation: self.core.quotas.generation() });
+        self.client.pause(Pause { until: Instant::now() + time, generation: self.core.quotas.generation() });
     }
 }
 
 impl Core {
     /// Waits until a throttled client may go on, or quotas changed.
-    pub async fn wait_out(&self, peer: &Peer) {
-        while let Some(pause) = peer.take_pause() {
+    pub async fn wait_out(&self, client: &Client) {
+        while let Some(pause) = client.take_pause() {
             let left = pause.until.saturating_duration_since(Instant::now());
             if left > Duration::ZERO {
                 within(left, self.quotas.changed.wait(pause.generation)).await;

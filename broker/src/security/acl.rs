@@ -35,7 +35,7 @@ impl Context {
             return Ok(());
         }
         self.core.shared.metrics.requests_denied.add(1);
-        tracing::debug!(principal = %self.peer.principal(), client = %self.peer.address, ?operation, ?resource, name, "denied");
+        tracing::debug!(principal = %self.client.principal(), client = %self.client.address, ?operation, ?resource, name, "denied");
         Err(resource.refusal())
     }
 
@@ -65,14 +65,14 @@ impl Context {
     pub fn rights(&self) -> Rights {
         let Some(authorizer) = &self.core.shared.config.authorizer else { return Rights::default() };
         let rules = self.core.image.borrow().security.acl_index.clone();
-        Rights::new(Arc::clone(authorizer), rules, self.peer.principal(), self.peer.address.ip().to_canonical())
+        Rights::new(Arc::clone(authorizer), rules, self.client.principal(), self.client.address.ip().to_canonical())
     }
 
     /// Without an authorizer, everybody may do everything.
     fn asks_authorizer(&self, ask: impl FnOnce(&Authorizer, &AclIndex, Subject<'_>) -> bool) -> bool {
         let Some(authorizer) = &self.core.shared.config.authorizer else { return true };
-        let principal = self.peer.principal();
-        let who = Subject { principal: &principal, address: self.peer.address.ip().to_canonical() };
+        let principal = self.client.principal();
+        let who = Subject { principal: &principal, address: self.client.address.ip().to_canonical() };
         ask(authorizer, &self.core.image.borrow().security.acl_index, who)
     }
 }

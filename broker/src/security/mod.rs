@@ -2,6 +2,7 @@
 //! ([`thalweg_model::metadata::SecurityImage`]).
 
 pub mod acl;
+mod renewal;
 pub mod sasl;
 pub mod tls;
 pub mod tokens;

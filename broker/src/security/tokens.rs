@@ -6,7 +6,7 @@ use thalweg_model::metadata::{Command, SecurityChange};
 use thalweg_reactor::sleep;
 
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 impl Core {
     /// Removes expired tokens now and then; the controller's leader does it for all.

@@ -46,6 +46,11 @@ number! {
     GroupId
 }
 
+impl GroupId {
+    /// The group that holds the cluster's metadata.
+    pub const CONTROLLER: Self = Self(0);
+}
+
 /// A map by group with a fast hash. The controller assigns the keys, so clients cannot cause collisions.
 pub type GroupMap<T> = rustc_hash::FxHashMap<GroupId, T>;
 

@@ -17,7 +17,6 @@ use crate::types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 mod append;
 mod begin_again;
-mod block_tail;
 mod commit;
 mod compact;
 mod config;
@@ -26,20 +25,12 @@ mod damage;
 mod descriptor;
 mod direct;
 mod disk_state;
-mod entries;
-mod file_names;
-mod files;
 mod flush;
 mod index;
-mod index_cache;
-mod lookup;
 mod members;
 mod offset_map;
-mod piece;
 pub mod producers;
 mod read;
-mod read_cache;
-mod rebuild;
 mod recover;
 mod retention;
 mod scrub;
@@ -49,53 +40,50 @@ mod ship;
 mod state;
 mod tail;
 mod terms;
-mod timestamp;
-mod transaction_index;
 pub(crate) mod transactions;
 
 pub use self::append::AppendError;
 pub use self::commit::LogStartError;
+pub(crate) use self::compact::plan::Cleanable;
 pub use self::compact::{Compacted, CompactionBudget};
+pub(crate) use self::compact::{Pace, Swaps, compact, settle_swaps};
 pub use self::config::LogConfig;
 pub use self::copy::Moving;
-pub use self::descriptor::{LogDescriptor, LogPoint};
-pub use self::direct::DirectAppends;
-pub use self::entries::read_entries;
-pub use self::flush::{FlushMode, flush};
-// Public for the microbenchmarks alone: readers come to them through `read` and `lookup_timestamp`, and then the disk.
-#[doc(hidden)]
-pub use self::lookup::{offset_before as index_lookup_by_timestamp, position_before as index_lookup_by_offset};
-pub use self::producers::ProducerState;
-pub use self::read::{MemoryRead, ReadResult, read};
-pub use self::retention::enforce_retention;
-pub use self::shared::CoreLimits;
-pub use self::ship::{Delivery, Shipment, ShippedFile, Unloading};
-pub use self::terms::TermStart;
-pub use self::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
-pub use self::transaction_index::aborted_transactions;
-pub use self::transactions::AbortedTransaction;
-pub use self::transactions::control::Control;
-
-pub(crate) use self::compact::plan::Cleanable;
-pub(crate) use self::compact::{Pace, Swaps, compact, settle_swaps};
 pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
+pub use self::descriptor::{LogDescriptor, LogPoint};
+pub use self::direct::DirectAppends;
 pub(crate) use self::direct::{Direct, Held, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
+pub use self::flush::{FlushMode, flush};
 pub(crate) use self::flush::{sync_files, write_committed_so_far};
+// Public for the microbenchmarks alone: readers come to them through `read` and `lookup_timestamp`, and then the disk.
+#[doc(hidden)]
+pub use self::index::lookup::offset_before as index_lookup_by_timestamp;
+pub use self::index::lookup::position_before as index_lookup_by_offset;
 pub(crate) use self::members::Members;
 pub(crate) use self::offset_map::{OffsetMap, RaftOnly};
+pub use self::producers::ProducerState;
+pub use self::read::entries::read_entries;
+pub use self::read::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
+pub use self::read::{MemoryRead, ReadResult, read};
+pub use self::retention::enforce_retention;
 pub(crate) use self::scrub::Scrub;
 pub(crate) use self::segment::{
     Active, Content, FileKind, SNAPSHOT_SUFFIX, Segment, cleaned_path, file_name, file_path, parse_file_name,
 };
+pub use self::shared::CoreLimits;
 pub(crate) use self::shared::CoreShared;
+pub use self::ship::{Delivery, Shipment, ShippedFile, Unloading};
 pub(crate) use self::ship::{encode_installed, pack};
 pub(crate) use self::state::STATE_VERSION;
-pub(crate) use self::terms::Terms;
-
 use self::tail::Tail;
+pub use self::terms::TermStart;
+pub(crate) use self::terms::Terms;
+pub use self::transactions::AbortedTransaction;
 use self::transactions::Transactions;
+pub use self::transactions::control::Control;
+pub use self::transactions::lookup::aborted_transactions;
 
 /// A log is shared by the partition, the flusher and readers of its core; nobody holds a borrow across an `.await`.
 pub type LogRef = Rc<RefCell<PartitionLog>>;

@@ -2,7 +2,7 @@
 
 use thalweg_protocol::KafkaOffset;
 
-use super::piece::Scan;
+use super::read::piece::Scan;
 use super::{LogRef, PartitionLog};
 use crate::error::StorageError;
 

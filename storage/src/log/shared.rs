@@ -7,9 +7,9 @@ use std::rc::Rc;
 use thalweg_protocol::TimestampMs;
 
 use super::damage::Damages;
-use super::files::FileCache;
-use super::index_cache::IndexCache;
-use super::read_cache::ReadCache;
+use super::index::cache::IndexCache;
+use super::read::cache::ReadCache;
+use super::segment::files::FileCache;
 use crate::error::StorageError;
 use crate::event::Signal;
 use crate::io::Disk;

@@ -5,12 +5,14 @@ use std::rc::Rc;
 use bytes::{BufMut as _, BytesMut};
 use thalweg_protocol::{KafkaOffset, ProducerId, TimestampMs};
 
-use super::block_tail::BlockTail;
+use super::segment::block_tail::BlockTail;
 use super::segment::{Identity, Rewritten};
 use super::shared::CoreShared;
 use super::transactions::Transactions;
-use super::{Active, Content, LogConfig, LogDescriptor, LogPoint, PartitionLog, ProducerState, RaftOnly, Segment};
-use super::{Members, OffsetMap, TermStart, Terms};
+use super::{
+    Active, Content, LogConfig, LogDescriptor, LogPoint, Members, OffsetMap, PartitionLog, ProducerState, RaftOnly,
+    Segment, TermStart, Terms,
+};
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use crate::wal::BatchReference;

@@ -11,12 +11,12 @@ use thalweg_protocol::{StrBytes, TimestampMs};
 use super::ErrorCode;
 use super::append::{Change, Completion};
 use super::caller::Caller;
+use super::classic::member::Member;
+use super::classic::state::GroupState;
 use super::classic::{CONSUMER_PROTOCOL_TYPE, Group};
 use super::consumer::Kind;
 use super::effect::{Effect, Response};
-use super::member::Member;
 use super::shard::GroupShard;
-use super::state::GroupState;
 
 /// Kafka's names of the types of groups.
 const CLASSIC_TYPE: &str = "classic";

@@ -7,23 +7,23 @@ use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
 use super::caller::ReplyToken;
+use super::classic::member::Member;
+use super::classic::static_member::Replaced;
+use super::classic::sync::Assigned;
 use super::classic::{CommittedOffset, Group};
 use super::consumer::{ConsumerRecord, Kind};
 use super::context::GroupConfig;
 use super::effect::{AppendToken, Effect, Errand, Response};
-use super::fetch::ParkedFetch;
-use super::member::Member;
+use super::offsets::fetch::ParkedFetch;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::shard::GroupShard;
-use super::static_member::Replaced;
 use super::streams::StreamsRecord;
-use super::sync::Assigned;
 use super::{ErrorCode, batch};
 use crate::{Guard, append_error};
 
 /// One record of a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// An offset, or its removal.
     Offset { key: OffsetKey, value: Option<CommittedOffset> },
     /// An offset that waits for the end of its transaction.
@@ -44,7 +44,7 @@ pub(super) enum Change {
 
 impl Change {
     /// The metadata record of `group`, with the assignments it is to have.
-    pub(super) fn group_metadata(group: &Group, assignment: &dyn Fn(&Member) -> Option<Bytes>) -> Self {
+    pub(crate) fn group_metadata(group: &Group, assignment: &dyn Fn(&Member) -> Option<Bytes>) -> Self {
         let protocol = group.protocol_name.as_deref().unwrap_or_default();
         let member = |member: &Member| MemberRecord {
             id: member.id.clone(),
@@ -82,15 +82,15 @@ impl Change {
 
 /// The transaction that a write is part of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Transaction {
-    pub(super) producer: ProducerId,
-    pub(super) epoch: ProducerEpoch,
-    pub(super) guard: Option<Guard>,
+pub(crate) struct Transaction {
+    pub(crate) producer: ProducerId,
+    pub(crate) epoch: ProducerEpoch,
+    pub(crate) guard: Option<Guard>,
 }
 
 /// What is to be done when a write is done.
 #[derive(Debug)]
-pub(super) enum Completion {
+pub(crate) enum Completion {
     Nothing,
     Reply(ReplyToken, Response),
     Assignment(Box<Assigned>),
@@ -99,7 +99,7 @@ pub(super) enum Completion {
 
 /// One write under way.
 #[derive(Debug)]
-pub(super) struct PendingAppend {
+pub(crate) struct PendingAppend {
     changes: Vec<Change>,
     completion: Completion,
     /// Fetches that want to see this write's offsets (`require_stable`).
@@ -109,7 +109,7 @@ pub(super) struct PendingAppend {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Appends {
+pub(crate) struct Appends {
     token_next: u64,
     pending: BTreeMap<AppendToken, PendingAppend>,
     /// Could not even be tried.
@@ -119,7 +119,7 @@ pub(super) struct Appends {
 impl Appends {
     /// Begins a write of all `changes` in one batch. Without an effect it was refused, and `completion` follows with
     /// the error when the event's handling ends.
-    pub(super) fn open(
+    pub(crate) fn open(
         &mut self,
         changes: Vec<Change>,
         completion: Completion,
@@ -130,7 +130,7 @@ impl Appends {
     }
 
     /// The same for a write within a transaction.
-    pub(super) fn open_for(
+    pub(crate) fn open_for(
         &mut self,
         transaction: Option<Transaction>,
         mut changes: Vec<Change>,
@@ -166,14 +166,14 @@ impl Appends {
     }
 
     /// Begins to write the marker of a transaction.
-    pub(super) fn open_end(&mut self, end: EndRequest, commit: bool, completion: Completion) -> Effect {
+    pub(crate) fn open_end(&mut self, end: EndRequest, commit: bool, completion: Completion) -> Effect {
         let changes = vec![Change::TransactionEnd { producer: end.producer, commit }];
         let token = self.begin(PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() });
         Effect::Errand(Errand::End { token, end, commit })
     }
 
     /// Parks a fetch behind the newest write, which is done after all others. Gives it back if there is none.
-    pub(super) fn park_fetch(&mut self, fetch: ParkedFetch) -> Option<ParkedFetch> {
+    pub(crate) fn park_fetch(&mut self, fetch: ParkedFetch) -> Option<ParkedFetch> {
         match self.pending.last_entry() {
             Some(mut entry) => {
                 entry.get_mut().fetches.push(fetch);
@@ -184,7 +184,7 @@ impl Appends {
     }
 
     /// Parks an answer behind the newest write. Gives it back if there is none.
-    pub(super) fn park_reply(&mut self, token: ReplyToken, response: Response) -> Option<(ReplyToken, Response)> {
+    pub(crate) fn park_reply(&mut self, token: ReplyToken, response: Response) -> Option<(ReplyToken, Response)> {
         match self.pending.last_entry() {
             Some(mut entry) => {
                 entry.get_mut().replies.push((token, response));
@@ -226,14 +226,14 @@ impl GroupShard {
     }
 
     /// Ends the writes that were refused while the event was handled.
-    pub(super) fn complete_refused(&mut self) {
+    pub(crate) fn complete_refused(&mut self) {
         while let Some((pending, error)) = self.cx.appends.refused.pop() {
             self.complete(pending, Err(append_error(error)));
         }
     }
 
     /// Fails all that is under way: the partition is another node's now.
-    pub(super) fn fail_appends(&mut self, error: ErrorCode) {
+    pub(crate) fn fail_appends(&mut self, error: ErrorCode) {
         for (_, pending) in std::mem::take(&mut self.cx.appends.pending) {
             self.complete(pending, Err(error));
         }

@@ -9,7 +9,7 @@ use super::{ErrorCode, record_codec};
 use crate::batch;
 
 /// See [`batch::build`]. `producer` is whose transaction the records are part of.
-pub(super) fn build(
+pub(crate) fn build(
     producer: Option<(ProducerId, ProducerEpoch)>,
     records: impl Iterator<Item = Record>,
     size_max_bytes: usize,

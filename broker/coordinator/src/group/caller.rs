@@ -3,8 +3,8 @@
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 
-pub(super) use super::ReplyToken;
-pub(super) use crate::codec::own;
+pub(crate) use super::ReplyToken;
+pub(crate) use crate::codec::own;
 
 /// The origin of a request.
 #[derive(Clone, Debug)]

@@ -70,12 +70,12 @@ impl Default for GroupConfig {
 }
 
 impl GroupConfig {
-    pub(super) fn members_max(&self) -> usize {
+    pub(crate) fn members_max(&self) -> usize {
         self.group_size_max.min(GROUP_MEMBERS_MAX)
     }
 
     /// Kafka compares the number of UTF-16 units; the record format has its own limit in bytes.
-    pub(super) fn metadata_too_large(&self, metadata: &str) -> bool {
+    pub(crate) fn metadata_too_large(&self, metadata: &str) -> bool {
         metadata.len() > STRING_LENGTH_MAX
             || (metadata.len() > self.offset_metadata_size_max_bytes
                 && metadata.encode_utf16().count() > self.offset_metadata_size_max_bytes)
@@ -84,26 +84,26 @@ impl GroupConfig {
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Context {
-    pub(super) config: GroupConfig,
+pub(crate) struct Context {
+    pub(crate) config: GroupConfig,
     /// The time of the event that is being handled.
-    pub(super) now: TimestampMs,
+    pub(crate) now: TimestampMs,
     /// By how much the host's clock is ahead of that, see [`Self::date`].
-    pub(super) date_ahead_ms: i64,
-    pub(super) timers: Timers,
-    pub(super) appends: Appends,
-    pub(super) member_ids: MemberIds,
+    pub(crate) date_ahead_ms: i64,
+    pub(crate) timers: Timers,
+    pub(crate) appends: Appends,
+    pub(crate) member_ids: MemberIds,
     /// The topics, as the core knows them.
-    pub(super) cluster: Cluster,
+    pub(crate) cluster: Cluster,
     /// Everything that groups hold counts there.
-    pub(super) memory: Arc<StateMemory>,
+    pub(crate) memory: Arc<StateMemory>,
     /// What this event brought that groups may hold from now on.
-    pub(super) added_bytes: usize,
+    pub(crate) added_bytes: usize,
     effects: Vec<Effect>,
 }
 
 impl Context {
-    pub(super) fn new(config: GroupConfig, seed: u64) -> Self {
+    pub(crate) fn new(config: GroupConfig, seed: u64) -> Self {
         Self {
             config,
             now: TimestampMs(0),
@@ -118,12 +118,12 @@ impl Context {
         }
     }
 
-    pub(super) fn reply(&mut self, token: ReplyToken, response: Response) {
+    pub(crate) fn reply(&mut self, token: ReplyToken, response: Response) {
         self.effects.push(Effect::Reply { token, response: Box::new(response) });
     }
 
     /// The same once everything that is being written now is durable; if that fails, so does the answer.
-    pub(super) fn reply_behind_appends(&mut self, token: ReplyToken, response: Response) {
+    pub(crate) fn reply_behind_appends(&mut self, token: ReplyToken, response: Response) {
         if let Some((token, response)) = self.appends.park_reply(token, response) {
             self.reply(token, response);
         }
@@ -131,7 +131,7 @@ impl Context {
 
     /// Writes `change`; see [`Appends::open`].
     /// Whether it was taken: what is too large is refused at once.
-    pub(super) fn append(&mut self, changes: Vec<super::append::Change>, completion: Completion) -> bool {
+    pub(crate) fn append(&mut self, changes: Vec<super::append::Change>, completion: Completion) -> bool {
         let effect = self.appends.open(changes, completion, &self.config, self.date());
         if let Some(Effect::Append { batch, .. }) = &effect {
             self.added_bytes += batch.len();
@@ -142,7 +142,7 @@ impl Context {
     }
 
     /// The same within a transaction.
-    pub(super) fn append_in_transaction(
+    pub(crate) fn append_in_transaction(
         &mut self,
         changes: Vec<super::append::Change>,
         transaction: super::append::Transaction,
@@ -153,22 +153,22 @@ impl Context {
     }
 
     /// Writes the marker of a transaction.
-    pub(super) fn append_end(&mut self, end: EndRequest, commit: bool, completion: Completion) {
+    pub(crate) fn append_end(&mut self, end: EndRequest, commit: bool, completion: Completion) {
         let effect = self.appends.open_end(end, commit, completion);
         self.effects.push(effect);
     }
 
     /// The date, for what is kept for days: while timers must not jump when somebody sets the host's clock, offsets are to expire by what that
     /// says.
-    pub(super) fn date(&self) -> TimestampMs {
+    pub(crate) fn date(&self) -> TimestampMs {
         TimestampMs(self.now.0.saturating_add(self.date_ahead_ms))
     }
 
-    pub(super) fn after(&self, delay_ms: i32) -> TimestampMs {
+    pub(crate) fn after(&self, delay_ms: i32) -> TimestampMs {
         TimestampMs(self.now.0.saturating_add(i64::from(delay_ms.max(0))))
     }
 
-    pub(super) fn take_effects(&mut self) -> Vec<Effect> {
+    pub(crate) fn take_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
     }
 }

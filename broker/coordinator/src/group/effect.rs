@@ -11,7 +11,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::transaction::EndRequest;
 use uuid::Uuid;
 
-pub(super) use super::AppendToken;
+pub(crate) use super::AppendToken;
 use super::ErrorCode;
 use super::streams::MissingTopic;
 use crate::Guard;
@@ -78,7 +78,7 @@ pub struct ShareBeat {
 
 impl ShareBeat {
     /// Nothing but the answer.
-    pub(super) fn answer(response: ShareGroupHeartbeatResponse) -> Response {
+    pub(crate) fn answer(response: ShareGroupHeartbeatResponse) -> Response {
         Response::ShareHeartbeat(Box::new(Self { response, begins: Vec::new() }))
     }
 }
@@ -94,7 +94,7 @@ pub struct StreamsBeat {
 
 impl Response {
     /// The same answer, had its records not been written: what seemed to succeed did not.
-    pub(super) fn failed(mut self, error: ErrorCode) -> Self {
+    pub(crate) fn failed(mut self, error: ErrorCode) -> Self {
         let code = error.code();
         match &mut self {
             Self::JoinGroup(response) => response.error_code = code,

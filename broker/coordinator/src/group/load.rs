@@ -5,14 +5,14 @@ use thalweg_protocol::records::{self, ControlRecord, Marker};
 use thalweg_protocol::{ProducerId, TimestampMs};
 
 use super::caller::own;
+use super::classic::member::{Member, Protocol};
+use super::classic::state::GroupState;
 use super::classic::{CommittedOffset, Group};
 use super::effect::Effect;
 use super::limits::LOAD_BATCH_SIZE_MAX_BYTES;
-use super::member::{Member, Protocol};
-use super::pending::LogOrder;
+use super::offsets::pending::LogOrder;
 use super::record::{GroupRecord, MemberRecord, Record};
 use super::shard::GroupShard;
-use super::state::GroupState;
 use super::{ErrorCode, record_codec};
 use crate::Phase;
 use crate::load::{LoadError, LogOf};

@@ -7,22 +7,22 @@ use super::limits::MEMBER_ID_PREFIX_LENGTH_MAX;
 
 /// Hands out member ids of Kafka's form, `<client id or instance id>-<UUID>`.
 #[derive(Debug)]
-pub(super) struct MemberIds {
+pub(crate) struct MemberIds {
     state: u64,
 }
 
 impl MemberIds {
     /// The seed must come from a good random source: two shards, or one before and after a restart, must not repeat ids.
-    pub(super) const fn new(seed: u64) -> Self {
+    pub(crate) const fn new(seed: u64) -> Self {
         Self { state: seed }
     }
 
-    pub(super) fn next(&mut self, prefix: &str) -> StrBytes {
+    pub(crate) fn next(&mut self, prefix: &str) -> StrBytes {
         StrBytes::from_string(format!("{}-{}", shortened(prefix), self.draw_uuid()))
     }
 
     /// An id without a prefix, as members of consumer groups have.
-    pub(super) fn bare(&mut self) -> StrBytes {
+    pub(crate) fn bare(&mut self) -> StrBytes {
         StrBytes::from_string(self.draw_uuid().to_string())
     }
 

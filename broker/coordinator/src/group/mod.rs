@@ -21,38 +21,22 @@ mod append;
 mod batch;
 mod caller;
 mod classic;
-mod commit;
 mod consumer;
 mod context;
 mod driven;
 mod effect;
-mod expiry;
-mod fetch;
-mod heartbeat;
-mod join;
-mod leave;
 mod limits;
 mod load;
-mod member;
 mod member_id;
-mod offset_delete;
 mod offsets;
-mod pending;
-mod rebalance;
 mod record;
 mod record_codec;
-mod reply;
 mod shard;
 mod share;
-mod state;
-mod static_member;
 mod streams;
-mod subscription;
-mod sync;
 #[cfg(test)]
 mod tests;
 mod timers;
-mod txn_commit;
 mod weight;
 pub mod wire;
 
@@ -62,8 +46,11 @@ pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat};
 pub use shard::GroupShard;
 pub use share::ShareConfig;
-pub use state::GroupState;
 pub use streams::{MissingTopic, StatusCode, StreamsConfig};
 pub use thalweg_protocol::error::ErrorCode;
 
+pub use self::classic::state::GroupState;
 pub use super::effect::{AppendToken, ReplyToken};
+
+/// Where groups and their offsets live.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -10,40 +10,40 @@ use super::streams::StreamsRecord;
 
 /// What an offset is of.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct OffsetKey {
-    pub(super) group: StrBytes,
-    pub(super) topic: StrBytes,
-    pub(super) partition: i32,
+pub(crate) struct OffsetKey {
+    pub(crate) group: StrBytes,
+    pub(crate) topic: StrBytes,
+    pub(crate) partition: i32,
 }
 
 /// Kafka's `GroupMetadataValue`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct GroupRecord {
-    pub(super) protocol_type: StrBytes,
-    pub(super) generation: i32,
-    pub(super) protocol: Option<StrBytes>,
-    pub(super) leader: Option<StrBytes>,
+pub(crate) struct GroupRecord {
+    pub(crate) protocol_type: StrBytes,
+    pub(crate) generation: i32,
+    pub(crate) protocol: Option<StrBytes>,
+    pub(crate) leader: Option<StrBytes>,
     /// Absent before version 2.
-    pub(super) state_since: Option<TimestampMs>,
-    pub(super) members: Vec<MemberRecord>,
+    pub(crate) state_since: Option<TimestampMs>,
+    pub(crate) members: Vec<MemberRecord>,
 }
 
 /// Kafka's `GroupMetadataValue.MemberMetadata`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct MemberRecord {
-    pub(super) id: StrBytes,
-    pub(super) instance_id: Option<StrBytes>,
-    pub(super) client_id: StrBytes,
-    pub(super) client_host: StrBytes,
-    pub(super) rebalance_timeout_ms: i32,
-    pub(super) session_timeout_ms: i32,
-    pub(super) subscription: Bytes,
-    pub(super) assignment: Bytes,
+pub(crate) struct MemberRecord {
+    pub(crate) id: StrBytes,
+    pub(crate) instance_id: Option<StrBytes>,
+    pub(crate) client_id: StrBytes,
+    pub(crate) client_host: StrBytes,
+    pub(crate) rebalance_timeout_ms: i32,
+    pub(crate) session_timeout_ms: i32,
+    pub(crate) subscription: Bytes,
+    pub(crate) assignment: Bytes,
 }
 
 /// One record: a key, and a value or a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Record {
+pub(crate) enum Record {
     Offset(OffsetKey, Option<CommittedOffset>),
     Group(StrBytes, Option<GroupRecord>),
     /// Of a consumer group (KIP-848) or a share group (KIP-932).

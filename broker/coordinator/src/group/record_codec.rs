@@ -11,10 +11,10 @@ use uuid::Uuid;
 
 use super::classic::CommittedOffset;
 use super::consumer::{self, Kind};
-use super::pending::LogOrder;
+use super::offsets::pending::LogOrder;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::{share, streams};
-pub(super) use crate::codec::CodecError;
+pub(crate) use crate::codec::CodecError;
 use crate::codec::{
     bytes, compact, int32, int64, nullable, put_bytes, put_compact, put_length, put_nullable, put_string, put_varint,
     tagged, text,
@@ -30,7 +30,7 @@ const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_VALUE_VERSION: i16 = 3;
 
 /// Key and value of `record`.
-pub(super) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecError> {
+pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecError> {
     let mut key = BytesMut::new();
     match record {
         Record::Offset(of, value) => {
@@ -105,7 +105,7 @@ fn encode_group(group: &GroupRecord) -> Result<Bytes, CodecError> {
 }
 
 /// The record with this key and value (`None`: a tombstone).
-pub(super) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
+pub(crate) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
     let version = key.try_get_i16().map_err(|_| CodecError::Cut("key"))?;
     match version {
         0..=OFFSET_KEY_VERSION_MAX => {

@@ -10,29 +10,29 @@ use thalweg_protocol::{StrBytes, TimestampMs};
 use super::ErrorCode;
 use super::caller::own;
 use super::classic::Group;
+use super::classic::state::GroupState;
 use super::consumer::Cluster;
 use super::context::{Context, GroupConfig};
 use super::effect::Effect;
 use super::limits::STRING_LENGTH_MAX;
-use super::pending::{GroupsOfTransactions, LogOrder};
-use super::state::GroupState;
+use super::offsets::pending::{GroupsOfTransactions, LogOrder};
 use super::timers::{GroupTimer, TimerKey};
 use crate::Phase;
 
 /// See the [module](super). Owned by the core that owns the partition.
 #[derive(Debug)]
 pub struct GroupShard {
-    pub(super) phase: Phase,
-    pub(super) groups: IndexMap<StrBytes, Group>,
-    pub(super) cx: Context,
+    pub(crate) phase: Phase,
+    pub(crate) groups: IndexMap<StrBytes, Group>,
+    pub(crate) cx: Context,
     /// Groups for which open transactions have committed offsets.
-    pub(super) transactions: GroupsOfTransactions,
+    pub(crate) transactions: GroupsOfTransactions,
     /// Of the last change that became durable.
     order: LogOrder,
     /// When expired offsets are looked for next.
-    pub(super) expiry_at: Option<TimestampMs>,
+    pub(crate) expiry_at: Option<TimestampMs>,
     /// How many groups of this round are still to be looked at, once it has begun.
-    pub(super) expiry_left: Option<usize>,
+    pub(crate) expiry_left: Option<usize>,
 }
 
 impl GroupShard {
@@ -123,40 +123,40 @@ impl GroupShard {
         self.cx.date_ahead_ms = ahead_ms;
     }
 
-    pub(super) fn begin(&mut self, now: TimestampMs) {
+    pub(crate) fn begin(&mut self, now: TimestampMs) {
         self.cx.now = now;
         self.cx.added_bytes = 0;
     }
 
     /// Ends the handling of an event.
-    pub(super) fn finish(&mut self) -> Vec<Effect> {
+    pub(crate) fn finish(&mut self) -> Vec<Effect> {
         self.complete_refused();
         self.cx.take_effects()
     }
 
     /// What Kafka checks before anything else of a request that is about members.
-    pub(super) fn check_group_id(&self, id: &str) -> Result<(), ErrorCode> {
+    pub(crate) fn check_group_id(&self, id: &str) -> Result<(), ErrorCode> {
         if id.is_empty() || id.len() > STRING_LENGTH_MAX { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
     }
 
-    pub(super) fn check_serving(&self) -> Result<(), ErrorCode> {
+    pub(crate) fn check_serving(&self) -> Result<(), ErrorCode> {
         self.phase.check_serving()
     }
 
-    pub(super) fn group(&self, id: &str) -> Option<&Group> {
+    pub(crate) fn group(&self, id: &str) -> Option<&Group> {
         self.groups.get(id.as_bytes())
     }
 
-    pub(super) fn group_and_context(&mut self, id: &str) -> (Option<&mut Group>, &mut Context) {
+    pub(crate) fn group_and_context(&mut self, id: &str) -> (Option<&mut Group>, &mut Context) {
         (self.groups.get_mut(id.as_bytes()), &mut self.cx)
     }
 
-    pub(super) fn create_group(&mut self, id: &str) -> &mut Group {
+    pub(crate) fn create_group(&mut self, id: &str) -> &mut Group {
         let now = self.cx.date();
         self.groups.entry(own(id)).or_insert_with_key(|id| Group::new(id.clone(), now))
     }
 
-    pub(super) fn forget_group(&mut self, id: &str) {
+    pub(crate) fn forget_group(&mut self, id: &str) {
         let Some(group) = self.groups.swap_remove(id.as_bytes()) else { return };
         for member in &group.pending_joins {
             group.cancel_session(member, &mut self.cx);
@@ -165,7 +165,7 @@ impl GroupShard {
 
     /// The group's tombstone is durable. Offsets have tombstones of their own: those that have none live on in a group
     /// without members.
-    pub(super) fn group_gone(&mut self, id: &str) {
+    pub(crate) fn group_gone(&mut self, id: &str) {
         let Some(group) = self.group(id) else { return };
         let id = group.id.clone();
         let Some(group) = self.groups.get_mut(&id) else { return };
@@ -187,18 +187,18 @@ impl GroupShard {
     }
 
     /// The place of a change that is reported now, behind all that were before.
-    pub(super) fn next_order(&mut self) -> LogOrder {
+    pub(crate) fn next_order(&mut self) -> LogOrder {
         self.order = LogOrder(self.order.0 + 1);
         self.order
     }
 
     /// The record at this place was replayed.
-    pub(super) fn note_order(&mut self, order: LogOrder) {
+    pub(crate) fn note_order(&mut self, order: LogOrder) {
         self.order = self.order.max(order);
     }
 
     /// Its removal could not be written.
-    pub(super) fn revive_group(&mut self, id: &str) {
+    pub(crate) fn revive_group(&mut self, id: &str) {
         if let Some(group) = self.groups.get_mut(id.as_bytes()).filter(|group| group.is(GroupState::Dead)) {
             let since = group.state_since;
             group.restore_state(GroupState::Empty, since);

@@ -7,7 +7,7 @@ use thalweg_protocol::{StrBytes, TimestampMs};
 
 /// What a deadline of a group is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) enum GroupTimer {
+pub(crate) enum GroupTimer {
     /// The time to (re)join is over.
     Join,
     /// The time to fetch the new assignment is over.
@@ -25,20 +25,20 @@ pub(super) enum GroupTimer {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct TimerKey {
-    pub(super) group: StrBytes,
-    pub(super) timer: GroupTimer,
+pub(crate) struct TimerKey {
+    pub(crate) group: StrBytes,
+    pub(crate) timer: GroupTimer,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Timers {
+pub(crate) struct Timers {
     queue: BTreeSet<(TimestampMs, TimerKey)>,
     deadlines: IndexMap<TimerKey, TimestampMs>,
 }
 
 impl Timers {
     /// Sets the deadline of `key`; an earlier one of the same key is replaced.
-    pub(super) fn schedule(&mut self, key: TimerKey, at: TimestampMs) {
+    pub(crate) fn schedule(&mut self, key: TimerKey, at: TimestampMs) {
         if let Some(previous) = self.deadlines.insert(key.clone(), at) {
             self.queue.remove(&(previous, key.clone()));
         }
@@ -47,28 +47,28 @@ impl Timers {
     }
 
     /// The same, but an earlier deadline of the same key stands.
-    pub(super) fn schedule_unless(&mut self, key: TimerKey, at: TimestampMs) {
+    pub(crate) fn schedule_unless(&mut self, key: TimerKey, at: TimestampMs) {
         if !self.deadlines.contains_key(&key) {
             self.schedule(key, at);
         }
     }
 
-    pub(super) fn cancel(&mut self, key: &TimerKey) {
+    pub(crate) fn cancel(&mut self, key: &TimerKey) {
         if let Some(at) = self.deadlines.swap_remove(key) {
             self.queue.remove(&(at, key.clone()));
         }
     }
 
-    pub(super) fn is_set(&self, key: &TimerKey) -> bool {
+    pub(crate) fn is_set(&self, key: &TimerKey) -> bool {
         self.deadlines.contains_key(key)
     }
 
-    pub(super) fn next(&self) -> Option<TimestampMs> {
+    pub(crate) fn next(&self) -> Option<TimestampMs> {
         self.queue.first().map(|(at, _)| *at)
     }
 
     /// Takes the earliest timer whose deadline has come.
-    pub(super) fn pop_due(&mut self, now: TimestampMs) -> Option<TimerKey> {
+    pub(crate) fn pop_due(&mut self, now: TimestampMs) -> Option<TimerKey> {
         if self.next()? > now {
             return None;
         }
@@ -77,7 +77,7 @@ impl Timers {
         Some(key)
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.queue.clear();
         self.deadlines.clear();
     }

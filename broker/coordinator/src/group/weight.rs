@@ -10,8 +10,8 @@ use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
 
 use super::ErrorCode;
 use super::classic::Group;
-use super::join::Joining;
-use super::member::{Member, Protocol};
+use super::classic::join::Joining;
+use super::classic::member::{Member, Protocol};
 use super::offsets::Offsets;
 use super::shard::GroupShard;
 
@@ -32,18 +32,14 @@ const CHANGED_PART: usize = 8;
 
 /// What was counted in a walk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct Size {
-    pub(in crate::group) bytes: usize,
+pub(crate) struct Size {
+    pub(crate) bytes: usize,
     /// How many things were looked at.
-    pub(in crate::group) parts: usize,
+    pub(crate) parts: usize,
 }
 
 /// Partitions in somebody's assignment, by topic, or tasks by the part of the application that they belong to.
-pub(in crate::group) fn size_of_assigned<K>(
-    assigned: &BTreeMap<K, BTreeSet<i32>>,
-    set_bytes: usize,
-    entry_bytes: usize,
-) -> Size {
+pub(crate) fn size_of_assigned<K>(assigned: &BTreeMap<K, BTreeSet<i32>>, set_bytes: usize, entry_bytes: usize) -> Size {
     let count: usize = assigned.values().map(BTreeSet::len).sum();
     Size { bytes: set_bytes * assigned.len() + entry_bytes * count, parts: assigned.len() + count }
 }
@@ -64,7 +60,7 @@ impl std::iter::Sum for Size {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Weight {
+pub(crate) struct Weight {
     held: Held,
     /// Of the members, at the last walk.
     members: Size,
@@ -81,7 +77,7 @@ impl Weight {
 
 impl Group {
     /// Counts the group after an event that brought so many bytes.
-    pub(super) fn weigh(&mut self, added_bytes: usize, memory: &Arc<StateMemory>) {
+    pub(crate) fn weigh(&mut self, added_bytes: usize, memory: &Arc<StateMemory>) {
         self.weight.changes += 1;
         self.weight.added_bytes += added_bytes;
         if self.weight.is_due() {
@@ -121,13 +117,13 @@ fn size_of_member(member: &Member) -> usize {
         + member.assignment.len()
 }
 
-pub(in crate::group) fn size_of_protocols(protocols: &[Protocol]) -> usize {
+pub(crate) fn size_of_protocols(protocols: &[Protocol]) -> usize {
     protocols.iter().map(|protocol| size_of::<Protocol>() + protocol.name.len() + protocol.metadata.len()).sum()
 }
 
 impl GroupShard {
     /// After an event: drops a group that holds nothing, and counts what another one holds.
-    pub(super) fn take_stock(&mut self, id: &str) {
+    pub(crate) fn take_stock(&mut self, id: &str) {
         let added_bytes = std::mem::take(&mut self.cx.added_bytes);
         let (Some(group), cx) = self.group_and_context(id) else { return };
         if group.is_vacant() {
@@ -139,13 +135,13 @@ impl GroupShard {
 
     /// Whether a group may take so much more. Where it may not for its own size, its members are told so and give up; where others have
     /// taken everything, and it wants no more than its part, they come again.
-    pub(in crate::group) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
+    pub(crate) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
         let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.held.bytes());
         self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
     }
 
     /// The same for a member who joins with the classic protocol; one that is known may come back however full it is.
-    pub(super) fn check_memory_to_join(&self, id: &str, joining: &Joining) -> Result<(), ErrorCode> {
+    pub(crate) fn check_memory_to_join(&self, id: &str, joining: &Joining) -> Result<(), ErrorCode> {
         let names =
             [&joining.member_id, &joining.client_id, &joining.client_host].into_iter().chain(&joining.instance_id);
         let wanted_bytes =
@@ -171,7 +167,7 @@ impl super::context::Context {
     }
 
     /// Whether a group may keep an offset. One that takes the place of another always may, unless it says more.
-    pub(super) fn check_memory_for_offset(
+    pub(crate) fn check_memory_for_offset(
         &self,
         group: &Group,
         topic: &str,

@@ -29,7 +29,7 @@ const FETCH_SEVERAL_VERSION: i16 = 8;
 const FETCH_ERROR_VERSION: i16 = 2;
 
 /// Who is to leave.
-pub(super) fn leaving_members(request: &LeaveGroupRequest, version: i16) -> Vec<MemberIdentity> {
+pub(crate) fn leaving_members(request: &LeaveGroupRequest, version: i16) -> Vec<MemberIdentity> {
     if version < LEAVE_SEVERAL_VERSION {
         vec![MemberIdentity::default().with_member_id(request.member_id.clone())]
     } else {
@@ -38,7 +38,7 @@ pub(super) fn leaving_members(request: &LeaveGroupRequest, version: i16) -> Vec<
 }
 
 /// Old versions have room for the one member's error only.
-pub(super) fn leave_response(results: Vec<MemberResponse>, version: i16) -> LeaveGroupResponse {
+pub(crate) fn leave_response(results: Vec<MemberResponse>, version: i16) -> LeaveGroupResponse {
     if version < LEAVE_SEVERAL_VERSION {
         let code = results.first().map_or(0, |result| result.error_code);
         LeaveGroupResponse::default().with_error_code(code)

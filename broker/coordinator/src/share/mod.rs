@@ -80,3 +80,6 @@ pub enum Response {
     Read(Result<Option<State>, ErrorCode>),
     Written(Result<(), ErrorCode>),
 }
+
+/// Where what share groups have done is kept.
+pub const STATE_TOPIC: &str = "__share_group_state";

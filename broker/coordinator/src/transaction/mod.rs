@@ -48,3 +48,6 @@ pub use thalweg_protocol::error::ErrorCode;
 pub use version::TransactionVersion;
 
 pub use super::effect::{AppendToken, ReplyToken};
+
+/// Where transactions live.
+pub const STATE_TOPIC: &str = "__transaction_state";

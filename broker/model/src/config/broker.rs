@@ -11,11 +11,11 @@ use thalweg_protocol::NodeId;
 
 use super::balance::BalanceSettings;
 use super::group::GroupBounds;
+use super::group::share::ShareSettings;
+use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, Listener};
 use super::machine::Machine;
-use super::share::ShareSettings;
-use super::streams::StreamsSettings;
 use super::topic::TopicConfig;
 use super::transactions::TransactionSettings;
 use crate::limits::PEER_FRAME_EXTRA_BYTES;

@@ -7,7 +7,6 @@
 
 pub mod alter;
 pub mod balance;
-mod bearer;
 pub mod broker;
 mod build;
 pub mod client_metrics;
@@ -25,8 +24,6 @@ mod relations;
 mod sasl;
 pub mod schema;
 mod scope;
-pub mod share;
-pub mod streams;
 pub mod tables;
 pub mod topic;
 pub mod transactions;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::broker::Config;
+use super::group::streams::STICKY_ASSIGNOR;
 use super::listeners::invalid;
-use super::streams::STICKY_ASSIGNOR;
 use super::value::InvalidValue;
 
 /// The first relation that does not hold, named by the key that should change.

@@ -9,7 +9,7 @@ use futures::future::{join_all, ready};
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 impl Core {
     pub(crate) async fn measure_load(self: &Rc<Self>) -> NodeLoad {

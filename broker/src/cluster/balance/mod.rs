@@ -33,7 +33,7 @@ use self::plan::{Aims, Host, Move, Placed, Situation, plan};
 use super::elections::Election;
 use super::question::{Question, Reply};
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Beside bytes, a request costs what so many bytes do; a partition of which nothing is asked counts as the second number, so that
 /// idle ones are spread by count and a little traffic moves nothing.

@@ -10,7 +10,7 @@ use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::NodeState;
 
-use crate::reactor::Core;
+use crate::cores::Core;
 
 /// Places topic after topic, and remembers what it has placed.
 pub struct Placer {

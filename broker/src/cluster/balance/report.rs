@@ -14,7 +14,7 @@ use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare
 use super::plan::{Aims, Situation, plan};
 use crate::cluster::question::{Question, Reply};
 use crate::controller::GROUP;
-use crate::reactor::Core;
+use crate::cores::Core;
 
 impl Core {
     /// `None` while nobody leads the controller's group.

@@ -10,8 +10,8 @@ use thalweg_reactor::unblock;
 
 use super::Snapshot;
 use crate::controller::{Controller, GROUP};
+use crate::cores::Core;
 use crate::errors::fatal;
-use crate::reactor::Core;
 
 impl Core {
     /// On the leader. Raft asks again while nothing is offered.

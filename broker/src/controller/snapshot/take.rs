@@ -11,8 +11,8 @@ use thalweg_storage::log::{LogConfig, LogPoint};
 use super::format::SnapshotError;
 use super::{Snapshot, SnapshotFiles};
 use crate::controller::{Controller, GROUP};
+use crate::cores::Core;
 use crate::errors::fatal;
-use crate::reactor::Core;
 
 /// Why there is no new snapshot. The log only grows on: nothing is lost.
 #[derive(Debug, thiserror::Error)]

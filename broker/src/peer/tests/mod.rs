@@ -22,8 +22,8 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::KnownLevels;
 use thalweg_protocol::NodeId;
 
+use crate::cores::{Core, Listeners, Node, Shared, start_with};
 use crate::preflight::{self, Identity};
-use crate::reactor::{Core, Doors, Node, Shared, start_with};
 
 /// How long a test waits for what should come at once.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -86,7 +86,7 @@ impl TestNode {
                 }
             })
         };
-        let doors = Doors { clients: Vec::new(), nodes: Some(listener) };
+        let doors = Listeners { clients: Vec::new(), nodes: Some(listener) };
         let started = start_with(&shared, doors, Box::new(guest)).unwrap();
         // What it has to say of itself is said then: tests write its directory, and a new image would do so again.
         eventually("the node is ready, and its cluster at its level", || {

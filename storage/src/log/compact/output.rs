@@ -9,7 +9,7 @@ use thalweg_protocol::records::BatchHeader;
 
 use crate::error::StorageError;
 use crate::io::{DiskFile, OpenMode};
-use crate::log::block_tail::BlockTail;
+use crate::log::segment::block_tail::BlockTail;
 use crate::log::segment::{Content, FilePlace, IndexEntries};
 use crate::log::{AbortedTransaction, CoreShared, FileKind, Segment};
 

@@ -8,7 +8,7 @@ use super::key_map::{Full, KeyMap};
 use super::transactions::Decisions;
 use super::{Pace, Parts, SCAN_CHUNK_BYTES};
 use crate::error::StorageError;
-use crate::log::piece::{Scan, SegmentView};
+use crate::log::read::piece::{Scan, SegmentView};
 use crate::log::transactions::Control;
 
 /// Headers are small and batches often are not: little is read for each.

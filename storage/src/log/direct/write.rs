@@ -8,8 +8,8 @@ use futures::future::{Either, select};
 use thalweg_protocol::KafkaOffset;
 
 use crate::error::StorageError;
-use crate::log::block_tail::Staged;
 use crate::log::flush::{file_for_writing, sync_files, write_staged};
+use crate::log::segment::block_tail::Staged;
 use crate::log::{FileKind, LogRef, PartitionLog};
 use crate::types::{RaftIndex, WalSequence};
 use crate::wal::BatchReference;

@@ -5,7 +5,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 
 use crate::log::PartitionLog;
-use crate::log::block_tail::{BlockTail, Staged};
+use crate::log::segment::block_tail::{BlockTail, Staged};
 use crate::log::segment::{FileKind, IndexEntries, Segment};
 use crate::log::transactions::Control;
 use crate::types::LogEntry;

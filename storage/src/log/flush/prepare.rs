@@ -8,10 +8,10 @@ use thalweg_protocol::KafkaOffset;
 use super::aids::write_metadata;
 use crate::error::StorageError;
 use crate::io::DiskFile;
-use crate::log::block_tail::Staged;
-use crate::log::rebuild::rebuild_active_indexes;
+use crate::log::index::rebuild::rebuild_active_indexes;
+use crate::log::segment::block_tail::Staged;
 use crate::log::segment::{parse_cleaned_name, parse_snapshot_name};
-use crate::log::transaction_index::rebuild_transaction_index;
+use crate::log::transactions::lookup::rebuild_transaction_index;
 use crate::log::{FileKind, LogRef, file_path, parse_file_name};
 
 /// The file, ending where this log believes it to end.

@@ -55,7 +55,7 @@ async fn index_newest_timestamp(log: &LogRef) -> Result<(), StorageError> {
 }
 
 impl PartitionLog {
-    fn stage_fragment(&self, kind: FileKind) -> Option<crate::log::block_tail::Staged> {
+    fn stage_fragment(&self, kind: FileKind) -> Option<crate::log::segment::block_tail::Staged> {
         let active = self.active_segment()?.active.as_ref()?;
         let staged = active.file(kind).stage_fragment(self.shared.disk.as_ref());
         // Direct appends of replaced entries may have made the file longer.

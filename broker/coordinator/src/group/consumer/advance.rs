@@ -20,7 +20,7 @@ use super::{regex, target};
 const REGEX_REFRESH_INTERVAL_MS_MIN: i64 = 10_000;
 
 /// Takes what `member`, which may be new, now says of itself and of what it has.
-pub(super) fn advance(
+pub(crate) fn advance(
     draft: &mut Draft,
     member: &Member,
     metadata: MemberMetadata,
@@ -105,7 +105,7 @@ fn regexes_are_due(group: &ConsumerGroup, terms: &Terms) -> bool {
 }
 
 /// A new epoch, if something changed or the topics themselves did.
-pub(in crate::group) fn update_epoch(draft: &mut Draft, changed: bool, terms: &Terms) {
+pub(crate) fn update_epoch(draft: &mut Draft, changed: bool, terms: &Terms) {
     if !changed && draft.group.checked_version == terms.cluster.topics_version() {
         return;
     }
@@ -126,12 +126,12 @@ fn update_target(draft: &mut Draft, terms: &Terms) {
 }
 
 /// Members that come one after the other do not each get a target of their own.
-pub(in crate::group) fn may_assign(last: TimestampMs, terms: &Terms) -> bool {
+pub(crate) fn may_assign(last: TimestampMs, terms: &Terms) -> bool {
     is_over(terms.config.assignment_interval_ms, last, terms.now)
 }
 
 /// Whether the interval between two targets is over. The last one may be of a node whose clock was ahead.
-pub(in crate::group) fn is_over(interval_ms: i32, last: TimestampMs, now: TimestampMs) -> bool {
+pub(crate) fn is_over(interval_ms: i32, last: TimestampMs, now: TimestampMs) -> bool {
     let since_ms = now.0.saturating_sub(last.0);
     last.0 == 0 || interval_ms == 0 || !(0..i64::from(interval_ms)).contains(&since_ms)
 }

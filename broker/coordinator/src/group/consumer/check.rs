@@ -15,7 +15,7 @@ use crate::group::limits::{INSTANCE_ID_LENGTH_MAX, STRING_LENGTH_MAX};
 const OWN_MEMBER_ID_VERSION: i16 = 1;
 
 /// Kafka's `GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid`, and the limits of what is kept.
-pub(super) fn heartbeat(
+pub(crate) fn heartbeat(
     request: &ConsumerGroupHeartbeatRequest,
     version: i16,
     config: &ConsumerConfig,
@@ -87,7 +87,7 @@ fn sizes(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
 }
 
 /// The static member is known, and the caller is it.
-pub(super) fn instance<'a>(
+pub(crate) fn instance<'a>(
     existing: Option<&'a Rc<Member>>,
     member: &str,
     instance: &str,
@@ -104,7 +104,7 @@ pub(super) fn instance<'a>(
 }
 
 /// The place of a static member is free only once its owner has said that it will be back.
-pub(super) fn released(existing: &Member, member: &str, instance: &str) -> Result<(), Refusal> {
+pub(crate) fn released(existing: &Member, member: &str, instance: &str) -> Result<(), Refusal> {
     if existing.current.epoch == EPOCH_LEFT_FOR_NOW {
         return Ok(());
     }

@@ -15,7 +15,7 @@ use super::words::{compact_bytes, compact_nullable, int8, put_compact_nullable};
 use crate::codec::{
     CodecError, compact, int32, int64, put_compact, put_string, put_varint, tagged, take, text, varint,
 };
-use crate::group::member::Protocol;
+use crate::group::classic::member::Protocol;
 
 const EPOCH_KEY: i16 = 3;
 const MEMBER_KEY: i16 = 5;
@@ -29,7 +29,7 @@ const VALUE_VERSION: i16 = 0;
 const TAG: u64 = 0;
 
 /// Key and value of a record of `group`.
-pub(in crate::group) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
+pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
     let key = |version, of| key(version, group, of);
     Ok(match record {
         ConsumerRecord::Epoch(value) => (key(EPOCH_KEY, None)?, value.as_ref().map(encode_epoch)),
@@ -43,7 +43,7 @@ pub(in crate::group) fn encode(group: &str, record: &ConsumerRecord) -> Result<(
 }
 
 /// The key of a record of the group, or of a member or an expression of it.
-pub(in crate::group) fn key(version: i16, group: &str, of: Option<&StrBytes>) -> Result<Bytes, CodecError> {
+pub(crate) fn key(version: i16, group: &str, of: Option<&StrBytes>) -> Result<Bytes, CodecError> {
     let mut key = BytesMut::new();
     key.put_i16(version);
     put_string(&mut key, "group", group)?;
@@ -51,13 +51,13 @@ pub(in crate::group) fn key(version: i16, group: &str, of: Option<&StrBytes>) ->
     Ok(key.freeze())
 }
 
-pub(in crate::group) fn value() -> BytesMut {
+pub(crate) fn value() -> BytesMut {
     let mut value = BytesMut::new();
     value.put_i16(VALUE_VERSION);
     value
 }
 
-pub(in crate::group) fn put_count(to: &mut BytesMut, count: usize) {
+pub(crate) fn put_count(to: &mut BytesMut, count: usize) {
     put_varint(to, count as u64 + 1);
 }
 
@@ -79,7 +79,7 @@ fn encode_epoch(epoch: &GroupEpoch) -> Bytes {
     to.freeze()
 }
 
-pub(in crate::group) fn encode_target_epoch(target: &TargetEpoch) -> Bytes {
+pub(crate) fn encode_target_epoch(target: &TargetEpoch) -> Bytes {
     let mut to = value();
     to.put_i32(target.epoch);
     put_tagged_int64(&mut to, target.computed_at.0);
@@ -125,7 +125,7 @@ fn encode_classic(classic: Option<&ClassicMember>) -> BytesMut {
     to
 }
 
-pub(in crate::group) fn encode_target(target: &Partitions) -> Bytes {
+pub(crate) fn encode_target(target: &Partitions) -> Bytes {
     let mut to = value();
     put_count(&mut to, target.len());
     for (topic, partitions) in target {
@@ -162,12 +162,12 @@ fn put_owned(to: &mut BytesMut, owned: &Owned) {
     }
 }
 
-pub(in crate::group) fn put_int32s(to: &mut BytesMut, numbers: impl Iterator<Item = i32>, count: usize) {
+pub(crate) fn put_int32s(to: &mut BytesMut, numbers: impl Iterator<Item = i32>, count: usize) {
     put_count(to, count);
     numbers.for_each(|number| to.put_i32(number));
 }
 
-pub(in crate::group) fn put_strings(to: &mut BytesMut, strings: &BTreeSet<StrBytes>) {
+pub(crate) fn put_strings(to: &mut BytesMut, strings: &BTreeSet<StrBytes>) {
     put_count(to, strings.len());
     strings.iter().for_each(|string| put_compact(to, string));
 }
@@ -182,7 +182,7 @@ fn encode_regex(regex: &ResolvedRegex) -> Bytes {
 }
 
 /// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
-pub(in crate::group) fn decode(
+pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],
     value: Option<&[u8]>,
@@ -202,9 +202,9 @@ pub(in crate::group) fn decode(
     Ok(Some((group, record)))
 }
 
-pub(in crate::group) type Decode<T> = fn(&mut &[u8]) -> Result<T, CodecError>;
+pub(crate) type Decode<T> = fn(&mut &[u8]) -> Result<T, CodecError>;
 
-pub(in crate::group) fn decoded<T>(value: Option<&[u8]>, decode: Decode<T>) -> Result<Option<T>, CodecError> {
+pub(crate) fn decoded<T>(value: Option<&[u8]>, decode: Decode<T>) -> Result<Option<T>, CodecError> {
     let Some(mut from) = value else { return Ok(None) };
     let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
     if version != VALUE_VERSION {
@@ -229,7 +229,7 @@ fn decode_epoch(from: &mut &[u8]) -> Result<GroupEpoch, CodecError> {
     Ok(GroupEpoch { epoch: int32(from, "epoch")?, metadata_hash: tagged_int64(from)? })
 }
 
-pub(in crate::group) fn decode_target_epoch(from: &mut &[u8]) -> Result<TargetEpoch, CodecError> {
+pub(crate) fn decode_target_epoch(from: &mut &[u8]) -> Result<TargetEpoch, CodecError> {
     Ok(TargetEpoch { epoch: int32(from, "epoch")?, computed_at: TimestampMs(tagged_int64(from)?) })
 }
 
@@ -268,7 +268,7 @@ fn decode_classic(mut from: &[u8]) -> Result<Option<ClassicMember>, CodecError> 
     Ok(Some(ClassicMember { session_timeout_ms, protocols }))
 }
 
-pub(in crate::group) fn decode_target(from: &mut &[u8]) -> Result<Partitions, CodecError> {
+pub(crate) fn decode_target(from: &mut &[u8]) -> Result<Partitions, CodecError> {
     let topics = array(from, "topics", |from| {
         let topic = topic_id(from)?;
         let partitions = int32s(from)?;
@@ -317,17 +317,17 @@ fn decode_regex(from: &mut &[u8]) -> Result<ResolvedRegex, CodecError> {
     Ok(resolved)
 }
 
-pub(in crate::group) fn topic_id(from: &mut &[u8]) -> Result<Uuid, CodecError> {
+pub(crate) fn topic_id(from: &mut &[u8]) -> Result<Uuid, CodecError> {
     let bytes = take(from, "topic id", 16)?;
     Uuid::from_slice(bytes).map_err(|_| CodecError::Cut("topic id"))
 }
 
-pub(in crate::group) fn int32s(from: &mut &[u8]) -> Result<Vec<i32>, CodecError> {
+pub(crate) fn int32s(from: &mut &[u8]) -> Result<Vec<i32>, CodecError> {
     array(from, "partitions", |from| int32(from, "partition"))
 }
 
 /// A compact array. Its elements are not counted on: each must really be there. Null counts as none.
-pub(in crate::group) fn array<T>(
+pub(crate) fn array<T>(
     from: &mut &[u8],
     what: &'static str,
     element: impl Fn(&mut &[u8]) -> Result<T, CodecError>,

@@ -33,11 +33,11 @@ impl MigrationPolicy {
         }
     }
 
-    pub(in crate::group) const fn upgrades(self) -> bool {
+    pub(crate) const fn upgrades(self) -> bool {
         matches!(self, Self::Upgrade | Self::Bidirectional)
     }
 
-    pub(in crate::group) const fn downgrades(self) -> bool {
+    pub(crate) const fn downgrades(self) -> bool {
         matches!(self, Self::Downgrade | Self::Bidirectional)
     }
 }
@@ -78,24 +78,24 @@ impl Default for ConsumerConfig {
 
 /// Everything that the flow of one request depends on besides the group.
 #[derive(Clone, Debug)]
-pub(in crate::group) struct Terms {
-    pub(in crate::group) cluster: Cluster,
-    pub(in crate::group) now: TimestampMs,
-    pub(in crate::group) config: ConsumerConfig,
+pub(crate) struct Terms {
+    pub(crate) cluster: Cluster,
+    pub(crate) now: TimestampMs,
+    pub(crate) config: ConsumerConfig,
     /// Of the client whose request it is.
-    pub(in crate::group) rights: Rights,
+    pub(crate) rights: Rights,
 }
 
 impl Terms {
     /// Topics that the client may know of.
-    pub(super) fn visible_names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn visible_names(&self) -> impl Iterator<Item = &str> {
         self.cluster.names().filter(|name| self.rights.allow(Operation::Describe, ResourceType::Topic, name))
     }
 }
 
 impl ConsumerConfig {
     /// The settings of one group.
-    pub(super) fn of_group(&self, group: &str, cluster: &Cluster) -> Self {
+    pub(crate) fn of_group(&self, group: &str, cluster: &Cluster) -> Self {
         let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);
         Self {
             session_timeout_ms: own("consumer.session.timeout.ms", self.session_timeout_ms),

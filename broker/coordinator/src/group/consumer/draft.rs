@@ -10,31 +10,31 @@ use super::member::{CurrentAssignment, Member, MemberMetadata};
 use super::record::{ConsumerRecord, GroupEpoch};
 
 #[derive(Debug)]
-pub(in crate::group) struct Draft {
-    pub(in crate::group) group: ConsumerGroup,
-    pub(in crate::group) records: Vec<ConsumerRecord>,
+pub(crate) struct Draft {
+    pub(crate) group: ConsumerGroup,
+    pub(crate) records: Vec<ConsumerRecord>,
 }
 
 impl Draft {
-    pub(in crate::group) fn new(group: &ConsumerGroup) -> Self {
+    pub(crate) fn new(group: &ConsumerGroup) -> Self {
         Self { group: group.clone(), records: Vec::new() }
     }
 
-    pub(in crate::group) fn write(&mut self, record: ConsumerRecord) {
+    pub(crate) fn write(&mut self, record: ConsumerRecord) {
         self.group.replay(&record);
         self.records.push(record);
     }
 
-    pub(in crate::group) fn write_metadata(&mut self, id: &StrBytes, metadata: Rc<MemberMetadata>) {
+    pub(crate) fn write_metadata(&mut self, id: &StrBytes, metadata: Rc<MemberMetadata>) {
         self.write(ConsumerRecord::Member(id.clone(), Some(metadata)));
     }
 
-    pub(in crate::group) fn write_current(&mut self, id: &StrBytes, current: CurrentAssignment) {
+    pub(crate) fn write_current(&mut self, id: &StrBytes, current: CurrentAssignment) {
         self.write(ConsumerRecord::Current(id.clone(), Some(current)));
     }
 
     /// Takes a member out; the order is Kafka's.
-    pub(in crate::group) fn remove_member(&mut self, id: &StrBytes) {
+    pub(crate) fn remove_member(&mut self, id: &StrBytes) {
         let regex = self.group.member(id).and_then(|member| member.metadata.regex().cloned());
         self.write(ConsumerRecord::Current(id.clone(), None));
         self.write(ConsumerRecord::Target(id.clone(), None));
@@ -45,14 +45,14 @@ impl Draft {
     }
 
     /// An expression that no member has any more is forgotten.
-    pub(super) fn drop_unused(&mut self, regex: StrBytes) {
+    pub(crate) fn drop_unused(&mut self, regex: StrBytes) {
         if !self.group.regexes.contains_key(&regex) && self.group.resolved.contains_key(&regex) {
             self.write(ConsumerRecord::Regex(regex, None));
         }
     }
 
     /// Gives the place of a static member to the same instance under another id.
-    pub(super) fn replace_member(&mut self, old: &Member, new_id: &StrBytes) {
+    pub(crate) fn replace_member(&mut self, old: &Member, new_id: &StrBytes) {
         let target = self.group.target_of(&old.id);
         // Not with `remove_member`: its expression stays in use.
         self.write(ConsumerRecord::Current(old.id.clone(), None));
@@ -65,14 +65,14 @@ impl Draft {
     }
 
     /// The next epoch of the group. Kafka's groups are at epoch 1 before anything is written of them.
-    pub(super) fn bump(&mut self, metadata_hash: i64) {
+    pub(crate) fn bump(&mut self, metadata_hash: i64) {
         // A write that failed may have taken an epoch back for which there is a target.
         let epoch = self.group.epoch.epoch.max(self.group.target_epoch.epoch).max(1).saturating_add(1);
         self.write(ConsumerRecord::Epoch(Some(GroupEpoch { epoch, metadata_hash })));
     }
 
     /// Everything of the group goes, in Kafka's order.
-    pub(in crate::group) fn erase(&mut self) {
+    pub(crate) fn erase(&mut self) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         let regexes: Vec<StrBytes> = self.group.resolved.keys().cloned().collect();
         members.iter().for_each(|id| self.write(ConsumerRecord::Current(id.clone(), None)));

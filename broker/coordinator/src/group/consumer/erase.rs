@@ -13,7 +13,7 @@ use crate::group::timers::{GroupTimer, TimerKey};
 
 impl Group {
     /// Ends the consumer group or share group; its records are to be written.
-    pub(in crate::group) fn erase_consumer(&mut self) -> Vec<Change> {
+    pub(crate) fn erase_consumer(&mut self) -> Vec<Change> {
         let Some(group) = self.modern.current() else { return Vec::new() };
         let mut draft = Draft::new(group);
         draft.erase();
@@ -26,7 +26,7 @@ impl Group {
 
 impl GroupShard {
     /// A consumer group or a streams group without members gives its id to a classic one.
-    pub(in crate::group) fn end_empty_consumer(&mut self, id: &str) {
+    pub(crate) fn end_empty_consumer(&mut self, id: &str) {
         let (group, cx) = self.group_and_context(id);
         if group.as_ref().is_some_and(|group| group.streams.current().is_some_and(StreamsGroup::is_empty)) {
             return self.end_empty_streams(id);
@@ -40,7 +40,7 @@ impl GroupShard {
     }
 
     /// Members get a whole session to be heard of, and as long as ever to give up what they have to.
-    pub(in crate::group) fn watch_consumers(&mut self) {
+    pub(crate) fn watch_consumers(&mut self) {
         let ids: Vec<StrBytes> = self.groups.keys().cloned().collect();
         for id in &ids {
             self.watch_members(id);
@@ -49,7 +49,7 @@ impl GroupShard {
     }
 
     /// Gives those members timers that have none.
-    pub(in crate::group) fn watch_members(&mut self, id: &StrBytes) {
+    pub(crate) fn watch_members(&mut self, id: &StrBytes) {
         let Some(group) = self.modern_group(id) else { return };
         let members = group.members.clone();
         let terms = if group.kind == Kind::Share { self.share_terms(id) } else { self.terms(id) };
@@ -65,7 +65,7 @@ impl GroupShard {
         }
     }
 
-    pub(in crate::group) fn watch_unless_watched(&mut self, group: &StrBytes, timer: GroupTimer, timeout_ms: i32) {
+    pub(crate) fn watch_unless_watched(&mut self, group: &StrBytes, timer: GroupTimer, timeout_ms: i32) {
         let at = self.cx.after(timeout_ms);
         self.cx.timers.schedule_unless(TimerKey { group: group.clone(), timer }, at);
     }

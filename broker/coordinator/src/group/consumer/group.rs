@@ -15,7 +15,7 @@ use super::record::{ConsumerRecord, GroupEpoch, KeptTopics, Kind, ResolvedRegex,
 
 /// Kafka's `ConsumerGroupState`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::group) enum ConsumerState {
+pub(crate) enum ConsumerState {
     /// No members.
     Empty,
     /// Waits for a target assignment of its epoch.
@@ -26,7 +26,7 @@ pub(in crate::group) enum ConsumerState {
 }
 
 impl ConsumerState {
-    pub(in crate::group) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
             Self::Assigning => "Assigning",
@@ -37,48 +37,48 @@ impl ConsumerState {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::group) struct ConsumerGroup {
-    pub(in crate::group) kind: Kind,
-    pub(in crate::group) epoch: GroupEpoch,
-    pub(in crate::group) target_epoch: TargetEpoch,
-    pub(in crate::group) members: OrdMap<StrBytes, Rc<Member>>,
+pub(crate) struct ConsumerGroup {
+    pub(crate) kind: Kind,
+    pub(crate) epoch: GroupEpoch,
+    pub(crate) target_epoch: TargetEpoch,
+    pub(crate) members: OrdMap<StrBytes, Rc<Member>>,
     /// Instance id to member id.
-    pub(in crate::group) static_members: OrdMap<StrBytes, StrBytes>,
+    pub(crate) static_members: OrdMap<StrBytes, StrBytes>,
     /// What each member is to have.
-    pub(in crate::group) target: OrdMap<StrBytes, Rc<Partitions>>,
+    pub(crate) target: OrdMap<StrBytes, Rc<Partitions>>,
     /// Topics that members name, and how many do.
-    pub(in crate::group) topics: OrdMap<StrBytes, usize>,
+    pub(crate) topics: OrdMap<StrBytes, usize>,
     /// Regular expressions, and how many members have them.
-    pub(in crate::group) regexes: OrdMap<StrBytes, usize>,
-    pub(in crate::group) resolved: OrdMap<StrBytes, Rc<ResolvedRegex>>,
+    pub(crate) regexes: OrdMap<StrBytes, usize>,
+    pub(crate) resolved: OrdMap<StrBytes, Rc<ResolvedRegex>>,
     /// Who has a partition, or has not given it up yet.
     owners: HashMap<(Uuid, i32), StrBytes>,
     /// The version of the cluster's topics for which [`GroupEpoch::metadata_hash`] was last computed. Not in any record.
-    pub(in crate::group) checked_version: u64,
+    pub(crate) checked_version: u64,
     /// Of share groups.
-    pub(in crate::group) kept: Option<Rc<KeptTopics>>,
+    pub(crate) kept: Option<Rc<KeptTopics>>,
     /// When the share coordinator was last asked for more of them. Not in any record.
-    pub(in crate::group) kept_asked_at: TimestampMs,
+    pub(crate) kept_asked_at: TimestampMs,
 }
 
 impl ConsumerGroup {
-    pub(in crate::group) fn member(&self, id: &str) -> Option<&Rc<Member>> {
+    pub(crate) fn member(&self, id: &str) -> Option<&Rc<Member>> {
         self.members.get(id.as_bytes())
     }
 
-    pub(in crate::group) fn static_member(&self, instance: &str) -> Option<&Rc<Member>> {
+    pub(crate) fn static_member(&self, instance: &str) -> Option<&Rc<Member>> {
         self.member(self.static_members.get(instance.as_bytes())?)
     }
 
-    pub(in crate::group) fn of_kind(kind: Kind) -> Self {
+    pub(crate) fn of_kind(kind: Kind) -> Self {
         Self { kind, ..Self::default() }
     }
 
-    pub(in crate::group) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    pub(in crate::group) fn state(&self) -> ConsumerState {
+    pub(crate) fn state(&self) -> ConsumerState {
         if self.members.is_empty() {
             ConsumerState::Empty
         } else if self.epoch.epoch > self.target_epoch.epoch {
@@ -91,29 +91,29 @@ impl ConsumerGroup {
     }
 
     /// Kafka knows of no steps between empty and stable in share groups.
-    pub(in crate::group) fn state_name(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         match (self.kind, self.state()) {
             (Kind::Share, ConsumerState::Assigning | ConsumerState::Reconciling) => ConsumerState::Stable.name(),
             (_, state) => state.name(),
         }
     }
 
-    pub(super) fn is_free(&self, topic: Uuid, partition: i32) -> bool {
+    pub(crate) fn is_free(&self, topic: Uuid, partition: i32) -> bool {
         !self.owners.contains_key(&(topic, partition))
     }
 
-    pub(in crate::group) fn target_of(&self, member: &str) -> Rc<Partitions> {
+    pub(crate) fn target_of(&self, member: &str) -> Rc<Partitions> {
         self.target.get(member.as_bytes()).cloned().unwrap_or_default()
     }
 
     /// Every topic that the group reads, as far as expressions are resolved.
-    pub(in crate::group) fn subscribed(&self) -> BTreeSet<StrBytes> {
+    pub(crate) fn subscribed(&self) -> BTreeSet<StrBytes> {
         let named = self.topics.keys().cloned();
         let matched = self.resolved.iter().filter(|(regex, _)| self.regexes.contains_key(*regex));
         named.chain(matched.flat_map(|(_, resolved)| resolved.topics.iter().cloned())).collect()
     }
 
-    pub(in crate::group) fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topics.contains_key(topic.as_bytes())
             || self
                 .resolved
@@ -122,7 +122,7 @@ impl ConsumerGroup {
     }
 
     /// The topics that one member reads.
-    pub(super) fn topics_of(&self, member: &MemberMetadata) -> Rc<BTreeSet<StrBytes>> {
+    pub(crate) fn topics_of(&self, member: &MemberMetadata) -> Rc<BTreeSet<StrBytes>> {
         let matched = member.regex().and_then(|regex| self.resolved.get(regex)).filter(|it| !it.topics.is_empty());
         match matched {
             None => Rc::clone(&member.topics),
@@ -131,7 +131,7 @@ impl ConsumerGroup {
     }
 
     /// Whether all members read the same topics, as Kafka's `ConsumerGroup.subscriptionType` finds out.
-    pub(super) fn is_homogeneous(&self) -> bool {
+    pub(crate) fn is_homogeneous(&self) -> bool {
         let all = |counts: &OrdMap<StrBytes, usize>| counts.values().all(|count| *count == self.members.len());
         match self.regexes.len() {
             0 => all(&self.topics),
@@ -141,7 +141,7 @@ impl ConsumerGroup {
     }
 
     /// What the record says is so from now on.
-    pub(in crate::group) fn replay(&mut self, record: &ConsumerRecord) {
+    pub(crate) fn replay(&mut self, record: &ConsumerRecord) {
         match record {
             ConsumerRecord::Epoch(epoch) => self.epoch = epoch.unwrap_or_default(),
             ConsumerRecord::TargetEpoch(epoch) => self.target_epoch = epoch.unwrap_or_default(),

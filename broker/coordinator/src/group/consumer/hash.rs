@@ -9,13 +9,13 @@ const MAGIC: u8 = 0;
 
 /// Topics are added in the order of their names.
 #[derive(Default)]
-pub(super) struct TopicsHash {
+pub(crate) struct TopicsHash {
     hashes: Vec<u8>,
 }
 
 impl TopicsHash {
     /// One topic. Racks are not part of it: brokers' racks are not in the image of partitions here.
-    pub(super) fn add(&mut self, id: Uuid, name: &str, partitions: i32) {
+    pub(crate) fn add(&mut self, id: Uuid, name: &str, partitions: i32) {
         let mut bytes = vec![MAGIC];
         let (high, low) = id.as_u64_pair();
         bytes.extend(high.to_le_bytes());
@@ -27,7 +27,7 @@ impl TopicsHash {
     }
 
     /// 0 where there is no topic.
-    pub(super) fn finish(self) -> i64 {
+    pub(crate) fn finish(self) -> i64 {
         if self.hashes.is_empty() { 0 } else { XxHash3_64::oneshot(&self.hashes).cast_signed() }
     }
 }

@@ -78,7 +78,7 @@ impl GroupShard {
     }
 
     /// A group that has grown to its limit takes nobody new. A static member that comes back under another id is not new.
-    pub(super) fn check_room(&self, draft: &Draft, member: &str, instance: Option<&str>) -> Result<(), Refusal> {
+    pub(crate) fn check_room(&self, draft: &Draft, member: &str, instance: Option<&str>) -> Result<(), Refusal> {
         let members_max = self.cx.config.consumer.group_size_max.min(GROUP_MEMBERS_MAX);
         let is_known = || {
             draft.group.member(member).is_some()

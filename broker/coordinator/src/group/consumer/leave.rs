@@ -12,12 +12,12 @@ use super::record::{ConsumerRecord, TargetEpoch};
 use super::refusal::Refusal;
 use crate::group::append::Completion;
 use crate::group::caller::Caller;
+use crate::group::classic::state::GroupState;
 use crate::group::effect::Response;
 use crate::group::shard::GroupShard;
-use crate::group::state::GroupState;
 
 impl GroupShard {
-    pub(super) fn consumer_leave(
+    pub(crate) fn consumer_leave(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         caller: &Caller,
@@ -44,7 +44,7 @@ impl GroupShard {
     }
 
     /// Takes members out. Where only members of the classic protocol are left, the group may become a classic one.
-    pub(in crate::group) fn dismiss_members(
+    pub(crate) fn dismiss_members(
         &mut self,
         id: &str,
         members: &[StrBytes],
@@ -81,7 +81,7 @@ impl GroupShard {
     }
 
     /// A member's session has ended, or it did not do in time what it was asked to.
-    pub(in crate::group) fn fence_consumer(&mut self, group: &str, member: &StrBytes) {
+    pub(crate) fn fence_consumer(&mut self, group: &str, member: &StrBytes) {
         let known = self.modern_group(group).is_some_and(|group| group.member(member).is_some());
         if known {
             // The group was just found, so this cannot be refused.
@@ -91,7 +91,7 @@ impl GroupShard {
     }
 
     /// Deadline for a member to give up what it has to.
-    pub(in crate::group) fn on_revocation_timeout(&mut self, group: &str, member: &StrBytes) {
+    pub(crate) fn on_revocation_timeout(&mut self, group: &str, member: &StrBytes) {
         let late = self.consumer_group(group).is_ok_and(|group| {
             group
                 .member(member)

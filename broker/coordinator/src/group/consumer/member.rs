@@ -6,23 +6,23 @@ use std::rc::Rc;
 use thalweg_protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::group::member::Protocol;
+use crate::group::classic::member::Protocol;
 
 /// Partitions by topic.
-pub(in crate::group) type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
+pub(crate) type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
 /// Partitions that a member has, each with the epoch in which the member got it (KIP-1251).
-pub(in crate::group) type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
+pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
 /// The epoch of a member that is about to join, and of one that has left.
-pub(in crate::group) const EPOCH_JOIN: i32 = 0;
-pub(in crate::group) const EPOCH_LEFT: i32 = -1;
+pub(crate) const EPOCH_JOIN: i32 = 0;
+pub(crate) const EPOCH_LEFT: i32 = -1;
 /// A static member that will be back within its session.
-pub(in crate::group) const EPOCH_LEFT_FOR_NOW: i32 = -2;
+pub(crate) const EPOCH_LEFT_FOR_NOW: i32 = -2;
 
 /// Where a member is on its way to its target (Kafka's `MemberState`, whose numbers these are).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) enum MemberState {
+pub(crate) enum MemberState {
     /// Has what its epoch says.
     #[default]
     Stable,
@@ -35,7 +35,7 @@ pub(in crate::group) enum MemberState {
 }
 
 impl MemberState {
-    pub(in crate::group) const fn number(self) -> i8 {
+    pub(crate) const fn number(self) -> i8 {
         match self {
             Self::Stable => 0,
             Self::Unrevoked => 1,
@@ -44,7 +44,7 @@ impl MemberState {
         }
     }
 
-    pub(in crate::group) const fn from_number(number: i8) -> Self {
+    pub(crate) const fn from_number(number: i8) -> Self {
         match number {
             0 => Self::Stable,
             1 => Self::Unrevoked,
@@ -56,68 +56,68 @@ impl MemberState {
 
 /// What a member that speaks the classic protocol said when it joined.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::group) struct ClassicMember {
-    pub(in crate::group) session_timeout_ms: i32,
-    pub(in crate::group) protocols: Vec<Protocol>,
+pub(crate) struct ClassicMember {
+    pub(crate) session_timeout_ms: i32,
+    pub(crate) protocols: Vec<Protocol>,
 }
 
 /// What a member says of itself: Kafka's `ConsumerGroupMemberMetadataValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct MemberMetadata {
-    pub(in crate::group) instance_id: Option<StrBytes>,
-    pub(in crate::group) rack_id: Option<StrBytes>,
-    pub(in crate::group) client_id: StrBytes,
-    pub(in crate::group) client_host: StrBytes,
-    pub(in crate::group) topics: Rc<BTreeSet<StrBytes>>,
+pub(crate) struct MemberMetadata {
+    pub(crate) instance_id: Option<StrBytes>,
+    pub(crate) rack_id: Option<StrBytes>,
+    pub(crate) client_id: StrBytes,
+    pub(crate) client_host: StrBytes,
+    pub(crate) topics: Rc<BTreeSet<StrBytes>>,
     /// Empty where there is none.
-    pub(in crate::group) regex: StrBytes,
-    pub(in crate::group) rebalance_timeout_ms: i32,
-    pub(in crate::group) assignor: Option<StrBytes>,
+    pub(crate) regex: StrBytes,
+    pub(crate) rebalance_timeout_ms: i32,
+    pub(crate) assignor: Option<StrBytes>,
     /// Of members that speak the classic protocol.
-    pub(in crate::group) classic: Option<Rc<ClassicMember>>,
+    pub(crate) classic: Option<Rc<ClassicMember>>,
 }
 
 impl MemberMetadata {
     /// The regular expression, if it has one; a member takes one back by sending an empty one.
-    pub(super) fn regex(&self) -> Option<&StrBytes> {
+    pub(crate) fn regex(&self) -> Option<&StrBytes> {
         Some(&self.regex).filter(|regex| !regex.is_empty())
     }
 }
 
 /// What a member has: Kafka's `ConsumerGroupCurrentMemberAssignmentValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct CurrentAssignment {
-    pub(in crate::group) epoch: i32,
+pub(crate) struct CurrentAssignment {
+    pub(crate) epoch: i32,
     /// Its epoch before, which it may still name if an answer was lost.
-    pub(in crate::group) previous_epoch: i32,
-    pub(in crate::group) state: MemberState,
-    pub(in crate::group) assigned: Rc<Owned>,
+    pub(crate) previous_epoch: i32,
+    pub(crate) state: MemberState,
+    pub(crate) assigned: Rc<Owned>,
     /// What it must give up.
-    pub(in crate::group) revoking: Rc<Owned>,
+    pub(crate) revoking: Rc<Owned>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct Member {
-    pub(in crate::group) id: StrBytes,
-    pub(in crate::group) metadata: Rc<MemberMetadata>,
-    pub(in crate::group) current: CurrentAssignment,
+pub(crate) struct Member {
+    pub(crate) id: StrBytes,
+    pub(crate) metadata: Rc<MemberMetadata>,
+    pub(crate) current: CurrentAssignment,
 }
 
 impl Member {
-    pub(in crate::group) fn new(id: StrBytes) -> Self {
+    pub(crate) fn new(id: StrBytes) -> Self {
         Self { id, ..Self::default() }
     }
 
-    pub(in crate::group) fn is_classic(&self) -> bool {
+    pub(crate) fn is_classic(&self) -> bool {
         self.metadata.classic.is_some()
     }
 
-    pub(super) fn is_reconciled_to(&self, epoch: i32) -> bool {
+    pub(crate) fn is_reconciled_to(&self, epoch: i32) -> bool {
         self.current.state == MemberState::Stable && self.current.epoch == epoch
     }
 
     /// Everything that nobody else may have: assigned, or not yet given up.
-    pub(super) fn holds(&self) -> impl Iterator<Item = (Uuid, i32)> + '_ {
+    pub(crate) fn holds(&self) -> impl Iterator<Item = (Uuid, i32)> + '_ {
         let both = [&self.current.assigned, &self.current.revoking];
         both.into_iter()
             .flat_map(|owned| owned.iter())
@@ -125,13 +125,13 @@ impl Member {
     }
 
     /// The epoch in which it got a partition that it has or is giving up.
-    pub(super) fn epoch_of(&self, topic: Uuid, partition: i32) -> Option<i32> {
+    pub(crate) fn epoch_of(&self, topic: Uuid, partition: i32) -> Option<i32> {
         let find = |owned: &Owned| owned.get(&topic).and_then(|partitions| partitions.get(&partition)).copied();
         find(&self.current.assigned).or_else(|| find(&self.current.revoking))
     }
 }
 
 /// The same partitions without their epochs.
-pub(super) fn without_epochs(owned: &Owned) -> Partitions {
+pub(crate) fn without_epochs(owned: &Owned) -> Partitions {
     owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
 }

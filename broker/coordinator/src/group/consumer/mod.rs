@@ -11,13 +11,10 @@ mod advance;
 mod assignor;
 mod check;
 mod classic;
-mod classic_join;
-pub(super) mod codec;
+pub(crate) mod codec;
 mod config;
 mod describe;
-mod downgrade;
 mod draft;
-mod embedded;
 mod erase;
 mod group;
 mod hash;
@@ -27,8 +24,6 @@ mod member;
 mod modern;
 mod offsets;
 mod open;
-mod re2;
-mod re2_class;
 mod reconcile;
 mod record;
 mod refusal;
@@ -38,20 +33,19 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod topics;
-mod upgrade;
-pub(super) mod words;
+pub(crate) mod words;
 
-pub(super) use advance::{is_over, may_assign, update_epoch};
+pub(crate) use advance::{is_over, may_assign, update_epoch};
 pub use assignor::Assignor;
-pub(super) use config::Terms;
+pub(crate) use config::Terms;
 pub use config::{ConsumerConfig, MigrationPolicy};
-pub(super) use draft::Draft;
-pub(super) use group::ConsumerGroup;
-pub(super) use member::{
+pub(crate) use draft::Draft;
+pub(crate) use group::ConsumerGroup;
+pub(crate) use member::{
     CurrentAssignment, EPOCH_JOIN, EPOCH_LEFT, Member, MemberMetadata, MemberState, Owned, Partitions,
 };
-pub(super) use modern::Modern;
-pub(super) use open::Opened;
-pub(super) use record::{ConsumerRecord, GroupEpoch, KeptTopic, KeptTopics, Kind, TargetEpoch};
-pub(super) use refusal::Refusal;
-pub(super) use topics::Cluster;
+pub(crate) use modern::Modern;
+pub(crate) use open::Opened;
+pub(crate) use record::{ConsumerRecord, GroupEpoch, KeptTopic, KeptTopics, Kind, TargetEpoch};
+pub(crate) use refusal::Refusal;
+pub(crate) use topics::Cluster;

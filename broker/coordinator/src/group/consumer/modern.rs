@@ -4,7 +4,7 @@ use super::group::ConsumerGroup;
 use super::record::{ConsumerRecord, Kind};
 
 #[derive(Debug, Default)]
-pub(in crate::group) struct Modern {
+pub(crate) struct Modern {
     /// With every write under way.
     current: Option<ConsumerGroup>,
     /// Without: what a restart would find.
@@ -14,40 +14,40 @@ pub(in crate::group) struct Modern {
 }
 
 impl Modern {
-    pub(in crate::group) fn current(&self) -> Option<&ConsumerGroup> {
+    pub(crate) fn current(&self) -> Option<&ConsumerGroup> {
         self.current.as_ref()
     }
 
-    pub(in crate::group) fn durable(&self) -> Option<&ConsumerGroup> {
+    pub(crate) fn durable(&self) -> Option<&ConsumerGroup> {
         self.durable.as_ref()
     }
 
-    pub(in crate::group) fn is_none(&self) -> bool {
+    pub(crate) fn is_none(&self) -> bool {
         self.current.is_none() && self.durable.is_none() && self.in_flight == 0
     }
 
-    pub(in crate::group) fn has_in_flight(&self) -> bool {
+    pub(crate) fn has_in_flight(&self) -> bool {
         self.in_flight > 0
     }
 
     /// `records` of them are now to be written.
-    pub(in crate::group) fn advance(&mut self, group: Option<ConsumerGroup>, records: usize) {
+    pub(crate) fn advance(&mut self, group: Option<ConsumerGroup>, records: usize) {
         self.current = group;
         self.in_flight += records;
     }
 
     /// A record was read from the log, or is durable now.
-    pub(in crate::group) fn replay(&mut self, kind: Kind, record: &ConsumerRecord) {
+    pub(crate) fn replay(&mut self, kind: Kind, record: &ConsumerRecord) {
         replay(&mut self.durable, kind, record);
     }
 
     /// The log was read to its end.
-    pub(in crate::group) fn loaded(&mut self) {
+    pub(crate) fn loaded(&mut self) {
         self.current = self.durable.clone();
     }
 
     /// The counterpart of [`Self::advance`], for each record.
-    pub(in crate::group) fn settle(&mut self, kind: Kind, record: &ConsumerRecord, durable: bool) {
+    pub(crate) fn settle(&mut self, kind: Kind, record: &ConsumerRecord, durable: bool) {
         self.in_flight = self.in_flight.saturating_sub(1);
         if durable {
             self.replay(kind, record);
@@ -55,7 +55,7 @@ impl Modern {
     }
 
     /// A write failed: the group is what is durable, and what is still under way.
-    pub(in crate::group) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = (Kind, &'a ConsumerRecord)>) {
+    pub(crate) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = (Kind, &'a ConsumerRecord)>) {
         self.current = self.durable.clone();
         under_way.for_each(|(kind, record)| replay(&mut self.current, kind, record));
     }

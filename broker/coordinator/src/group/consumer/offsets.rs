@@ -14,12 +14,12 @@ const COMMIT_VERSION_MIN: i16 = 9;
 
 impl ConsumerGroup {
     /// Share groups commit nothing.
-    pub(in crate::group) fn check_has_offsets(&self) -> Result<(), ErrorCode> {
+    pub(crate) fn check_has_offsets(&self) -> Result<(), ErrorCode> {
         if self.kind == Kind::Share { Err(ErrorCode::GroupIdNotFound) } else { Ok(()) }
     }
 
     /// Kafka's `ConsumerGroup.validateOffsetCommit`.
-    pub(in crate::group) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
+    pub(crate) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         // An administrator, or somebody who assigns partitions to itself.
         if epoch < 0 && self.is_empty() {
@@ -37,7 +37,7 @@ impl ConsumerGroup {
     }
 
     /// The same within a transaction. Who names no member may commit whoever is in the group.
-    pub(in crate::group) fn check_commit_in_transaction(
+    pub(crate) fn check_commit_in_transaction(
         &self,
         request: &TxnOffsetCommitRequest,
         cluster: &Cluster,
@@ -57,7 +57,7 @@ impl ConsumerGroup {
     }
 
     /// Kafka's `ConsumerGroup.validateOffsetFetch`.
-    pub(in crate::group) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+    pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         let Some(id) = member.filter(|id| epoch >= 0 || !id.is_empty()) else { return Ok(()) };
         let member = self.member(id).ok_or(ErrorCode::UnknownMemberId)?;
         if epoch == member.current.epoch { Ok(()) } else { Err(stale(member)) }

@@ -3,50 +3,50 @@
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 
+use super::classic::upgrade::upgraded;
 use super::config::Terms;
 use super::draft::Draft;
 use super::group::ConsumerGroup;
 use super::record::{ConsumerRecord, Kind};
 use super::refusal::Refusal;
-use super::upgrade::upgraded;
 use crate::codec::own;
 use crate::group::append::{Change, Completion};
+use crate::group::classic::state::GroupState;
 use crate::group::effect::Response;
 use crate::group::limits::GROUPS_MAX;
 use crate::group::shard::GroupShard;
-use crate::group::state::GroupState;
 use crate::group::timers::{GroupTimer, TimerKey};
 use crate::group::{ErrorCode, ReplyToken};
 
 /// A group that is being changed.
 #[derive(Debug)]
-pub(in crate::group) struct Opened {
-    pub(in crate::group) draft: Draft,
+pub(crate) struct Opened {
+    pub(crate) draft: Draft,
     /// A classic group of this id ends with it; its members, if there are any, are the draft's already.
-    pub(in crate::group) ends_classic: bool,
+    pub(crate) ends_classic: bool,
 }
 
 impl GroupShard {
     /// The group as its last request left it.
-    pub(in crate::group) fn consumer_group(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
+    pub(crate) fn consumer_group(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         let consumer = group.modern.current().filter(|group| group.kind == Kind::Consumer);
         consumer.ok_or_else(|| Refusal::not_consumer(id))
     }
 
     /// The same, or a share group.
-    pub(in crate::group) fn modern_group(&self, id: &str) -> Option<&ConsumerGroup> {
+    pub(crate) fn modern_group(&self, id: &str) -> Option<&ConsumerGroup> {
         self.group(id)?.modern.current()
     }
 
     /// A draft of a consumer group or a share group that is there.
-    pub(super) fn open_modern_group(&self, id: &str) -> Result<Opened, Refusal> {
+    pub(crate) fn open_modern_group(&self, id: &str) -> Result<Opened, Refusal> {
         let group = self.modern_group(id).ok_or_else(|| Refusal::not_found(id))?;
         Ok(Opened { draft: Draft::new(group), ends_classic: false })
     }
 
     /// A draft of the group. With `create` it is made where it does not exist, and takes the place of a classic group.
-    pub(super) fn open_consumer_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
+    pub(crate) fn open_consumer_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
         let opened = |group: &ConsumerGroup, ends_classic| Opened { draft: Draft::new(group), ends_classic };
         let Some(group) = self.group(id) else {
             return if !create {
@@ -68,19 +68,19 @@ impl GroupShard {
         }
     }
 
-    pub(super) fn terms(&self, group: &str) -> Terms {
+    pub(crate) fn terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let config = self.cx.config.consumer.of_group(group, &cluster);
         Terms { cluster, now: self.cx.now, config, rights: Rights::default() }
     }
 
     /// Makes a draft the group, and answers once that is durable.
-    pub(in crate::group) fn commit_draft(&mut self, id: &str, opened: Opened, token: ReplyToken, response: Response) {
+    pub(crate) fn commit_draft(&mut self, id: &str, opened: Opened, token: ReplyToken, response: Response) {
         self.commit_records(id, opened, Some((token, response)));
     }
 
     /// The same where perhaps nobody waits.
-    pub(in crate::group) fn commit_records(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
+    pub(crate) fn commit_records(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
         let Opened { draft, ends_classic } = opened;
         let Draft { group: next, records } = draft;
         let kind = next.kind;
@@ -124,7 +124,7 @@ impl GroupShard {
     }
 
     /// Ends the draft's group and goes on as a classic one with those of its members that speak the classic protocol.
-    pub(super) fn downgrade(&mut self, id: &str, opened: Opened, completion: Completion) {
+    pub(crate) fn downgrade(&mut self, id: &str, opened: Opened, completion: Completion) {
         let mut draft = opened.draft;
         let cluster = self.cx.cluster.clone();
         let (group, cx) = self.group_and_context(id);
@@ -137,25 +137,25 @@ impl GroupShard {
         cx.append(changes, completion);
     }
 
-    pub(in crate::group) fn schedule_session(&mut self, group: &str, member: &StrBytes, timeout_ms: i32) {
+    pub(crate) fn schedule_session(&mut self, group: &str, member: &StrBytes, timeout_ms: i32) {
         self.schedule_member(group, GroupTimer::Session(member.clone()), timeout_ms);
     }
 
-    pub(in crate::group) fn schedule_revocation(&mut self, group: &str, member: &StrBytes, timeout_ms: i32) {
+    pub(crate) fn schedule_revocation(&mut self, group: &str, member: &StrBytes, timeout_ms: i32) {
         self.schedule_member(group, GroupTimer::Revocation(member.clone()), timeout_ms);
     }
 
-    pub(in crate::group) fn cancel_revocation(&mut self, group: &str, member: &StrBytes) {
+    pub(crate) fn cancel_revocation(&mut self, group: &str, member: &StrBytes) {
         self.cx.timers.cancel(&TimerKey { group: own(group), timer: GroupTimer::Revocation(member.clone()) });
     }
 
-    pub(super) fn schedule_member(&mut self, group: &str, timer: GroupTimer, timeout_ms: i32) {
+    pub(crate) fn schedule_member(&mut self, group: &str, timer: GroupTimer, timeout_ms: i32) {
         let at = self.cx.after(timeout_ms);
         self.cx.timers.schedule(TimerKey { group: own(group), timer }, at);
     }
 
     /// Nothing is expected of the member any more.
-    pub(in crate::group) fn cancel_member(&mut self, group: &str, member: &StrBytes) {
+    pub(crate) fn cancel_member(&mut self, group: &str, member: &StrBytes) {
         let timers: [fn(StrBytes) -> GroupTimer; 4] =
             [GroupTimer::Session, GroupTimer::Revocation, GroupTimer::MemberJoin, GroupTimer::MemberSync];
         for timer in timers.map(|timer| timer(member.clone())) {

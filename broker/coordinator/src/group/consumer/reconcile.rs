@@ -10,20 +10,20 @@ use super::member::{CurrentAssignment, Member, MemberState, Owned, Partitions};
 use super::refusal::Refusal;
 
 /// What the next step depends on.
-pub(super) struct Situation<'a> {
-    pub(super) target_epoch: i32,
-    pub(super) target: &'a Partitions,
+pub(crate) struct Situation<'a> {
+    pub(crate) target_epoch: i32,
+    pub(crate) target: &'a Partitions,
     /// The topics that the member reads; what it has of others it is to give up.
-    pub(super) topics: &'a BTreeSet<Uuid>,
+    pub(crate) topics: &'a BTreeSet<Uuid>,
     /// It reads others than it did when the target was computed.
-    pub(super) subscription_changed: bool,
+    pub(crate) subscription_changed: bool,
     /// What the member says that it has, if it does.
-    pub(super) owned: Option<&'a Partitions>,
-    pub(super) is_free: &'a dyn Fn(Uuid, i32) -> bool,
+    pub(crate) owned: Option<&'a Partitions>,
+    pub(crate) is_free: &'a dyn Fn(Uuid, i32) -> bool,
 }
 
 /// Where the member is after the step; as it was, if it cannot go on.
-pub(super) fn reconcile(member: &Member, to: &Situation<'_>) -> Result<CurrentAssignment, Refusal> {
+pub(crate) fn reconcile(member: &Member, to: &Situation<'_>) -> Result<CurrentAssignment, Refusal> {
     let current = &member.current;
     if !to.subscription_changed && member.is_reconciled_to(to.target_epoch) {
         return Ok(current.clone());

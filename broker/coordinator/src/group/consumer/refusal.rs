@@ -5,43 +5,43 @@ use thalweg_protocol::StrBytes;
 use crate::group::ErrorCode;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::group) struct Refusal {
-    pub(in crate::group) code: ErrorCode,
+pub(crate) struct Refusal {
+    pub(crate) code: ErrorCode,
     message: String,
 }
 
 impl Refusal {
-    pub(in crate::group) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    pub(in crate::group) fn invalid(message: &str) -> Self {
+    pub(crate) fn invalid(message: &str) -> Self {
         Self::new(ErrorCode::InvalidRequest, message)
     }
 
-    pub(in crate::group) fn fenced(message: &str) -> Self {
+    pub(crate) fn fenced(message: &str) -> Self {
         Self::new(ErrorCode::FencedMemberEpoch, message)
     }
 
-    pub(in crate::group) fn unknown_member(member: &str, group: &str) -> Self {
+    pub(crate) fn unknown_member(member: &str, group: &str) -> Self {
         Self::new(ErrorCode::UnknownMemberId, format!("Member {member} is not a member of group {group}."))
     }
 
-    pub(in crate::group) fn not_found(group: &str) -> Self {
+    pub(crate) fn not_found(group: &str) -> Self {
         Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} not found."))
     }
 
-    pub(in crate::group) fn not_consumer(group: &str) -> Self {
+    pub(crate) fn not_consumer(group: &str) -> Self {
         Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a consumer group."))
     }
 
     /// For want of memory, of the group or of the node.
-    pub(in crate::group) fn no_memory(code: ErrorCode) -> Self {
+    pub(crate) fn no_memory(code: ErrorCode) -> Self {
         let whose = if code == ErrorCode::GroupMaxSizeReached { "one group" } else { "groups" };
         Self::new(code, format!("The node has no memory left for what {whose} may hold (thalweg.state.memory.bytes)."))
     }
 
-    pub(in crate::group) fn message(&self) -> StrBytes {
+    pub(crate) fn message(&self) -> StrBytes {
         StrBytes::from_string(self.message.clone())
     }
 }

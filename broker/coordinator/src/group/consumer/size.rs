@@ -33,7 +33,7 @@ fn size_of_partitions(target: &Partitions) -> Size {
 }
 
 impl Modern {
-    pub(in crate::group) fn size(&self) -> Size {
+    pub(crate) fn size(&self) -> Size {
         self.current().or_else(|| self.durable()).map_or_else(Size::default, ConsumerGroup::size)
     }
 }
@@ -54,7 +54,7 @@ impl ConsumerGroup {
     }
 
     /// What comes with a member, and does not depend on the others: what it says, and the topics that its expression stands for.
-    pub(in crate::group) fn size_with(&self, member: &str) -> usize {
+    pub(crate) fn size_with(&self, member: &str) -> usize {
         let Some(member) = self.member(member) else { return 0 };
         let resolved = member.metadata.regex().map_or(0, |regex| self.size_of_resolved(regex).bytes);
         size_of_member(member) + resolved

@@ -13,7 +13,7 @@ use super::record::{ConsumerRecord, TargetEpoch};
 use super::topics::Cluster;
 
 /// Computes the target of the group's epoch, and writes down whose changed.
-pub(super) fn retarget(draft: &mut Draft, assignor: Assignor, cluster: &Cluster, now: TimestampMs) {
+pub(crate) fn retarget(draft: &mut Draft, assignor: Assignor, cluster: &Cluster, now: TimestampMs) {
     let spec = spec(&draft.group, cluster);
     let targets = assignor.assign(&spec);
     for (member, target) in spec.members.into_iter().zip(targets) {
@@ -54,7 +54,7 @@ fn spec(group: &ConsumerGroup, cluster: &Cluster) -> Spec {
 type Subscription<'a> = (&'a BTreeSet<StrBytes>, Option<&'a StrBytes>);
 
 /// The assignor that most members prefer; the first of the configured ones where nobody minds.
-pub(in crate::group) fn preferred_assignor(group: &ConsumerGroup, configured: &[Assignor]) -> Assignor {
+pub(crate) fn preferred_assignor(group: &ConsumerGroup, configured: &[Assignor]) -> Assignor {
     let mut votes: BTreeMap<Assignor, usize> = BTreeMap::new();
     for member in group.members.values() {
         let wanted = member.metadata.assignor.as_deref().and_then(Assignor::named);

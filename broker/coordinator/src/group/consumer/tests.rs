@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::codec;
 use super::member::{ClassicMember, CurrentAssignment, MemberMetadata, MemberState, Owned, Partitions};
 use super::record::{ConsumerRecord, GroupEpoch, ResolvedRegex, TargetEpoch};
-use crate::group::member::Protocol;
+use crate::group::classic::member::Protocol;
 
 const TOPIC: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 

@@ -13,7 +13,7 @@ use super::hash::TopicsHash;
 
 /// The cluster as the shard's core knows it.
 #[derive(Clone, Default)]
-pub(in crate::group) struct Cluster {
+pub(crate) struct Cluster {
     image: Arc<ClusterImage>,
     bounds: GroupBounds,
 }
@@ -25,49 +25,49 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    pub(in crate::group) fn new(image: Arc<ClusterImage>, bounds: GroupBounds) -> Self {
+    pub(crate) fn new(image: Arc<ClusterImage>, bounds: GroupBounds) -> Self {
         Self { image, bounds }
     }
 
     /// Grows with every topic that comes, grows or goes.
-    pub(in crate::group) fn topics_version(&self) -> u64 {
+    pub(crate) fn topics_version(&self) -> u64 {
         self.image.topics_version
     }
 
-    pub(in crate::group) fn topic(&self, name: &str) -> Option<&Topic> {
+    pub(crate) fn topic(&self, name: &str) -> Option<&Topic> {
         self.image.topic(name).map(|topic| &**topic)
     }
 
-    pub(in crate::group) fn name_of(&self, id: Uuid) -> Option<&str> {
+    pub(crate) fn name_of(&self, id: Uuid) -> Option<&str> {
         self.image.topic_by_id(id).map(|topic| &*topic.name)
     }
 
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.image.topics.keys().map(|name| &**name)
     }
 
     /// The ids of those topics that exist.
-    pub(in crate::group) fn ids(&self, names: &BTreeSet<StrBytes>) -> BTreeSet<Uuid> {
+    pub(crate) fn ids(&self, names: &BTreeSet<StrBytes>) -> BTreeSet<Uuid> {
         names.iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).collect()
     }
 
     /// What all nodes know, each of which may lead the group next.
-    pub(in crate::group) fn level(&self) -> ClusterLevel {
+    pub(crate) fn level(&self) -> ClusterLevel {
         self.image.level
     }
 
     /// A setting of a group, if somebody set it.
-    pub(in crate::group) fn group_text(&self, group: &str, key: &str) -> Option<&str> {
+    pub(crate) fn group_text(&self, group: &str, key: &str) -> Option<&str> {
         Some(self.image.group_configs.get(group)?.get(key)?)
     }
 
     /// The same for a number, which is kept within the broker's limits.
-    pub(in crate::group) fn group_number<T: TryFrom<i64>>(&self, group: &str, key: &str) -> Option<T> {
+    pub(crate) fn group_number<T: TryFrom<i64>>(&self, group: &str, key: &str) -> Option<T> {
         self.bounds.number(self.image.group_configs.get(group)?, key)
     }
 
     /// Kafka's `ModernGroup.computeMetadataHash`: another one, if anything of these topics is.
-    pub(in crate::group) fn hash(&self, names: &BTreeSet<StrBytes>) -> i64 {
+    pub(crate) fn hash(&self, names: &BTreeSet<StrBytes>) -> i64 {
         let mut hash = TopicsHash::default();
         // Java sorts by UTF-16 units, as the names' own order does: topic names are ASCII.
         for topic in names.iter().filter_map(|name| self.topic(name)) {

@@ -24,7 +24,7 @@ const CURRENT_KEY: i16 = 14;
 const KEPT_KEY: i16 = 15;
 
 /// Key and value of a record of `group`.
-pub(in crate::group) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
+pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
     let key = |version, of| key(version, group, of);
     Ok(match record {
         ConsumerRecord::Epoch(value) => (key(EPOCH_KEY, None)?, value.as_ref().map(encode_epoch)),
@@ -93,7 +93,7 @@ fn encode_kept(kept: &KeptTopics) -> Bytes {
 }
 
 /// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
-pub(in crate::group) fn decode(
+pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],
     value: Option<&[u8]>,

@@ -31,7 +31,7 @@ impl Default for ShareConfig {
 
 impl GroupShard {
     /// What the flow of one request depends on, with the settings of one share group.
-    pub(in crate::group) fn share_terms(&self, group: &str) -> Terms {
+    pub(crate) fn share_terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let broker = &self.cx.config.share;
         let own = |key: &str, default: i32| cluster.group_number(group, key).unwrap_or(default);

@@ -107,7 +107,7 @@ impl GroupShard {
     }
 
     /// A topic is gone, and what share groups did with it.
-    pub(in crate::group) fn drop_kept(&mut self, topic: Uuid) {
+    pub(crate) fn drop_kept(&mut self, topic: Uuid) {
         let knows = |kept: &KeptTopics| {
             let begun = kept.initializing.contains_key(&topic) || kept.initialized.contains_key(&topic);
             begun || kept.deleting.contains_key(&topic)

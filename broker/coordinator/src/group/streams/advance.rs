@@ -8,7 +8,6 @@ use thalweg_protocol::StrBytes;
 
 use super::assignor::{self, MemberSpec, Work};
 use super::config::{RACK_TAGS, STANDBY_REPLICAS, Terms};
-use super::configure::{Configured, Status, StatusCode, configure};
 use super::draft::Draft;
 use super::group::StreamsGroup;
 use super::member::{Member, MemberMetadata};
@@ -17,31 +16,32 @@ use super::reconcile::{Situation, reconcile};
 use super::record::{GroupEpoch, NOT_VALIDATED, StreamsRecord, TargetEpoch};
 use super::tasks::{TaskSet, Tasks};
 use super::topology::Topology;
+use super::topology::configure::{Configured, Status, StatusCode, configure};
 use crate::group::caller::own;
 use crate::group::consumer::{Refusal, is_over};
 
 /// What a heartbeat says.
-pub(super) struct Said<'a> {
+pub(crate) struct Said<'a> {
     /// The member as it was; it may be new.
-    pub(super) member: &'a Member,
-    pub(super) metadata: MemberMetadata,
+    pub(crate) member: &'a Member,
+    pub(crate) metadata: MemberMetadata,
     /// Of a member that joins.
-    pub(super) topology: Option<Topology>,
+    pub(crate) topology: Option<Topology>,
     /// What the member has, where it says so.
-    pub(super) owned: Option<&'a TaskSet>,
+    pub(crate) owned: Option<&'a TaskSet>,
     /// How far its state is, where it says so.
-    pub(super) progress: Option<Progress>,
+    pub(crate) progress: Option<Progress>,
     /// The first target waits for more members.
-    pub(super) delayed: bool,
+    pub(crate) delayed: bool,
 }
 
 /// What there is to tell besides the member's own tasks.
-pub(super) struct Told {
-    pub(super) configured: Rc<Configured>,
-    pub(super) statuses: Vec<Status>,
+pub(crate) struct Told {
+    pub(crate) configured: Rc<Configured>,
+    pub(crate) statuses: Vec<Status>,
 }
 
-pub(super) fn advance(draft: &mut Draft, said: Said<'_>, terms: &Terms) -> Result<Told, Refusal> {
+pub(crate) fn advance(draft: &mut Draft, said: Said<'_>, terms: &Terms) -> Result<Told, Refusal> {
     let mut statuses = Vec::new();
     let member_epoch = said.metadata.topology_epoch;
     let mut changed = update_member(draft, said.member, said.metadata);
@@ -148,7 +148,7 @@ fn check_tasks(configured: &Configured, owned: &TaskSet) -> Result<(), Refusal> 
 }
 
 /// Computes the target of the group's epoch if it is time to; else, why members have to wait.
-pub(super) fn update_target(
+pub(crate) fn update_target(
     draft: &mut Draft,
     configured: &Configured,
     delayed: bool,
@@ -234,7 +234,7 @@ fn step(draft: &mut Draft, id: &StrBytes, owned: Option<&TaskSet>, delayed: bool
 }
 
 /// Tasks as a member sent them.
-pub(super) fn tasks_from<'a>(
+pub(crate) fn tasks_from<'a>(
     lists: impl Iterator<Item = &'a thalweg_protocol::messages::streams_group_heartbeat_request::TaskIds>,
 ) -> Tasks {
     let mut tasks = Tasks::new();

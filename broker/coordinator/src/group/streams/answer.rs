@@ -10,19 +10,19 @@ use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, TopicName};
 
 use super::advance::Told;
 use super::config::Terms;
-use super::configure::{Status, StatusCode};
 use super::group::StreamsGroup;
 use super::member::{EPOCH_JOIN, Member};
 use super::tasks::{TaskSet, Tasks};
+use super::topology::configure::{Status, StatusCode};
 use crate::group::consumer::Cluster;
 use crate::group::effect::StreamsBeat;
 
 /// What is answered.
-pub(super) struct Heard<'a> {
-    pub(super) request: &'a StreamsGroupHeartbeatRequest,
-    pub(super) version: i16,
+pub(crate) struct Heard<'a> {
+    pub(crate) request: &'a StreamsGroupHeartbeatRequest,
+    pub(crate) version: i16,
     /// The tasks that the member says that it has.
-    pub(super) owned: Option<&'a TaskSet>,
+    pub(crate) owned: Option<&'a TaskSet>,
 }
 
 /// Version that knows of descriptions of the topology, and of client tags that are missing.
@@ -31,7 +31,7 @@ const VERSION_OF_TAGS: i16 = 1;
 /// Tasks are told where they changed, to who begins from nothing, and to who says that it has others: the answer that told them
 /// may have been lost. (Kafka does not tell them again: nobody would do them until the next rebalance.) Who has what is told
 /// to members that have not heard of it.
-pub(super) fn heartbeat(
+pub(crate) fn heartbeat(
     group: &mut StreamsGroup,
     &Heard { request, version, owned }: &Heard<'_>,
     (before, after): (&Member, &Member),

@@ -8,7 +8,7 @@ use crate::group::ErrorCode;
 use crate::group::consumer::Refusal;
 use crate::group::limits::STRING_LENGTH_MAX;
 
-pub(super) fn heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+pub(crate) fn heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     unsupported(request)?;
     texts(request)?;
     match request.member_epoch {

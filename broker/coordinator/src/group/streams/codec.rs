@@ -4,7 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;
 
-pub(in crate::group) use super::decode::decode;
+pub(crate) use super::decode::decode;
 use super::member::{CurrentTasks, MemberMetadata};
 use super::record::{GroupEpoch, NOT_VALIDATED, StreamsRecord, TargetEpoch};
 use super::tasks::{EpochTasks, TaskSet, Tasks};
@@ -13,23 +13,23 @@ use crate::codec::{CodecError, put_compact, put_varint};
 use crate::group::consumer::codec::{encode_target_epoch as encode_computed_epoch, key, put_count, put_int32s, value};
 use crate::group::consumer::words::put_compact_nullable;
 
-pub(super) const EPOCH_KEY: i16 = 17;
-pub(super) const MEMBER_KEY: i16 = 19;
-pub(super) const TARGET_EPOCH_KEY: i16 = 20;
-pub(super) const TARGET_KEY: i16 = 21;
-pub(super) const CURRENT_KEY: i16 = 22;
-pub(super) const TOPOLOGY_KEY: i16 = 23;
+pub(crate) const EPOCH_KEY: i16 = 17;
+pub(crate) const MEMBER_KEY: i16 = 19;
+pub(crate) const TARGET_EPOCH_KEY: i16 = 20;
+pub(crate) const TARGET_KEY: i16 = 21;
+pub(crate) const CURRENT_KEY: i16 = 22;
+pub(crate) const TOPOLOGY_KEY: i16 = 23;
 
 /// Tagged fields of a group's epoch.
-pub(super) const TAG_VALIDATED: u64 = 0;
-pub(super) const TAG_CONFIGS: u64 = 1;
+pub(crate) const TAG_VALIDATED: u64 = 0;
+pub(crate) const TAG_CONFIGS: u64 = 1;
 /// Of the tasks that a member has.
-pub(super) const TAG_EPOCHS: u64 = 0;
+pub(crate) const TAG_EPOCHS: u64 = 0;
 /// Of a topology, and none of Kafka's, which pass over it: what the application is made of.
-pub(super) const TAG_DESCRIPTION: u64 = 10_000;
+pub(crate) const TAG_DESCRIPTION: u64 = 10_000;
 
 /// Key and value of a record of `group`.
-pub(in crate::group) fn encode(group: &str, record: &StreamsRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
+pub(crate) fn encode(group: &str, record: &StreamsRecord) -> Result<(Bytes, Option<Bytes>), CodecError> {
     let key = |version, of| key(version, group, of);
     Ok(match record {
         StreamsRecord::Epoch(value) => (key(EPOCH_KEY, None)?, value.as_ref().map(encode_epoch)),

@@ -6,8 +6,8 @@ use crate::group::consumer::Cluster;
 use crate::group::shard::GroupShard;
 
 /// What the assignor is told, by the names that Kafka's records have for it.
-pub(super) const STANDBY_REPLICAS: &str = "num.standby.replicas";
-pub(super) const RACK_TAGS: &str = "rack.aware.assignment.tags";
+pub(crate) const STANDBY_REPLICAS: &str = "num.standby.replicas";
+pub(crate) const RACK_TAGS: &str = "rack.aware.assignment.tags";
 
 /// Kafka's settings, with its defaults. A group's own go before those of the broker.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,7 +50,7 @@ impl Default for StreamsConfig {
 
 impl StreamsConfig {
     /// What the assignor is told, as the group's epoch records it.
-    pub(super) fn assignment_configs(&self) -> Vec<(StrBytes, StrBytes)> {
+    pub(crate) fn assignment_configs(&self) -> Vec<(StrBytes, StrBytes)> {
         let mut told = vec![(STANDBY_REPLICAS, self.num_standby_replicas.to_string())];
         if !self.rack_tags.is_empty() {
             told.push((RACK_TAGS, self.rack_tags.join(",")));
@@ -61,14 +61,14 @@ impl StreamsConfig {
 
 /// Everything that the flow of one request depends on besides the group.
 #[derive(Clone, Debug)]
-pub(super) struct Terms {
-    pub(super) cluster: Cluster,
-    pub(super) now: TimestampMs,
-    pub(super) config: StreamsConfig,
+pub(crate) struct Terms {
+    pub(crate) cluster: Cluster,
+    pub(crate) now: TimestampMs,
+    pub(crate) config: StreamsConfig,
 }
 
 impl GroupShard {
-    pub(super) fn streams_terms(&self, group: &str) -> Terms {
+    pub(crate) fn streams_terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let broker = &self.cx.config.streams;
         let tags = cluster.group_text(group, "streams.rack.aware.assignment.tags").map(tags);

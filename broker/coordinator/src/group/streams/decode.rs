@@ -19,7 +19,7 @@ use crate::group::consumer::codec::{array, decode_target_epoch as decode_compute
 use crate::group::consumer::words::{compact_nullable, int8};
 
 /// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
-pub(in crate::group) fn decode(
+pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],
     value: Option<&[u8]>,

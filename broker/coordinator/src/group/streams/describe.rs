@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_model::config::streams::STICKY_ASSIGNOR;
+use thalweg_model::config::group::streams::STICKY_ASSIGNOR;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology as DescribedPart, TaskIds,
@@ -10,14 +10,13 @@ use thalweg_protocol::messages::streams_group_describe_response::{
 };
 use thalweg_protocol::messages::{GroupId, TopicName};
 
-use super::configure::Configured;
-use super::description;
 use super::group::{Soft, StreamsGroup};
 use super::member::Member;
 use super::open::not_streams;
 use super::progress::{Offsets, Progress};
 use super::tasks::{TaskSet, Tasks};
-use super::topology::{InternalTopic, Subtopology, Topology};
+use super::topology::configure::Configured;
+use super::topology::{InternalTopic, Subtopology, Topology, description};
 use crate::group::ErrorCode;
 use crate::group::consumer::Refusal;
 use crate::group::shard::GroupShard;

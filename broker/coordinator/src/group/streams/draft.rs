@@ -7,23 +7,23 @@ use super::group::StreamsGroup;
 use super::record::{GroupEpoch, StreamsRecord, TargetEpoch};
 
 #[derive(Debug)]
-pub(super) struct Draft {
-    pub(super) group: StreamsGroup,
-    pub(super) records: Vec<StreamsRecord>,
+pub(crate) struct Draft {
+    pub(crate) group: StreamsGroup,
+    pub(crate) records: Vec<StreamsRecord>,
 }
 
 impl Draft {
-    pub(super) fn new(group: &StreamsGroup) -> Self {
+    pub(crate) fn new(group: &StreamsGroup) -> Self {
         Self { group: group.clone(), records: Vec::new() }
     }
 
-    pub(super) fn write(&mut self, record: StreamsRecord) {
+    pub(crate) fn write(&mut self, record: StreamsRecord) {
         self.group.replay(&record);
         self.records.push(record);
     }
 
     /// Takes a member out. The group's epoch grows, and who comes first after the last one does not wait for a target.
-    pub(super) fn remove_member(&mut self, id: &StrBytes) {
+    pub(crate) fn remove_member(&mut self, id: &StrBytes) {
         self.forget_member(id);
         self.bump(self.group.epoch.clone());
         if self.group.is_empty() {
@@ -33,7 +33,7 @@ impl Draft {
     }
 
     /// What there is of a member goes, in Kafka's order.
-    pub(super) fn forget_member(&mut self, id: &StrBytes) {
+    pub(crate) fn forget_member(&mut self, id: &StrBytes) {
         self.write(StreamsRecord::Current(id.clone(), None));
         self.write(StreamsRecord::Target(id.clone(), None));
         self.write(StreamsRecord::Member(id.clone(), None));
@@ -41,13 +41,13 @@ impl Draft {
     }
 
     /// The next epoch of the group, of which the rest is as `like` says.
-    pub(super) fn bump(&mut self, like: GroupEpoch) {
+    pub(crate) fn bump(&mut self, like: GroupEpoch) {
         let epoch = self.group.epoch.epoch.saturating_add(1);
         self.write(StreamsRecord::Epoch(Some(GroupEpoch { epoch, ..like })));
     }
 
     /// Everything of the group goes, in Kafka's order.
-    pub(super) fn erase(&mut self) {
+    pub(crate) fn erase(&mut self) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         members.iter().for_each(|id| self.write(StreamsRecord::Current(id.clone(), None)));
         members.iter().for_each(|id| self.write(StreamsRecord::Target(id.clone(), None)));
@@ -58,7 +58,7 @@ impl Draft {
     }
 
     /// Whether the group is gone with these records.
-    pub(super) fn erases(&self) -> bool {
+    pub(crate) fn erases(&self) -> bool {
         self.records.iter().any(|record| matches!(record, StreamsRecord::Epoch(None)))
     }
 }

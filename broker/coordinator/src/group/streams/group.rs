@@ -7,17 +7,17 @@ use std::rc::Rc;
 use imbl::OrdMap;
 use thalweg_protocol::StrBytes;
 
-use super::configure::Configured;
-use super::description::Asked;
 use super::member::{CurrentTasks, EPOCH_LEFT, Member, MemberMetadata};
 use super::progress::Progress;
 use super::record::{GroupEpoch, StreamsRecord, TargetEpoch};
 use super::tasks::{GivenTasks, TaskSet};
 use super::topology::Topology;
+use super::topology::configure::Configured;
+use super::topology::description::Asked;
 
 /// Kafka's `StreamsGroupState`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::group) enum StreamsState {
+pub(crate) enum StreamsState {
     /// No members.
     Empty,
     /// Its topics are not as it needs them.
@@ -30,7 +30,7 @@ pub(in crate::group) enum StreamsState {
 }
 
 impl StreamsState {
-    pub(in crate::group) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
             Self::NotReady => "NotReady",
@@ -42,38 +42,38 @@ impl StreamsState {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::group) struct StreamsGroup {
-    pub(super) epoch: GroupEpoch,
-    pub(super) target_epoch: TargetEpoch,
-    pub(super) members: OrdMap<StrBytes, Rc<Member>>,
+pub(crate) struct StreamsGroup {
+    pub(crate) epoch: GroupEpoch,
+    pub(crate) target_epoch: TargetEpoch,
+    pub(crate) members: OrdMap<StrBytes, Rc<Member>>,
     /// Members by instance.
     static_members: OrdMap<StrBytes, StrBytes>,
     /// What each member is to do.
-    pub(super) target: OrdMap<StrBytes, Rc<TaskSet>>,
-    pub(super) topology: Option<Rc<Topology>>,
-    pub(super) soft: Soft,
+    pub(crate) target: OrdMap<StrBytes, Rc<TaskSet>>,
+    pub(crate) topology: Option<Rc<Topology>>,
+    pub(crate) soft: Soft,
 }
 
 /// What is in no record: a new coordinator finds it out anew, or does without.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Soft {
+pub(crate) struct Soft {
     /// The topology over the topics that there are.
-    pub(super) configured: Option<Rc<Configured>>,
+    pub(crate) configured: Option<Rc<Configured>>,
     /// The version of the cluster's topics for which that, and [`GroupEpoch::metadata_hash`], was last computed.
-    pub(super) checked_version: u64,
+    pub(crate) checked_version: u64,
     /// Counts changes of what members with endpoints have.
-    pub(super) endpoint_epoch: i32,
+    pub(crate) endpoint_epoch: i32,
     /// Who wants the whole application to end.
-    pub(super) shutdown_by: Option<StrBytes>,
+    pub(crate) shutdown_by: Option<StrBytes>,
     /// What members say of the state of tasks.
-    pub(super) progress: OrdMap<StrBytes, Rc<Progress>>,
+    pub(crate) progress: OrdMap<StrBytes, Rc<Progress>>,
     /// Since when a description of the topology is waited for.
-    pub(super) asked: Option<Asked>,
+    pub(crate) asked: Option<Asked>,
 }
 
 /// Who has what, as far as it stands in the way of a member.
 #[derive(Debug, Default)]
-pub(super) struct Held<'a> {
+pub(crate) struct Held<'a> {
     /// Tasks that somebody has, or has not given up yet.
     active: HashSet<(&'a StrBytes, i32)>,
     /// Tasks that other members of its process have, in whatever role: their state is in use.
@@ -84,32 +84,32 @@ pub(super) struct Held<'a> {
 
 impl Held<'_> {
     /// Whether the member may take a task on as its own; of a copy of its own it makes the task.
-    pub(super) fn is_free(&self, subtopology: &StrBytes, partition: i32) -> bool {
+    pub(crate) fn is_free(&self, subtopology: &StrBytes, partition: i32) -> bool {
         let task = (subtopology, partition);
         !self.active.contains(&task) && !self.by_others.contains(&task)
     }
 
     /// Whether it may take on a copy; of a task of its own it makes one.
-    pub(super) fn is_free_for_copy(&self, subtopology: &StrBytes, partition: i32) -> bool {
+    pub(crate) fn is_free_for_copy(&self, subtopology: &StrBytes, partition: i32) -> bool {
         let task = (subtopology, partition);
         !self.copies.contains(&task) && !self.by_others.contains(&task)
     }
 }
 
 impl StreamsGroup {
-    pub(super) fn member(&self, id: &str) -> Option<&Rc<Member>> {
+    pub(crate) fn member(&self, id: &str) -> Option<&Rc<Member>> {
         self.members.get(id.as_bytes())
     }
 
-    pub(super) fn static_member(&self, instance: &str) -> Option<&Rc<Member>> {
+    pub(crate) fn static_member(&self, instance: &str) -> Option<&Rc<Member>> {
         self.member(self.static_members.get(instance.as_bytes())?)
     }
 
-    pub(in crate::group) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    pub(in crate::group) fn state(&self) -> StreamsState {
+    pub(crate) fn state(&self) -> StreamsState {
         if self.members.is_empty() {
             StreamsState::Empty
         } else if self.topology.as_ref().map(|topology| topology.epoch) != Some(self.epoch.validated_topology_epoch) {
@@ -123,11 +123,11 @@ impl StreamsGroup {
         }
     }
 
-    pub(super) fn target_of(&self, member: &str) -> Rc<TaskSet> {
+    pub(crate) fn target_of(&self, member: &str) -> Rc<TaskSet> {
         self.target.get(member.as_bytes()).cloned().unwrap_or_default()
     }
 
-    pub(super) fn held(&self, by: &Member) -> Held<'_> {
+    pub(crate) fn held(&self, by: &Member) -> Held<'_> {
         let mut held = Held::default();
         for member in self.members.values() {
             let mine = member.metadata.process_id == by.metadata.process_id;
@@ -149,17 +149,17 @@ impl StreamsGroup {
     }
 
     /// Whether the group reads the topic; one without members reads nothing.
-    pub(in crate::group) fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty() && self.topology.as_ref().is_some_and(|topology| topology.reader_of(topic).is_some())
     }
 
     /// The topics whose coming, growing and going matter.
-    pub(super) fn required_topics(topology: &Topology) -> BTreeSet<StrBytes> {
+    pub(crate) fn required_topics(topology: &Topology) -> BTreeSet<StrBytes> {
         topology.required().cloned().collect()
     }
 
     /// What a record makes of the group.
-    pub(super) fn replay(&mut self, record: &StreamsRecord) {
+    pub(crate) fn replay(&mut self, record: &StreamsRecord) {
         match record {
             StreamsRecord::Epoch(epoch) => self.epoch = epoch.clone().unwrap_or_default(),
             StreamsRecord::Topology(topology) => self.topology.clone_from(topology),

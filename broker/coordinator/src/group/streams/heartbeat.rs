@@ -141,7 +141,7 @@ fn member(draft: &Draft, request: &StreamsGroupHeartbeatRequest, owned: Option<&
 }
 
 /// A member may name the epoch before its own: the answer that told it the new one may have been lost.
-pub(super) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet>) -> Result<(), Refusal> {
+pub(crate) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet>) -> Result<(), Refusal> {
     let known = member.current.epoch;
     let lost_answer = received < known
         && received == member.current.previous_epoch

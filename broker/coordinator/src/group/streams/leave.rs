@@ -14,7 +14,7 @@ use crate::group::effect::{Response, StreamsBeat};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    pub(super) fn streams_leave(
+    pub(crate) fn streams_leave(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
         caller: &Caller,
@@ -68,7 +68,7 @@ impl GroupShard {
     }
 
     /// A member's session has ended, or it did not do in time what it was asked to.
-    pub(in crate::group) fn fence_streams(&mut self, id: &str, member: &StrBytes) {
+    pub(crate) fn fence_streams(&mut self, id: &str, member: &StrBytes) {
         let Ok(opened) = self.open_streams_group(id, false) else { return };
         if opened.draft.group.member(member).is_some() {
             self.dismiss_streams(id, opened, member, None);
@@ -76,7 +76,7 @@ impl GroupShard {
     }
 
     /// Deadline for a member to give up what it has to.
-    pub(in crate::group) fn on_streams_revocation_timeout(&mut self, id: &str, member: &StrBytes) {
+    pub(crate) fn on_streams_revocation_timeout(&mut self, id: &str, member: &StrBytes) {
         let is_late = self.streams_group(id).is_ok_and(|group| {
             let current = group.member(member).map(|member| &member.current);
             current.is_some_and(|current| current.state == MemberState::Unrevoked && current.epoch >= 0)

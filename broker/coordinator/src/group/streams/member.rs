@@ -7,15 +7,15 @@ use thalweg_protocol::StrBytes;
 use super::tasks::GivenTasks;
 
 /// A member's epochs when it joins, and when it leaves.
-pub(super) const EPOCH_JOIN: i32 = 0;
-pub(super) const EPOCH_LEFT: i32 = -1;
+pub(crate) const EPOCH_JOIN: i32 = 0;
+pub(crate) const EPOCH_LEFT: i32 = -1;
 /// Of a static member that goes for a while.
-pub(super) const EPOCH_LEFT_FOR_NOW: i32 = -2;
+pub(crate) const EPOCH_LEFT_FOR_NOW: i32 = -2;
 
 /// Kafka's `streams.MemberState`, by its numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[repr(i8)]
-pub(super) enum MemberState {
+pub(crate) enum MemberState {
     #[default]
     Stable = 1,
     /// Has yet to give up tasks.
@@ -27,7 +27,7 @@ pub(super) enum MemberState {
 }
 
 impl MemberState {
-    pub(super) const fn from_number(number: i8) -> Self {
+    pub(crate) const fn from_number(number: i8) -> Self {
         match number {
             1 => Self::Stable,
             2 => Self::Unrevoked,
@@ -39,50 +39,50 @@ impl MemberState {
 
 /// Kafka's `StreamsGroupMemberMetadataValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct MemberMetadata {
-    pub(super) instance_id: Option<StrBytes>,
-    pub(super) rack_id: Option<StrBytes>,
-    pub(super) client_id: StrBytes,
-    pub(super) client_host: StrBytes,
-    pub(super) rebalance_timeout_ms: i32,
-    pub(super) topology_epoch: i32,
+pub(crate) struct MemberMetadata {
+    pub(crate) instance_id: Option<StrBytes>,
+    pub(crate) rack_id: Option<StrBytes>,
+    pub(crate) client_id: StrBytes,
+    pub(crate) client_host: StrBytes,
+    pub(crate) rebalance_timeout_ms: i32,
+    pub(crate) topology_epoch: i32,
     /// Of the instance: its threads are as good as one where tasks and their copies are concerned.
-    pub(super) process_id: StrBytes,
+    pub(crate) process_id: StrBytes,
     /// Where the instance answers queries.
-    pub(super) user_endpoint: Option<(StrBytes, u16)>,
+    pub(crate) user_endpoint: Option<(StrBytes, u16)>,
     /// In order of their keys.
-    pub(super) client_tags: Vec<(StrBytes, StrBytes)>,
+    pub(crate) client_tags: Vec<(StrBytes, StrBytes)>,
 }
 
 /// Kafka's `StreamsGroupCurrentMemberAssignmentValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct CurrentTasks {
-    pub(super) epoch: i32,
+pub(crate) struct CurrentTasks {
+    pub(crate) epoch: i32,
     /// Its epoch before, which it may still name if an answer was lost.
-    pub(super) previous_epoch: i32,
-    pub(super) state: MemberState,
-    pub(super) assigned: GivenTasks,
-    pub(super) revoking: GivenTasks,
+    pub(crate) previous_epoch: i32,
+    pub(crate) state: MemberState,
+    pub(crate) assigned: GivenTasks,
+    pub(crate) revoking: GivenTasks,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Member {
-    pub(super) id: StrBytes,
-    pub(super) metadata: Rc<MemberMetadata>,
-    pub(super) current: CurrentTasks,
+pub(crate) struct Member {
+    pub(crate) id: StrBytes,
+    pub(crate) metadata: Rc<MemberMetadata>,
+    pub(crate) current: CurrentTasks,
 }
 
 impl Member {
-    pub(super) fn new(id: StrBytes) -> Self {
+    pub(crate) fn new(id: StrBytes) -> Self {
         Self { id, ..Self::default() }
     }
 
-    pub(super) fn is_reconciled_to(&self, epoch: i32) -> bool {
+    pub(crate) fn is_reconciled_to(&self, epoch: i32) -> bool {
         self.current.state == MemberState::Stable && self.current.epoch == epoch
     }
 
     /// The epoch in which it got a task that it has or is giving up.
-    pub(super) fn epoch_of(&self, subtopology: &str, partition: i32) -> Option<i32> {
+    pub(crate) fn epoch_of(&self, subtopology: &str, partition: i32) -> Option<i32> {
         let find = |tasks: &GivenTasks| tasks.active.get(subtopology.as_bytes())?.get(&partition).copied();
         find(&self.current.assigned).or_else(|| find(&self.current.revoking))
     }

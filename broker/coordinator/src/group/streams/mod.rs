@@ -10,12 +10,10 @@ mod advance;
 mod answer;
 mod assignor;
 mod check;
-pub(super) mod codec;
+pub(crate) mod codec;
 mod config;
-mod configure;
 mod decode;
 mod describe;
-mod description;
 mod draft;
 mod group;
 mod heartbeat;
@@ -23,7 +21,6 @@ mod leave;
 mod member;
 mod offsets;
 mod open;
-mod partitions;
 mod progress;
 mod reconcile;
 mod record;
@@ -36,9 +33,10 @@ mod topology;
 mod versions;
 
 pub use config::StreamsConfig;
-pub use configure::{MissingTopic, StatusCode};
-pub(super) use group::StreamsGroup;
-pub(super) use record::StreamsRecord;
+pub(crate) use group::StreamsGroup;
+pub(crate) use record::StreamsRecord;
 #[cfg(test)]
-pub(super) use tests::record_text;
-pub(super) use versions::Versions;
+pub(crate) use tests::record_text;
+pub(crate) use versions::Versions;
+
+pub use self::topology::configure::{MissingTopic, StatusCode};

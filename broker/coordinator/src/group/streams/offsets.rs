@@ -11,7 +11,7 @@ const COMMIT_VERSION_MIN: i16 = 9;
 
 impl StreamsGroup {
     /// Kafka's `StreamsGroup.validateOffsetCommit`.
-    pub(in crate::group) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
+    pub(crate) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         // An administrator, or somebody who assigns partitions to itself.
         if epoch < 0 && self.is_empty() {
@@ -29,10 +29,7 @@ impl StreamsGroup {
 
     /// The same within a transaction. Who names no member may commit whoever is in the group; an epoch of the past is told as
     /// clients of transactions know it.
-    pub(in crate::group) fn check_commit_in_transaction(
-        &self,
-        request: &TxnOffsetCommitRequest,
-    ) -> Result<(), ErrorCode> {
+    pub(crate) fn check_commit_in_transaction(&self, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         let names_member = !request.member_id.is_empty() || request.group_instance_id.is_some();
         if epoch < 0 && (self.is_empty() || (epoch == -1 && !names_member)) {
@@ -46,7 +43,7 @@ impl StreamsGroup {
     }
 
     /// Kafka's `StreamsGroup.validateOffsetFetch`.
-    pub(in crate::group) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+    pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         if member.is_none() && epoch < 0 {
             return Ok(());
         }

@@ -9,32 +9,32 @@ use super::member::MemberState;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::own;
 use crate::group::classic::Group;
+use crate::group::classic::state::GroupState;
 use crate::group::consumer::Refusal;
 use crate::group::context::Context;
 use crate::group::effect::Response;
 use crate::group::limits::GROUPS_MAX;
 use crate::group::shard::GroupShard;
-use crate::group::state::GroupState;
 use crate::group::timers::{GroupTimer, TimerKey};
 use crate::group::{ErrorCode, ReplyToken};
 
 /// A group that is being changed.
 #[derive(Debug)]
-pub(super) struct Opened {
-    pub(super) draft: Draft,
+pub(crate) struct Opened {
+    pub(crate) draft: Draft,
     /// A classic group of this id, which has no members, ends with it.
-    pub(super) ends_classic: bool,
+    pub(crate) ends_classic: bool,
 }
 
 impl GroupShard {
     /// The group as its last request left it.
-    pub(super) fn streams_group(&self, id: &str) -> Result<&StreamsGroup, Refusal> {
+    pub(crate) fn streams_group(&self, id: &str) -> Result<&StreamsGroup, Refusal> {
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         group.streams.current().ok_or_else(|| not_streams(id))
     }
 
     /// A draft of the group. With `create` it is made where it does not exist, and takes the place of an empty classic one.
-    pub(super) fn open_streams_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
+    pub(crate) fn open_streams_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
         let new = |ends_classic| Opened { draft: Draft::new(&StreamsGroup::default()), ends_classic };
         let Some(group) = self.group(id) else {
             return if !create {
@@ -57,7 +57,7 @@ impl GroupShard {
     }
 
     /// Makes a draft the group; who waits for that is answered once it is durable.
-    pub(super) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
+    pub(crate) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
         let Opened { draft, ends_classic } = opened;
         let erased = draft.erases();
         let Draft { group: mut next, records } = draft;
@@ -89,17 +89,17 @@ impl GroupShard {
     }
 
     /// Whether the first target of the group waits for more members.
-    pub(super) fn is_streams_delayed(&self, id: &str) -> bool {
+    pub(crate) fn is_streams_delayed(&self, id: &str) -> bool {
         self.cx.timers.is_set(&delay_key(id))
     }
 
-    pub(super) fn delay_streams(&mut self, id: &str, delay_ms: i32) {
+    pub(crate) fn delay_streams(&mut self, id: &str, delay_ms: i32) {
         let at = self.cx.after(delay_ms);
         self.cx.timers.schedule_unless(delay_key(id), at);
     }
 
     /// The group has waited long enough for more members.
-    pub(in crate::group) fn on_streams_delay_over(&mut self, id: &str) {
+    pub(crate) fn on_streams_delay_over(&mut self, id: &str) {
         let Ok(mut opened) = self.open_streams_group(id, false) else { return };
         let configured = opened.draft.group.soft.configured.clone();
         let Some(configured) = configured.filter(|_| !opened.draft.group.is_empty()) else { return };
@@ -109,7 +109,7 @@ impl GroupShard {
     }
 
     /// Members get a whole session to be heard of, and as long as ever to give up what they have to.
-    pub(in crate::group) fn watch_streams(&mut self, id: &StrBytes) {
+    pub(crate) fn watch_streams(&mut self, id: &StrBytes) {
         let Ok(group) = self.streams_group(id) else { return };
         let members = group.members.clone();
         let session_timeout_ms = self.streams_terms(id).config.session_timeout_ms;
@@ -123,7 +123,7 @@ impl GroupShard {
     }
 
     /// A streams group without members gives its id to a classic one.
-    pub(in crate::group) fn end_empty_streams(&mut self, id: &str) {
+    pub(crate) fn end_empty_streams(&mut self, id: &str) {
         let (group, cx) = self.group_and_context(id);
         if let Some(group) = group {
             let changes = group.erase_streams(cx);
@@ -134,7 +134,7 @@ impl GroupShard {
 
 impl Group {
     /// Ends the streams group; its records are to be written.
-    pub(in crate::group) fn erase_streams(&mut self, cx: &mut Context) -> Vec<Change> {
+    pub(crate) fn erase_streams(&mut self, cx: &mut Context) -> Vec<Change> {
         cx.timers.cancel(&delay_key(&self.id));
         let Some(group) = self.streams.current() else { return Vec::new() };
         let mut draft = Draft::new(group);
@@ -149,6 +149,6 @@ fn delay_key(id: &str) -> TimerKey {
     TimerKey { group: own(id), timer: GroupTimer::StreamsDelay }
 }
 
-pub(super) fn not_streams(group: &str) -> Refusal {
+pub(crate) fn not_streams(group: &str) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a streams group."))
 }

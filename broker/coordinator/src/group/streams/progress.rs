@@ -11,18 +11,18 @@ use crate::group::caller::own;
 use crate::group::consumer::Refusal;
 
 /// By subtopology and partition: the sum over the task's changelogs.
-pub(super) type Offsets = BTreeMap<StrBytes, BTreeMap<i32, i64>>;
+pub(crate) type Offsets = BTreeMap<StrBytes, BTreeMap<i32, i64>>;
 
 /// Kafka's `MemberTaskOffsets`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Progress {
-    pub(super) offsets: Offsets,
-    pub(super) end_offsets: Offsets,
+pub(crate) struct Progress {
+    pub(crate) offsets: Offsets,
+    pub(crate) end_offsets: Offsets,
 }
 
 impl Progress {
     /// With what a heartbeat says; `None` if it says nothing.
-    pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Option<Self>, Refusal> {
+    pub(crate) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Option<Self>, Refusal> {
         if request.task_offsets.is_none() && request.task_end_offsets.is_none() {
             return Ok(None);
         }
@@ -34,7 +34,7 @@ impl Progress {
         Ok(Some(Self { offsets, end_offsets: said(&request.task_end_offsets, &self.end_offsets)? }))
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.offsets.values().chain(&mut self.end_offsets.values()).map(BTreeMap::len).sum()
     }
 }

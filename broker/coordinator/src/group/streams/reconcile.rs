@@ -12,16 +12,16 @@ use super::tasks::{EpochTasks, GivenTasks, TaskSet, Tasks};
 use crate::group::consumer::Refusal;
 
 /// What the next step depends on.
-pub(super) struct Situation<'a> {
-    pub(super) target_epoch: i32,
-    pub(super) target: &'a TaskSet,
+pub(crate) struct Situation<'a> {
+    pub(crate) target_epoch: i32,
+    pub(crate) target: &'a TaskSet,
     /// What the member says that it has, if it says so.
-    pub(super) owned: Option<&'a TaskSet>,
-    pub(super) held: &'a Held<'a>,
+    pub(crate) owned: Option<&'a TaskSet>,
+    pub(crate) held: &'a Held<'a>,
 }
 
 /// Where the member is after the step; as it was, if it cannot go on.
-pub(super) fn reconcile(current: &CurrentTasks, to: &Situation<'_>) -> Result<CurrentTasks, Refusal> {
+pub(crate) fn reconcile(current: &CurrentTasks, to: &Situation<'_>) -> Result<CurrentTasks, Refusal> {
     match current.state {
         MemberState::Stable if current.epoch == to.target_epoch => Ok(current.clone()),
         MemberState::Stable | MemberState::Unreleased => Ok(to.next(current, current.epoch)),

@@ -9,20 +9,20 @@ use super::tasks::TaskSet;
 use super::topology::Topology;
 
 /// No topology has been found to have all of its topics.
-pub(super) const NOT_VALIDATED: i32 = -1;
+pub(crate) const NOT_VALIDATED: i32 = -1;
 
 /// The epochs of a group of which nothing is written yet.
 const EPOCH_INITIAL: i32 = 1;
 
 /// Kafka's `StreamsGroupMetadataValue`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::group) struct GroupEpoch {
-    pub(super) epoch: i32,
-    pub(super) metadata_hash: i64,
+pub(crate) struct GroupEpoch {
+    pub(crate) epoch: i32,
+    pub(crate) metadata_hash: i64,
     /// The topology whose topics were all found as they should be.
-    pub(super) validated_topology_epoch: i32,
+    pub(crate) validated_topology_epoch: i32,
     /// What the assignor was told last.
-    pub(super) assignment_configs: Vec<(StrBytes, StrBytes)>,
+    pub(crate) assignment_configs: Vec<(StrBytes, StrBytes)>,
 }
 
 impl Default for GroupEpoch {
@@ -38,10 +38,10 @@ impl Default for GroupEpoch {
 
 /// Kafka's `StreamsGroupTargetAssignmentMetadataValue`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::group) struct TargetEpoch {
-    pub(super) epoch: i32,
+pub(crate) struct TargetEpoch {
+    pub(crate) epoch: i32,
     /// When the target was computed; 0 where that is not known.
-    pub(super) computed_at: TimestampMs,
+    pub(crate) computed_at: TimestampMs,
 }
 
 impl Default for TargetEpoch {
@@ -52,7 +52,7 @@ impl Default for TargetEpoch {
 
 /// One record of a streams group; without a value it is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::group) enum StreamsRecord {
+pub(crate) enum StreamsRecord {
     Epoch(Option<GroupEpoch>),
     Topology(Option<Rc<Topology>>),
     Member(StrBytes, Option<Rc<MemberMetadata>>),
@@ -62,7 +62,7 @@ pub(in crate::group) enum StreamsRecord {
 }
 
 impl StreamsRecord {
-    pub(in crate::group) fn begins_epoch(&self) -> bool {
+    pub(crate) fn begins_epoch(&self) -> bool {
         matches!(self, Self::Epoch(Some(_)))
     }
 }

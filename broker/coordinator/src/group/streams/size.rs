@@ -21,7 +21,7 @@ const ASSIGNED_TASK_BYTES: usize = 64;
 const NAME_BYTES: usize = 256;
 
 impl Versions {
-    pub(in crate::group) fn size(&self) -> Size {
+    pub(crate) fn size(&self) -> Size {
         self.current().or_else(|| self.durable()).map_or_else(Size::default, StreamsGroup::size)
     }
 }
@@ -36,7 +36,7 @@ impl StreamsGroup {
     }
 
     /// What comes with a member, and does not depend on the others: what it says of itself and of the application.
-    pub(super) fn size_with(&self, member: &str) -> usize {
+    pub(crate) fn size_with(&self, member: &str) -> usize {
         let topology = self.topology.as_ref().map_or(0, |topology| size_of_topology(topology).bytes);
         let progress = self.soft.progress.get(member.as_bytes()).map_or(0, |progress| size_of_progress(progress).bytes);
         topology + progress + self.member(member).map_or(0, |member| size_of_member(member))

@@ -15,7 +15,7 @@ use crate::group::caller::own;
 use crate::group::consumer::Refusal;
 
 /// The member that a heartbeat is of. One that comes back under another id gets its old place.
-pub(super) fn find(
+pub(crate) fn find(
     draft: &mut Draft,
     instance: &str,
     request: &StreamsGroupHeartbeatRequest,
@@ -47,7 +47,7 @@ pub(super) fn find(
 }
 
 /// The instance is known, and the caller is it.
-pub(super) fn check<'a>(existing: Option<&'a Rc<Member>>, id: &str, instance: &str) -> Result<&'a Rc<Member>, Refusal> {
+pub(crate) fn check<'a>(existing: Option<&'a Rc<Member>>, id: &str, instance: &str) -> Result<&'a Rc<Member>, Refusal> {
     let Some(existing) = existing else {
         return Err(Refusal::new(ErrorCode::UnknownMemberId, format!("Instance id {instance} is unknown.")));
     };
@@ -70,7 +70,7 @@ fn replace(draft: &mut Draft, old: &Member, id: &StrBytes) {
 }
 
 /// The member keeps its tasks; since when does not matter to who takes its place.
-pub(super) fn leave_for_now(draft: &mut Draft, member: &Member) {
+pub(crate) fn leave_for_now(draft: &mut Draft, member: &Member) {
     let mut assigned = member.current.assigned.clone();
     assigned.active.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|since| *since = 0);
     let (epoch, revoking) = (EPOCH_LEFT_FOR_NOW, GivenTasks::default());

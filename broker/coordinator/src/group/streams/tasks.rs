@@ -5,34 +5,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_protocol::StrBytes;
 
 /// By subtopology.
-pub(super) type Tasks = BTreeMap<StrBytes, BTreeSet<i32>>;
+pub(crate) type Tasks = BTreeMap<StrBytes, BTreeSet<i32>>;
 
 /// The same, each with the epoch in which its owner got it.
-pub(super) type EpochTasks = BTreeMap<StrBytes, BTreeMap<i32, i32>>;
+pub(crate) type EpochTasks = BTreeMap<StrBytes, BTreeMap<i32, i32>>;
 
 /// What a member is to do, or says that it does.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct TaskSet {
-    pub(super) active: Tasks,
-    pub(super) standby: Tasks,
-    pub(super) warmup: Tasks,
+pub(crate) struct TaskSet {
+    pub(crate) active: Tasks,
+    pub(crate) standby: Tasks,
+    pub(crate) warmup: Tasks,
 }
 
 /// What a member was given.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group) struct GivenTasks {
-    pub(super) active: EpochTasks,
-    pub(super) standby: Tasks,
-    pub(super) warmup: Tasks,
+pub(crate) struct GivenTasks {
+    pub(crate) active: EpochTasks,
+    pub(crate) standby: Tasks,
+    pub(crate) warmup: Tasks,
 }
 
 impl TaskSet {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
     }
 
     /// Whether any of these tasks is among them, in the same role.
-    pub(super) fn contains_any(&self, given: &GivenTasks) -> bool {
+    pub(crate) fn contains_any(&self, given: &GivenTasks) -> bool {
         let active = given.active.iter().any(|(id, partitions)| {
             self.active.get(id).is_some_and(|mine| partitions.keys().any(|partition| mine.contains(partition)))
         });
@@ -40,7 +40,7 @@ impl TaskSet {
     }
 
     /// Whether they all are among what was given.
-    pub(super) fn is_within(&self, given: &GivenTasks) -> bool {
+    pub(crate) fn is_within(&self, given: &GivenTasks) -> bool {
         let active = self.active.iter().all(|(id, partitions)| {
             given.active.get(id).is_some_and(|given| partitions.iter().all(|partition| given.contains_key(partition)))
         });
@@ -49,11 +49,11 @@ impl TaskSet {
 }
 
 impl GivenTasks {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
     }
 
-    pub(super) fn merged(mut self, other: Self) -> Self {
+    pub(crate) fn merged(mut self, other: Self) -> Self {
         for (id, partitions) in other.active {
             self.active.entry(id).or_default().extend(partitions);
         }
@@ -67,7 +67,7 @@ impl GivenTasks {
     }
 
     /// Without the epochs.
-    pub(super) fn tasks(&self) -> TaskSet {
+    pub(crate) fn tasks(&self) -> TaskSet {
         let active = self.active.iter().map(|(id, partitions)| (id.clone(), partitions.keys().copied().collect()));
         TaskSet { active: active.collect(), standby: self.standby.clone(), warmup: self.warmup.clone() }
     }

@@ -10,14 +10,14 @@ use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Who is in a group, as its last request left it.
-    pub(in crate::group) fn streams_members(&self, id: &str) -> BTreeSet<String> {
+    pub(crate) fn streams_members(&self, id: &str) -> BTreeSet<String> {
         let members = self.streams_group(id).map(|group| group.members.keys().map(StrBytes::to_string).collect());
         members.unwrap_or_default()
     }
 }
 
 /// A record; `name` shortens member ids.
-pub(in crate::group) fn record_text(record: &StreamsRecord, name: &mut dyn FnMut(&StrBytes) -> String) -> String {
+pub(crate) fn record_text(record: &StreamsRecord, name: &mut dyn FnMut(&StrBytes) -> String) -> String {
     let gone = "gone".to_owned();
     match record {
         StreamsRecord::Epoch(value) => {

@@ -4,7 +4,7 @@ use super::group::{Soft, StreamsGroup};
 use super::record::StreamsRecord;
 
 #[derive(Debug, Default)]
-pub(in crate::group) struct Versions {
+pub(crate) struct Versions {
     /// With every write under way.
     current: Option<StreamsGroup>,
     /// Without: what a restart would find.
@@ -14,44 +14,44 @@ pub(in crate::group) struct Versions {
 }
 
 impl Versions {
-    pub(in crate::group) fn current(&self) -> Option<&StreamsGroup> {
+    pub(crate) fn current(&self) -> Option<&StreamsGroup> {
         self.current.as_ref()
     }
 
-    pub(in crate::group) fn durable(&self) -> Option<&StreamsGroup> {
+    pub(crate) fn durable(&self) -> Option<&StreamsGroup> {
         self.durable.as_ref()
     }
 
-    pub(super) fn soft_mut(&mut self) -> Option<&mut Soft> {
+    pub(crate) fn soft_mut(&mut self) -> Option<&mut Soft> {
         self.current.as_mut().map(|group| &mut group.soft)
     }
 
-    pub(in crate::group) fn is_none(&self) -> bool {
+    pub(crate) fn is_none(&self) -> bool {
         self.current.is_none() && self.durable.is_none() && self.in_flight == 0
     }
 
-    pub(in crate::group) fn has_in_flight(&self) -> bool {
+    pub(crate) fn has_in_flight(&self) -> bool {
         self.in_flight > 0
     }
 
     /// `records` of them are now to be written.
-    pub(super) fn advance(&mut self, group: Option<StreamsGroup>, records: usize) {
+    pub(crate) fn advance(&mut self, group: Option<StreamsGroup>, records: usize) {
         self.current = group;
         self.in_flight += records;
     }
 
     /// A record was read from the log, or is durable now.
-    pub(in crate::group) fn replay(&mut self, record: &StreamsRecord) {
+    pub(crate) fn replay(&mut self, record: &StreamsRecord) {
         replay(&mut self.durable, record);
     }
 
     /// The log was read to its end.
-    pub(in crate::group) fn loaded(&mut self) {
+    pub(crate) fn loaded(&mut self) {
         self.current.clone_from(&self.durable);
     }
 
     /// The counterpart of [`Self::advance`], for each record.
-    pub(in crate::group) fn settle(&mut self, record: &StreamsRecord, durable: bool) {
+    pub(crate) fn settle(&mut self, record: &StreamsRecord, durable: bool) {
         self.in_flight = self.in_flight.saturating_sub(1);
         if durable {
             self.replay(record);
@@ -59,7 +59,7 @@ impl Versions {
     }
 
     /// A write failed: the group is what is durable, and what is still under way.
-    pub(in crate::group) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = &'a StreamsRecord>) {
+    pub(crate) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = &'a StreamsRecord>) {
         let soft = self.current.take().map(|group| group.soft);
         self.current.clone_from(&self.durable);
         under_way.for_each(|record| replay(&mut self.current, record));

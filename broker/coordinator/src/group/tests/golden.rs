@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::testdata;
 use crate::group::classic::CommittedOffset;
 use crate::group::consumer::{ConsumerRecord, Kind};
-use crate::group::pending::LogOrder;
+use crate::group::offsets::pending::LogOrder;
 use crate::group::record::{OffsetKey, Record};
 use crate::group::{Caller, Effect, GroupConfig, GroupShard, ReplyToken, Response, batch, record_codec};
 

@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::bench::subscription;
 use crate::group::classic::Group;
-use crate::group::state::GroupState;
+use crate::group::classic::state::GroupState;
 use crate::group::{AppendToken, Caller, Effect, Errand, ErrorCode, GroupConfig, GroupShard, ReplyToken, Response};
 
 const WALKS: u64 = 150;

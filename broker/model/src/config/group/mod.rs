@@ -1,7 +1,9 @@
 //! The settings of groups (the `GROUP` resources of KIP-848): changing them, as pure functions over the table. What Kafka's
 //! `GroupConfig.validate` looks at, in its words.
 
+pub mod share;
 pub mod share_reset;
+pub mod streams;
 
 use std::sync::Arc;
 

@@ -24,25 +24,25 @@ struct TaskId {
 
 /// What the assignor knows of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::group::streams) struct MemberSpec {
-    pub(in crate::group::streams) process_id: StrBytes,
+pub(crate) struct MemberSpec {
+    pub(crate) process_id: StrBytes,
     /// Values of the tags over which copies are spread, the most important tag first.
-    pub(in crate::group::streams) rack: Vec<Option<StrBytes>>,
+    pub(crate) rack: Vec<Option<StrBytes>>,
     /// Its target until now.
-    pub(in crate::group::streams) active: Tasks,
-    pub(in crate::group::streams) standby: Tasks,
+    pub(crate) active: Tasks,
+    pub(crate) standby: Tasks,
     /// The state on its disk: also that of tasks which it had before it was started anew.
-    pub(in crate::group::streams) progress: Rc<Progress>,
+    pub(crate) progress: Rc<Progress>,
 }
 
 /// What is to be shared out.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::group::streams) struct Work {
+pub(crate) struct Work {
     /// Tasks of each subtopology.
-    pub(in crate::group::streams) tasks: BTreeMap<StrBytes, i32>,
+    pub(crate) tasks: BTreeMap<StrBytes, i32>,
     /// Those that keep state: only they have standby copies.
-    pub(in crate::group::streams) stateful: BTreeSet<StrBytes>,
-    pub(in crate::group::streams) standby_replicas: usize,
+    pub(crate) stateful: BTreeSet<StrBytes>,
+    pub(crate) standby_replicas: usize,
 }
 
 /// A process: members in it count one by one, the state on its disk for all of them.
@@ -120,10 +120,7 @@ const fn share(tasks: usize, members: usize) -> usize {
 }
 
 /// Targets by member; every member has one.
-pub(in crate::group::streams) fn assign(
-    members: &BTreeMap<StrBytes, MemberSpec>,
-    work: &Work,
-) -> BTreeMap<StrBytes, TaskSet> {
+pub(crate) fn assign(members: &BTreeMap<StrBytes, MemberSpec>, work: &Work) -> BTreeMap<StrBytes, TaskSet> {
     let mut state = State::new(members, work);
     if !members.is_empty() {
         state.assign_active();

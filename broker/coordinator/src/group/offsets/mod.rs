@@ -1,0 +1,73 @@
+//! The durable offsets of a group, by topic and partition, and the memory that they take.
+
+pub(super) mod commit;
+pub(super) mod delete;
+pub(super) mod expiry;
+pub(super) mod fetch;
+pub(super) mod pending;
+pub(super) mod txn_commit;
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+
+use thalweg_protocol::StrBytes;
+
+use super::classic::CommittedOffset;
+
+/// A map allocates room for eleven entries at once, so a topic takes this much however few partitions it has.
+const TOPIC_BYTES: usize = 12 * size_of::<CommittedOffset>();
+
+/// And each partition this much, as maps are half full.
+const OFFSET_BYTES: usize = 2 * size_of::<CommittedOffset>();
+
+#[derive(Debug, Default)]
+pub(crate) struct Offsets {
+    by_topic: BTreeMap<StrBytes, BTreeMap<i32, CommittedOffset>>,
+    size_bytes: usize,
+}
+
+impl Offsets {
+    /// What an offset takes at most that was not there before.
+    pub(crate) fn size_of_new(topic: &str, metadata: &str) -> usize {
+        TOPIC_BYTES + topic.len() + OFFSET_BYTES + metadata.len()
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    pub(crate) fn of(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
+        self.by_topic.get(topic.as_bytes())?.get(&partition)
+    }
+
+    pub(crate) fn insert(&mut self, topic: &StrBytes, partition: i32, value: CommittedOffset) {
+        let Self { by_topic, size_bytes } = self;
+        let partitions = by_topic.entry(topic.clone()).or_insert_with(|| {
+            *size_bytes += TOPIC_BYTES + topic.len();
+            BTreeMap::new()
+        });
+        *size_bytes += OFFSET_BYTES + value.metadata.len();
+        if let Some(before) = partitions.insert(partition, value) {
+            *size_bytes -= OFFSET_BYTES + before.metadata.len();
+        }
+    }
+
+    pub(crate) fn remove(&mut self, topic: &StrBytes, partition: i32) {
+        let Some(partitions) = self.by_topic.get_mut(topic) else { return };
+        if let Some(gone) = partitions.remove(&partition) {
+            self.size_bytes -= OFFSET_BYTES + gone.metadata.len();
+        }
+        if partitions.is_empty() {
+            self.by_topic.remove(topic);
+            self.size_bytes -= TOPIC_BYTES + topic.len();
+        }
+    }
+}
+
+impl Deref for Offsets {
+    type Target = BTreeMap<StrBytes, BTreeMap<i32, CommittedOffset>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.by_topic
+    }
+}

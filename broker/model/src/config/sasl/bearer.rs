@@ -1,0 +1,127 @@
+//! `sasl.oauthbearer.*`: whose tokens a listener believes.
+
+use std::time::Duration;
+
+use super::{HANDLER, MECHANISMS, NO_CLASSES, Own};
+use crate::config::listeners::invalid;
+use crate::config::value;
+use crate::config::value::InvalidValue;
+use crate::security::sasl::{BearerRules, KeySource, Mechanism, Provider};
+
+const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
+const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
+const UNVERIFIED_ISSUER: &str = "sasl.oauthbearer.allow.unverified.issuer";
+const UNVERIFIED_AUDIENCE: &str = "sasl.oauthbearer.allow.unverified.audience";
+/// What Kafka's brokers check signed tokens with; the same is done here.
+const SIGNED: &str = "OAuthBearerValidatorCallbackHandler";
+/// What takes tokens that nobody signed, as Kafka's brokers do where nothing is said.
+const UNSIGNED: &str = "internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
+const VALIDATORS: [&str; 2] = ["DefaultJwtValidator", "BrokerJwtValidator"];
+
+/// The class without Kafka's package for such things, one of which was called `secured`.
+fn class_of_kafka(class: &str) -> Option<&str> {
+    let rest = class.strip_prefix(PACKAGE)?;
+    Some(rest.strip_prefix("secured.").unwrap_or(rest))
+}
+
+impl Own<'_> {
+    /// Kafka needs its own class to be named where tokens are signed. Here the keys are enough.
+    pub(super) fn check_token_handler(key: &str, class: &str) -> Result<(), InvalidValue> {
+        match class_of_kafka(class) {
+            Some(SIGNED | UNSIGNED) => Ok(()),
+            _ => Err(invalid(key, class, NO_CLASSES.to_owned())),
+        }
+    }
+
+    /// What makes a token good that somebody signed; nothing where others are asked for.
+    pub(super) fn signed_tokens(&self) -> Result<Option<BearerRules>, InvalidValue> {
+        let (key, url) = self.bearer_text(URL);
+        let (handler, class) = self.bearer_text(HANDLER);
+        let takes_unsigned = class_of_kafka(class) == Some(UNSIGNED);
+        if url.is_empty() {
+            self.refuse_conditions()?;
+            if takes_unsigned {
+                return Ok(None);
+            }
+            let (mechanisms, named) = self.text(None, MECHANISMS);
+            let expected = format!(
+                "OAUTHBEARER needs the keys that tokens are signed with, in {URL}. For a trial, {HANDLER}={PACKAGE}{UNSIGNED} takes tokens \
+                 that anybody can write, for any user"
+            );
+            return Err(invalid(&mechanisms, named.unwrap_or_default(), expected));
+        }
+        if takes_unsigned {
+            return Err(invalid(&handler, class, format!("it checks no signatures, and {key} asks for them")));
+        }
+        if !["https://", "http://", "file:/"].iter().any(|scheme| url.starts_with(scheme)) {
+            return Err(invalid(&key, url, "it begins with https://, http:// or file:/".to_owned()));
+        }
+        let (key, validator) = self.bearer_text(VALIDATOR);
+        if !class_of_kafka(validator).is_some_and(|class| VALIDATORS.contains(&class)) {
+            return Err(invalid(&key, validator, NO_CLASSES.to_owned()));
+        }
+        self.check_expected(ISSUER, UNVERIFIED_ISSUER)?;
+        self.check_expected(AUDIENCE, UNVERIFIED_AUDIENCE)?;
+        let text = |key| self.bearer_text(key).1.to_owned();
+        Ok(Some(BearerRules {
+            principal_claim: text("sasl.oauthbearer.sub.claim.name"),
+            scope_claim: text("sasl.oauthbearer.scope.claim.name"),
+            required_scope: Vec::new(),
+            clock_skew_ms: self
+                .long(Mechanism::OAuthBearer, "sasl.oauthbearer.clock.skew.seconds")?
+                .saturating_mul(1000),
+            provider: Some(Provider {
+                keys: KeySource {
+                    url: url.to_owned(),
+                    refresh_interval: self.bearer_millis("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,
+                    retry_pause: self.bearer_millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")?,
+                    retry_pause_max: self.bearer_millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")?,
+                },
+                audiences: value::split_list(&text(AUDIENCE)),
+                issuer: Some(text(ISSUER)).filter(|issuer| !issuer.is_empty()),
+            }),
+        }))
+    }
+
+    /// A provider signs the tokens of all its customers and services with the same keys, so that a signature alone lets in others, too.
+    fn check_expected(&self, expected: &str, unverified: &str) -> Result<(), InvalidValue> {
+        let (flag, text) = self.bearer_text(unverified);
+        let may_be_any = value::parse_boolean(text).map_err(|why| invalid(&flag, text, why))?;
+        if may_be_any || !self.bearer_text(expected).1.is_empty() {
+            return Ok(());
+        }
+        let (key, url) = self.bearer_text(URL);
+        let what = format!(
+            "{expected} must be set, too: without it, tokens get in that the provider made for others. {unverified}=true allows that"
+        );
+        Err(invalid(&key, url, what))
+    }
+
+    /// Tokens without a signature say whatever their owner likes: who asks for more must not get them.
+    fn refuse_conditions(&self) -> Result<(), InvalidValue> {
+        for condition in [HANDLER, ISSUER, AUDIENCE] {
+            let (key, text) = self.bearer_text(condition);
+            if !text.is_empty() && class_of_kafka(text) != Some(UNSIGNED) {
+                return Err(invalid(&key, text, format!("it needs the provider's keys, in {URL}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The key that says it, and what it says; nothing is the same as empty.
+    fn bearer_text(&self, key: &str) -> (String, &str) {
+        let (key, text) = self.text(Some(Mechanism::OAuthBearer), key);
+        (key, text.unwrap_or_default().trim())
+    }
+
+    fn bearer_millis(&self, key: &str) -> Result<Duration, InvalidValue> {
+        let millis = self.long(Mechanism::OAuthBearer, key)?;
+        u64::try_from(millis).map(Duration::from_millis).map_err(|_| {
+            let (key, text) = self.bearer_text(key);
+            invalid(&key, text, "it cannot be negative".to_owned())
+        })
+    }
+}

@@ -1,0 +1,210 @@
+//! Writing what share groups give up into their dead-letter queues (KIP-1191).
+//!
+//! Records are given up in two steps, each of which the share coordinator keeps: first they wait for their letter, and once that is
+//! committed, or cannot be written, the group is done with them. Whoever leads the partition after a crash in between writes the
+//! letter again. Each share-partition writes one batch at a time, and waits for a queue that takes nothing without holding memory.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
+use thalweg_coordinator::share::topic_text;
+use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL, DEAD_LETTERS_TIME_MAX};
+use thalweg_model::metadata::{ClusterLevel, Topic, features};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_reactor::sleep;
+
+use crate::cores::Core;
+use crate::errors;
+use crate::handlers::produce::internal;
+use crate::handlers::topics::creation;
+use crate::handlers::topics::creation::Refused;
+use crate::shards::share_partitions::Hosted;
+
+/// The level of `share.version` with dead-letter queues.
+const SINCE: i16 = 2;
+
+/// Why letters were not written.
+#[derive(Debug, thiserror::Error)]
+enum Undelivered {
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("the topic cannot be created: {}", .0.message)]
+    NotCreated(Refused),
+    #[error("{0}")]
+    Failed(ErrorCode),
+    /// Another leader goes on with it, or another start.
+    #[error("the share-partition is not here any more")]
+    Left,
+}
+
+impl Undelivered {
+    fn is_passing(&self) -> bool {
+        match self {
+            Self::Refused(_) | Self::Left => false,
+            Self::NotCreated(refused) => refused.code == ErrorCode::TopicAlreadyExists || refused.code.is_retriable(),
+            // Kafka does not write what its leader has once more, either.
+            Self::Failed(code) => code.is_retriable() && *code != ErrorCode::RequestTimedOut,
+        }
+    }
+}
+
+impl Core {
+    /// The name of a share group's dead-letter queue, if it has one and all nodes know what that is.
+    pub(super) fn dead_letter_queue_of(&self, group: &str) -> Option<String> {
+        let image = self.image();
+        if image.feature(features::SHARE_VERSION) < SINCE || image.level < ClusterLevel::FULL_NODES {
+            return None;
+        }
+        let name = image.group_configs.get(group)?.get("errors.deadletterqueue.topic.name")?;
+        Some(name.trim().to_owned()).filter(|name| !name.is_empty())
+    }
+
+    /// What was given up of these offsets is kept as that: now it goes to the dead-letter queue.
+    pub(super) fn bury(self: &Rc<Self>, hosted: &Rc<Hosted>, (first, last): (i64, i64)) {
+        let given_up = hosted.with(|share| share.given_up_within(first, last)).unwrap_or_default();
+        if hosted.give_up(given_up) {
+            let (core, hosted) = (Rc::clone(self), Rc::clone(hosted));
+            thalweg_reactor::spawn(async move { core.write_letters(&hosted).await }).detach();
+        }
+    }
+
+    async fn write_letters(self: &Rc<Self>, hosted: &Rc<Hosted>) {
+        while let Some(given_up) = hosted.next_given_up() {
+            let mut letters = Letters::new(self.source_of(hosted), given_up);
+            match self.deliver(hosted, &mut letters).await {
+                Ok(()) => {}
+                Err(Undelivered::Left) => return,
+                Err(why) => {
+                    self.complain(&hosted.key.group, &why);
+                    self.shared.metrics.dead_letters_failed.add(count(&letters.rest()));
+                    self.archive(hosted, &letters.rest());
+                }
+            }
+        }
+    }
+
+    fn complain(&self, group: &str, why: &Undelivered) {
+        let queue = self.dead_letter_queue_of(group).unwrap_or_default();
+        if errors::is_news(&format!("{group} {queue} {why}"), Instant::now()) {
+            tracing::error!(group, queue, %why, "records that a share group gave up are not in its dead-letter queue");
+        }
+    }
+
+    fn source_of(&self, hosted: &Hosted) -> Source {
+        let key = &hosted.key;
+        let name = self.image().topic_by_id(key.topic).map(|topic| topic.name.to_string());
+        Source {
+            topic: name.unwrap_or_else(|| topic_text(key.topic)),
+            partition: key.partition,
+            group: key.group.to_string(),
+        }
+    }
+
+    /// Takes out of `letters` what was written. A queue that takes nothing is tried for a while.
+    async fn deliver(self: &Rc<Self>, hosted: &Rc<Hosted>, letters: &mut Letters) -> Result<(), Undelivered> {
+        let mut deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
+        while letters.next().is_some() {
+            match self.deliver_some(hosted, letters).await {
+                Ok(Round { written, rest, .. }) => {
+                    self.shared.metrics.dead_letters.add(count(&written));
+                    self.archive(hosted, &written);
+                    *letters = rest;
+                    deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
+                }
+                Err(why) if why.is_passing() && Instant::now() < deadline => sleep(DEAD_LETTERS_RETRY_INTERVAL).await,
+                Err(why) => return Err(why),
+            }
+        }
+        Ok(())
+    }
+
+    async fn deliver_some(self: &Rc<Self>, hosted: &Rc<Hosted>, letters: &Letters) -> Result<Round, Undelivered> {
+        if self.shared.is_stopping() || hosted.with(|_| ()).is_err() {
+            return Err(Undelivered::Left);
+        }
+        let queue = self.dead_letter_queue(&hosted.key.group).await?;
+        let count = i32::try_from(queue.partitions.len()).unwrap_or(i32::MAX).max(1);
+        let index = PartitionIndex(hosted.key.partition % count);
+        let info = queue.partition(index).ok_or(Undelivered::Failed(ErrorCode::UnknownTopicOrPartition))?;
+        // Who waits for a leader holds nothing.
+        self.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
+        let size_max_bytes = self.config().topic_config(&queue.configs).max_message_bytes;
+        let copied = self.copies_dead_letters(&hosted.key.group).then_some(letters.next()).flatten();
+        let read_bytes = copied.map_or(0, |_| DEAD_LETTERS_READ_BYTES.max(self.batch_size_max_bytes(hosted.group)));
+        let written_bytes = if copied.is_some() { size_max_bytes } else { size_max_bytes.min(letters.size_bytes()) };
+        let _memory = self.shares.letters_memory.take(read_bytes + written_bytes).await;
+        let chunks = match copied {
+            Some(next) => self.read_given_up(hosted, next).await,
+            None => None,
+        };
+        let copies = chunks.as_ref().map(|(chunks, until)| Copies { chunks, until: *until });
+        let round = letters.round(copies, size_max_bytes, self.wall_clock());
+        let round = round.map_err(|_| Undelivered::Failed(ErrorCode::MessageTooLarge))?;
+        let appended = internal::append(self, &queue, index, round.batch.clone()).await;
+        appended.map(|()| round).map_err(Undelivered::Failed)
+    }
+
+    /// The topic of a group's dead letters, which may be made for it.
+    async fn dead_letter_queue(self: &Rc<Self>, group: &str) -> Result<Arc<Topic>, Undelivered> {
+        let (image, config) = (self.image(), self.config());
+        let name = self.dead_letter_queue_of(group).unwrap_or_default();
+        let topic = image.topic(&name);
+        let rules = Rules {
+            name: &name,
+            prefix: &config.share.dead_letter_queue_prefix,
+            may_create: config.share.creates_dead_letter_queues,
+            topic: topic.map(|topic| config.topic_config(&topic.configs).takes_dead_letters),
+        };
+        match (rules.queue()?, topic) {
+            (Queue::Exists, Some(topic)) => Ok(Arc::clone(topic)),
+            _ => {
+                creation::create_dead_letter_queue(self, &name).await.map_err(Undelivered::NotCreated)?;
+                let made = self.image().topic(&name).map(Arc::clone);
+                made.ok_or(Undelivered::Failed(ErrorCode::UnknownTopicOrPartition))
+            }
+        }
+    }
+
+    fn copies_dead_letters(&self, group: &str) -> bool {
+        let image = self.image();
+        let own = image.group_configs.get(group);
+        let copies = own.and_then(|own| own.get("errors.deadletterqueue.copy.record.enable"));
+        copies.is_some_and(|copies| copies.trim().eq_ignore_ascii_case("true"))
+    }
+
+    /// Records from `next` on, and where they end. Nothing where they cannot be read.
+    async fn read_given_up(&self, hosted: &Hosted, next: i64) -> Option<(Vec<bytes::Bytes>, i64)> {
+        let (log, start, end) = self.with_partition(hosted.group, |partition| {
+            (Rc::clone(&partition.log), partition.log_start_offset(), partition.high_watermark())
+        })?;
+        let from = KafkaOffset(next).max(start);
+        match thalweg_storage::log::read(&log, from, end, DEAD_LETTERS_READ_BYTES).await {
+            Ok(read) => {
+                let until =
+                    thalweg_protocol::records::batches(read.batches.last()?).flatten().last()?.header.next_offset();
+                Some((read.batches, until.0))
+            }
+            Err(error) => {
+                tracing::warn!(group = &*hosted.key.group, %error, "records go to the dead-letter queue without copies");
+                None
+            }
+        }
+    }
+
+    /// The group is done with these.
+    fn archive(self: &Rc<Self>, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {
+        if let Ok(Some(change)) = hosted.with(|share| share.archive(pieces)) {
+            // Nobody waits for it: without it another leader writes the letters again.
+            drop(self.keep_share(hosted, change));
+            hosted.wake();
+        }
+    }
+}
+
+/// Records between first and last offsets.
+fn count(pieces: &[(i64, i64)]) -> u64 {
+    pieces.iter().map(|(first, last)| last.abs_diff(*first) + 1).sum()
+}

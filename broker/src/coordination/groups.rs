@@ -1,0 +1,147 @@
+//! What a core does for the shards of groups in particular.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use thalweg_coordinator::group::{
+    Assignor, ConsumerConfig, Errand, GroupConfig, GroupShard, MigrationPolicy, OFFSETS_TOPIC, ShareConfig,
+    StreamsConfig,
+};
+use thalweg_model::config::broker::GroupConsumerConfig;
+use thalweg_model::config::group::share::ShareSettings;
+use thalweg_model::config::group::streams::StreamsSettings;
+use thalweg_model::metadata::{ClusterImage, Topic};
+use thalweg_protocol::StrBytes;
+use thalweg_raft_types::GroupId;
+
+use super::shards::Kind;
+use crate::cores::Core;
+use crate::shards::{Coordinators, Hosted};
+
+impl Kind for GroupShard {
+    fn of(core: &Core) -> &Coordinators<Self> {
+        &core.groups
+    }
+
+    fn open(core: &Core, group: GroupId) -> Self {
+        let seed = uuid::Uuid::new_v4().as_u64_pair().1;
+        let mut shard = Self::new(core.group_config(group), seed).with_memory(Arc::clone(&core.shared.state_memory));
+        shard.set_image(core.image());
+        shard.set_date_ahead(core.date_ahead_ms());
+        shard
+    }
+
+    fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, errand: Errand) {
+        let group = hosted.group;
+        let (token, appended) = match errand {
+            Errand::Offsets { token, batch, guard } => (token, core.append_offsets(group, &batch, guard)),
+            Errand::End { token, end, commit } => (token, core.append_end(group, &end, commit)),
+        };
+        let fate = appended.unwrap_or_else(|code| {
+            let (sender, fate) = futures::channel::oneshot::channel();
+            // It is taken up at once.
+            let _ = sender.send(Err(code));
+            fate
+        });
+        // The queue ends with the shard itself.
+        let _ = hosted.appends.unbounded_send((token, fate));
+    }
+}
+
+impl Core {
+    /// Periodic: the host's clock may have been set.
+    pub(crate) fn tell_groups_the_date(&self) {
+        for hosted in self.groups.all() {
+            hosted.shard.borrow_mut().set_date_ahead(self.date_ahead_ms());
+        }
+    }
+
+    fn date_ahead_ms(&self) -> i64 {
+        self.wall_clock().0.saturating_sub(self.now().0)
+    }
+
+    /// Settings of this broker were changed.
+    pub(crate) fn take_group_settings(&self) {
+        for hosted in self.groups.all() {
+            hosted.shard.borrow_mut().set_config(self.group_config(hosted.group));
+        }
+    }
+
+    /// The groups learn what the cluster is now.
+    pub(crate) fn show_image_to_groups(&self, image: &Arc<ClusterImage>) {
+        for hosted in self.groups.all() {
+            hosted.shard.borrow_mut().set_image(Arc::clone(image));
+        }
+    }
+
+    /// A topic is gone: so are the offsets that groups committed for it. Those of groups that nobody has asked for yet, too: a topic
+    /// that is made anew under the same name must not inherit them.
+    pub(crate) fn forget_offsets(self: &Rc<Self>, topic: &Topic) {
+        let image = self.image();
+        let offsets = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|offsets| &offsets.partitions);
+        for group in offsets.filter(|info| self.hosts(info)).map(|info| info.group) {
+            let (core, name, id) = (Rc::clone(self), StrBytes::from_string(topic.name.to_string()), topic.id);
+            thalweg_reactor::spawn(async move {
+                // Where this node does not lead, another does it.
+                let Ok(hosted) = core.shard::<GroupShard>(group).await else { return };
+                let effects = hosted.shard.borrow_mut().topic_deleted(&name, id, core.now());
+                core.act_on(&hosted, effects);
+            })
+            .detach();
+        }
+    }
+
+    fn group_config(&self, group: GroupId) -> GroupConfig {
+        let config = self.config();
+        GroupConfig {
+            session_timeout_ms_min: config.group_min_session_timeout_ms,
+            session_timeout_ms_max: config.group_max_session_timeout_ms,
+            initial_rebalance_delay_ms: config.group_initial_rebalance_delay_ms,
+            group_size_max: config.group_max_size,
+            offset_metadata_size_max_bytes: config.offset_metadata_max_bytes,
+            offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
+            offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms,
+            batch_size_max_bytes: self.batch_size_max_bytes(group),
+            consumer: consumer_config(&config.group_consumer),
+            share: share_config(&config.share),
+            streams: streams_config(&config.streams),
+            bounds: config.group_bounds.clone(),
+            ..GroupConfig::default()
+        }
+    }
+}
+
+fn share_config(config: &ShareSettings) -> ShareConfig {
+    ShareConfig {
+        session_timeout_ms: config.session_timeout_ms,
+        heartbeat_interval_ms: config.heartbeat_interval_ms,
+        assignment_interval_ms: config.assignment_interval_ms,
+        group_size_max: config.max_size,
+    }
+}
+
+fn streams_config(config: &StreamsSettings) -> StreamsConfig {
+    StreamsConfig {
+        session_timeout_ms: config.session_timeout_ms,
+        heartbeat_interval_ms: config.heartbeat_interval_ms,
+        assignment_interval_ms: config.assignment_interval_ms,
+        initial_rebalance_delay_ms: config.initial_rebalance_delay_ms,
+        num_standby_replicas: config.num_standby_replicas,
+        group_size_max: config.max_size,
+        rack_tags: config.rack_tags.clone(),
+        task_offset_interval_ms: config.task_offset_interval_ms,
+        acceptable_recovery_lag: config.acceptable_recovery_lag,
+    }
+}
+
+fn consumer_config(config: &GroupConsumerConfig) -> ConsumerConfig {
+    ConsumerConfig {
+        session_timeout_ms: config.session_timeout_ms,
+        heartbeat_interval_ms: config.heartbeat_interval_ms,
+        assignment_interval_ms: config.assignment_interval_ms,
+        group_size_max: config.max_size,
+        assignors: config.assignors.iter().filter_map(|name| Assignor::named(name)).collect(),
+        regex_refresh_interval_ms: i64::from(config.regex_refresh_interval_ms),
+        migration: MigrationPolicy::named(&config.migration_policy).unwrap_or_default(),
+    }
+}

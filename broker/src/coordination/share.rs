@@ -1,0 +1,300 @@
+//! What a core does for share groups: the shards that keep their state, and the share-partitions of the partitions it owns.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures::channel::oneshot;
+use thalweg_coordinator::share::partition::{KeptState, ShareLimits, StateChange};
+use thalweg_coordinator::share::{Ask, Errand, Response, STATE_TOPIC, ShareStateConfig, ShareStateShard, StateKey};
+use thalweg_model::config::group::share_reset::ShareReset;
+use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARE_PARTITIONS_PER_CORE_MAX};
+use thalweg_model::state_memory::Kind as MemoryKind;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
+use uuid::Uuid;
+
+use super::shards::Kind;
+use crate::cores::{Core, SHARE_PARTITION_BYTES};
+use crate::errors;
+use crate::handlers::share::session::Member;
+use crate::handlers::topics::k21_delete_records;
+use crate::handlers::{coordinators, share};
+use crate::net::ConnectionName;
+use crate::partition::EpochCheck;
+use crate::shards::share_partitions::{Hosted, joined};
+use crate::shards::{Coordinators, Hosted as HostedShard};
+
+impl Kind for ShareStateShard {
+    fn of(core: &Core) -> &Coordinators<Self> {
+        &core.share_states
+    }
+
+    fn open(core: &Core, group: GroupId) -> Self {
+        let config = ShareStateConfig {
+            updates_per_snapshot: core.shared.config.share.updates_per_snapshot,
+            cold_snapshot_interval_ms: core.shared.config.share.cold_snapshot_interval_ms,
+            prune_interval_ms: core.shared.config.share.prune_interval_ms,
+            batch_size_max_bytes: core.batch_size_max_bytes(group),
+        };
+        Self::new(config).with_memory(Arc::clone(&core.shared.state_memory))
+    }
+
+    fn run(core: &Rc<Core>, hosted: &Rc<HostedShard<Self>>, Errand::DeleteBefore(offset): Errand) {
+        let (core, group) = (Rc::clone(core), hosted.group);
+        let deleted = async move {
+            if let Err(code) = k21_delete_records::delete(core, group, offset.0).await {
+                tracing::warn!(%code, %offset, "what is superfluous of a partition of {STATE_TOPIC} was not deleted");
+            }
+        };
+        thalweg_reactor::spawn(deleted).detach();
+    }
+}
+
+/// What a group set for itself, or the broker for all.
+#[derive(Clone, Copy, Debug)]
+pub struct ShareGroupSettings {
+    pub limits: ShareLimits,
+    pub reset: ShareReset,
+    pub read_committed: bool,
+}
+
+impl Core {
+    pub fn share_settings(&self, group: &str) -> ShareGroupSettings {
+        let image = self.image();
+        let own = image.group_configs.get(group);
+        let text = |key: &str| own.and_then(|own| own.get(key)).map(|text| text.trim());
+        let bounds = &self.shared.config.group_bounds;
+        let number = |key: &str, default: i32| own.and_then(|own| bounds.number(own, key)).unwrap_or(default);
+        let broker = &self.shared.config.share;
+        let count = number("share.delivery.count.limit", broker.delivery_count_limit);
+        ShareGroupSettings {
+            limits: ShareLimits {
+                lock_duration_ms: number("share.record.lock.duration.ms", broker.record_lock_duration_ms),
+                delivery_count_max: i16::try_from(count).unwrap_or(i16::MAX),
+                records_in_flight_max: i64::from(number("share.partition.max.record.locks", broker.max_record_locks)),
+                may_renew: text("share.renew.acknowledge.enable") != Some("false"),
+                dead_letters: self.dead_letter_queue_of(group).is_some(),
+            },
+            reset: text("share.auto.offset.reset").and_then(ShareReset::parse).unwrap_or_default(),
+            read_committed: text("share.isolation.level") == Some("read_committed"),
+        }
+    }
+
+    /// A share-partition of this core, loaded.
+    pub async fn share_partition(self: &Rc<Self>, group: GroupId, key: &StateKey) -> Result<Rc<Hosted>, ErrorCode> {
+        self.partition_here(group)?.borrow().check_leader(EpochCheck(LeaderEpoch::NONE))?;
+        let hosted = match self.shares.get(group, &key.group) {
+            Some(hosted) => hosted,
+            None => {
+                self.make_room_for_share()?;
+                let hosted = self.shares.host(group, key.clone());
+                let (core, loading) = (Rc::clone(self), Rc::clone(&hosted));
+                thalweg_reactor::spawn(async move { core.load_share(&loading).await }).detach();
+                hosted
+            }
+        };
+        let mut seen = 0;
+        while hosted.is_loading() {
+            seen = hosted.ready.wait(seen).await;
+        }
+        hosted.with(|_| ())?;
+        Ok(hosted)
+    }
+
+    /// Those that nobody works on make room for others.
+    fn make_room_for_share(&self) -> Result<(), ErrorCode> {
+        let memory = &self.shared.state_memory;
+        let has_room = || {
+            self.shares.count() < SHARE_PARTITIONS_PER_CORE_MAX
+                && memory.has_room(MemoryKind::ShareGroups, SHARE_PARTITION_BYTES)
+        };
+        if has_room() {
+            return Ok(());
+        }
+        self.shares.remove(ErrorCode::NotLeaderOrFollower, Hosted::is_idle);
+        self.count_state();
+        if has_room() {
+            return Ok(());
+        }
+        memory.note_refusal();
+        Err(ErrorCode::CoordinatorNotAvailable)
+    }
+
+    async fn load_share(self: Rc<Self>, hosted: &Rc<Hosted>) {
+        let settings = self.share_settings(&hosted.key.group);
+        match self.read_share(hosted, settings.reset).await {
+            Ok(kept) => {
+                hosted.begin(&kept, settings.limits);
+                // A leader of before may have written some of these, and not been able to say so.
+                self.bury(hosted, (i64::MIN, i64::MAX));
+            }
+            Err(code) => {
+                let StateKey { group, topic, partition } = &hosted.key;
+                tracing::warn!(group = &**group, %topic, partition, %code, "the state of a share-partition cannot be read");
+                self.forget_share(hosted, code);
+            }
+        }
+    }
+
+    /// What is kept of it. Where nothing is, it begins, and that is kept first: another start must find the same beginning.
+    async fn read_share(self: &Rc<Self>, hosted: &Rc<Hosted>, reset: ShareReset) -> Result<KeptState, ErrorCode> {
+        let leader_epoch = self.leader_epoch(hosted.group);
+        if leader_epoch == LeaderEpoch::NONE.0 {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        hosted.leader_epoch.set(leader_epoch);
+        let read = Ask::Read { leader_epoch };
+        // It may have been begun without anybody having said where.
+        if let Some(kept) = self.share_state(&hosted.key, read.clone()).await?.filter(|kept| kept.start_offset >= 0) {
+            return Ok(kept);
+        }
+        let start_offset = self.share_start(hosted.group, reset).await?;
+        self.share_state(&hosted.key, Ask::BeginAt { start_offset, leader_epoch }).await?;
+        self.share_state(&hosted.key, read).await?.ok_or(ErrorCode::CoordinatorNotAvailable)
+    }
+
+    async fn share_start(&self, group: GroupId, reset: ShareReset) -> Result<i64, ErrorCode> {
+        let partition = self.partition_here(group)?;
+        let (log, start, end) = {
+            let partition = partition.borrow();
+            (Rc::clone(&partition.log), partition.log_start_offset(), partition.high_watermark())
+        };
+        match reset {
+            ShareReset::Earliest => Ok(start.0),
+            ShareReset::Latest => Ok(end.0),
+            ShareReset::ByDurationMs(ago) => {
+                let since = TimestampMs(self.wall_clock().0.saturating_sub(ago).max(0));
+                let found = thalweg_storage::log::lookup_timestamp(&log, since).await;
+                let found = found.map_err(|error| errors::of_storage(&error))?;
+                Ok(found.map_or(end, |(_, offset, _)| offset.min(end)).0)
+            }
+        }
+    }
+
+    pub fn leader_epoch(&self, group: GroupId) -> i32 {
+        self.with_partition(group, |partition| partition.leader_epoch()).unwrap_or(LeaderEpoch::NONE).0
+    }
+
+    /// Has the shard of this node that keeps a share-partition's state do something; what is kept then, if it was read.
+    pub(crate) async fn share_state_here(
+        self: &Rc<Self>,
+        key: &StateKey,
+        ask: Ask,
+    ) -> Result<Option<KeptState>, ErrorCode> {
+        let found = coordinators::partition_of(self, STATE_TOPIC, &key.coordinator_key());
+        let (_, group) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let key = key.clone();
+        let asked = self.on(self.owner(group), move |core: Rc<Self>| {
+            core.ask_shard(group, move |shard: &mut ShareStateShard, token, now| shard.handle(&key, &ask, token, now))
+        });
+        match asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))? {
+            Response::Read(result) => Ok(result?.map(|state| state.kept)),
+            Response::Written(result) => result.map(|()| None),
+        }
+    }
+
+    /// Writes down what changed; resolves once it is durable. Where it cannot be, the share-partition is forgotten here, and
+    /// read again from what is durable.
+    pub fn keep_share(
+        self: &Rc<Self>,
+        hosted: &Rc<Hosted>,
+        change: StateChange,
+    ) -> oneshot::Receiver<Result<(), ErrorCode>> {
+        let (written, begin) = hosted.enqueue(change);
+        if begin {
+            let (core, hosted) = (Rc::clone(self), Rc::clone(hosted));
+            thalweg_reactor::spawn(async move { core.write_shares(&hosted).await }).detach();
+        }
+        written
+    }
+
+    async fn write_shares(self: Rc<Self>, hosted: &Rc<Hosted>) {
+        while let Some(changes) = hosted.next_changes() {
+            let (state_epoch, leader_epoch) = (hosted.state_epoch.get(), hosted.leader_epoch.get());
+            let change = joined(&changes);
+            let given_up: Vec<(i64, i64)> = change.given_up().collect();
+            let ask = Ask::Write { state_epoch, leader_epoch, change };
+            let result = self.share_state(&hosted.key, ask).await.map(drop);
+            if let Err(code) = result {
+                tracing::warn!(group = &*hosted.key.group, %code, "what a share group has done was not written");
+                self.forget_share(hosted, ErrorCode::NotLeaderOrFollower);
+            }
+            for (_, waits) in changes {
+                let _ = waits.send(result);
+            }
+            if result.is_ok() {
+                given_up.into_iter().for_each(|piece| self.bury(hosted, piece));
+            }
+        }
+    }
+
+    fn forget_share(&self, hosted: &Rc<Hosted>, code: ErrorCode) {
+        self.shares.remove(code, |other| std::ptr::eq(other, &raw const **hosted));
+    }
+
+    /// Ends holds whose time is over, as soon as it is.
+    pub(super) async fn run_holds(self: Rc<Self>) {
+        loop {
+            self.shares.alarm.wait(|| self.now()).await;
+            self.end_holds();
+            sleep(DEADLINE_INTERVAL_MIN).await;
+            for hosted in self.shares.all() {
+                self.shares.alarm.set(hosted.next_deadline());
+            }
+        }
+    }
+
+    fn end_holds(self: &Rc<Self>) {
+        let now = self.now();
+        for hosted in self.shares.all() {
+            if hosted.next_deadline().is_none_or(|deadline| deadline > now) {
+                continue;
+            }
+            let limits = self.share_settings(&hosted.key.group).limits;
+            let expired = hosted.with(|share| {
+                share.set_limits(limits);
+                share.expire(now)
+            });
+            if let Ok(Some(change)) = expired {
+                // Nobody waits for it.
+                drop(self.keep_share(&hosted, change));
+                hosted.wake();
+            }
+        }
+    }
+
+    /// A connection is gone that a session of this member began on (Kafka's `ConnectionDisconnectListener`): the session ends,
+    /// and what the member has goes to others at once.
+    pub fn end_share_session(self: &Rc<Self>, member: Member, connection: ConnectionName) {
+        // When the broker stops, whatever is out becomes free with it.
+        if self.shared.is_stopping() {
+            return;
+        }
+        self.tell(member.home(self.shared.cores), move |core| {
+            let partitions = core.share_sessions.borrow_mut().disconnected(&member, connection);
+            thalweg_reactor::spawn(async move { share::release(&core, &member, partitions).await }).detach();
+        });
+    }
+
+    /// The partition leaves this core.
+    pub(super) fn drop_shares(&self, group: GroupId) {
+        self.shares.remove(self.why_missing(group), |hosted| hosted.group == group);
+    }
+
+    /// What is kept of these share-partitions is another thing now: they are read again when somebody asks.
+    pub fn reload_shares(&self, share_group: &StrBytes, topic: Option<Uuid>) {
+        let wanted =
+            |hosted: &Hosted| hosted.key.group == *share_group && topic.is_none_or(|id| hosted.key.topic == id);
+        self.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
+    }
+
+    /// A topic is gone: so is what share groups have done with it.
+    pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
+        for hosted in self.share_states.all().into_iter().filter(|hosted| hosted.loaded.get()) {
+            let effects = hosted.shard.borrow_mut().delete(|key| key.topic == topic, None, self.now());
+            self.act_on(&hosted, effects);
+        }
+    }
+}

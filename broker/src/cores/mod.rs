@@ -1,0 +1,19 @@
+//! The cores of a node: their state, their start and stop, and the mesh between them.
+
+mod clock;
+mod core;
+mod housekeeping;
+mod mesh;
+mod shared;
+mod start;
+mod state;
+mod stop;
+mod waiting;
+
+pub use self::core::Core;
+pub use self::mesh::Stopping;
+pub use self::shared::{Admission, Shared};
+#[doc(hidden)]
+pub use self::start::start_with;
+pub use self::start::{Listeners, Node, check_cpus, rehome, run_alone, start};
+pub(crate) use self::state::{PRODUCER_BYTES, SHARE_PARTITION_BYTES};

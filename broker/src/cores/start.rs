@@ -1,0 +1,424 @@
+//! From nothing to serving: opening each core's storage, electing, reading the controller's log, registering the node.
+
+use std::cell::{Cell, RefCell};
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use futures::future::LocalBoxFuture;
+use rustix::thread::{CpuSet, sched_getaffinity};
+use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::limits::{
+    CONTROLLER_SEARCH_INTERVAL, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
+};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_protocol::PartitionIndex;
+use thalweg_raft::MultiRaft;
+use thalweg_reactor::{Budget, Signal, Thread, sleep, spawn, spawn_thread, within};
+use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
+
+use super::clock::{SteadyClock, wall_clock};
+use super::mesh::{Ends, Mesh, connect};
+use super::{Core, Shared, stop};
+use crate::controller::{Controller, ControllerError, GROUP, LOG_TOPIC};
+use crate::errors::fatal;
+use crate::{drives, net, peer, settings};
+
+/// The running reactors.
+pub struct Node {
+    threads: Vec<Thread<()>>,
+}
+
+impl Node {
+    /// Waits until every core has stopped.
+    pub fn join(self) -> Result<(), String> {
+        for thread in self.threads {
+            thread.join().map_err(|_| "a reactor panicked".to_owned())?;
+        }
+        Ok(())
+    }
+}
+
+/// What runs on the first core from when the node serves until it stops.
+type Guest = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, ()> + Send>;
+
+/// What the first core listens on; bound already.
+#[derive(Default)]
+pub struct Listeners {
+    /// In the order of `listeners`.
+    pub clients: Vec<TcpListener>,
+    /// `thalweg.rpc.listener`
+    pub nodes: Option<TcpListener>,
+}
+
+/// Starts a reactor per core.
+pub fn start(shared: &Arc<Shared>, doors: Listeners) -> Result<Node, String> {
+    start_with(shared, doors, Box::new(|_| Box::pin(std::future::ready(()))))
+}
+
+/// As [`start`], and lets a guest onto the first core: the microbenchmark of the mesh, which can only be measured from
+/// within a core.
+#[doc(hidden)]
+pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Result<Node, String> {
+    let mut first = Some((doors, guest));
+    let mut threads = Vec::with_capacity(shared.cores);
+    let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
+    for (core, ends) in connect(shared.cores).into_iter().enumerate() {
+        let cpu = cpus.next();
+        let shared = Arc::clone(shared);
+        let first = first.take();
+        let thread = spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, first))
+            .map_err(|error| format!("cannot start the reactor of core {core}: {error}; {}", crate::preflight::HINT))?;
+        threads.push(thread);
+    }
+    Ok(Node { threads })
+}
+
+/// Whether each core can have a CPU of its own, where that is asked for.
+pub fn check_cpus(config: &Config) -> Result<(), String> {
+    if config.cpu_pin { cpus_for(config.cores).map(drop) } else { Ok(()) }
+}
+
+/// A CPU for each core, of those that this process may use: a service may have been given only some.
+fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
+    let allowed = sched_getaffinity(None)
+        .map_err(|error| format!("thalweg.cpu.pin: cannot see which CPUs this process may use: {error}"))?;
+    let cpus: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu)).take(cores).collect();
+    if cpus.len() < cores {
+        let few = cpus.len();
+        return Err(format!("thalweg.cpu.pin: this process may use {few} CPUs, too few for thalweg.cores={cores}"));
+    }
+    Ok(cpus)
+}
+
+/// Where an earlier run had another number of cores, or other directories, gives every replica to the core that has it now.
+pub fn rehome(shared: &Shared) -> Result<(), String> {
+    let config = &shared.config;
+    let (dirs, cores) = (config.log_dirs.clone(), shared.cores);
+    let lost = Lost { dirs: config.lost_dirs.clone(), cores: shared.lost_cores.clone() };
+    let moved = run_alone(async move {
+        thalweg_storage::store::rehome(thalweg_storage::io::direct_disk(), &dirs, cores, &lost).await
+    });
+    moved?.map_err(|error| format!("the data of the last run cannot be taken over: {error}"))
+}
+
+/// Runs a future to its end on this thread, where there are no cores yet.
+///
+/// # Errors
+/// When the kernel gives no ring.
+pub fn run_alone<F>(future: F) -> Result<F::Output, String>
+where
+    F: Future<Output: 'static> + 'static,
+{
+    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {error}; {}", crate::preflight::HINT))
+}
+
+/// A core's whole life. `first` is what only the first core is given.
+async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Listeners, Guest)>) {
+    let (store, recovered) = open_store(&shared, id).await;
+    let (mesh, receivers) = Mesh::new(id, ends);
+    let core = Rc::new(make_core(id, Arc::clone(&shared), store, mesh));
+    // Before anything else runs: an image that came first would find no replicas and make them anew. A task that is
+    // spawned here runs at once, not at the next await.
+    core.open_groups(recovered);
+    core.run_mesh(receivers);
+    core.run_background();
+    if let Some((doors, guest)) = first {
+        core.lead_the_way(doors).await;
+        core.in_background(guest(Rc::clone(&core)));
+    }
+    thalweg_reactor::poll_before_sleep(core.shared.config.cpu_poll);
+    core.serve_until_stopped().await;
+}
+
+async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGroup>) {
+    let disk = thalweg_storage::io::direct_disk();
+    match Store::open(disk, settings::store_config(&shared.config, id.0, shared.cores)).await {
+        Ok(opened) => opened,
+        Err(error) => {
+            let way_on = drives::way_on_without(&shared.config, id.0, &error);
+            fatal(&format!("core {} cannot open its storage: {error}{way_on}", id.0))
+        }
+    }
+}
+
+fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core {
+    let config = &shared.config;
+    let raft = MultiRaft::new(settings::raft_config(config, id.0));
+    Core {
+        id,
+        migrations: crate::replicas::migration::Migrations::new(store.owners_at_start().clone()),
+        store,
+        image: RefCell::new(Arc::new(ClusterImage::default())),
+        live_config: RefCell::new(Arc::new(config.clone())),
+        connections: net::Connections::default(),
+        quotas: crate::quota::Quotas::new(config.quota_windows),
+        fetch_sessions: RefCell::new(crate::handlers::fetch::session::FetchSessions::new(
+            id,
+            shared.cores,
+            config.fetch_session_slots / shared.cores,
+            Arc::clone(&shared.state_memory),
+        )),
+        groups: crate::shards::Coordinators::default(),
+        transactions: crate::shards::Coordinators::default(),
+        share_states: crate::shards::Coordinators::default(),
+        shares: crate::shards::share_partitions::SharePartitions::default(),
+        share_sessions: RefCell::new(crate::handlers::share::session::ShareSessions::new(
+            config.share.max_share_sessions.div_ceil(shared.cores),
+            Arc::clone(&shared.state_memory),
+        )),
+        peers: peer::Peers::new(id, Arc::clone(&shared)),
+        shipments: crate::replicas::shipments::Shipments::default(),
+        deliveries: crate::replicas::deliveries::Deliveries::default(),
+        held_appends: crate::replicas::recovery::HeldAppends::default(),
+        early: RefCell::default(),
+        leader_news: crate::cluster::LeaderNews::default(),
+        member_work: crate::replicas::members::MemberWork::default(),
+        balancer: crate::cluster::balance::Balancer::default(),
+        relief: Signal::default(),
+        preferred: Signal::default(),
+        controller: (id == CoreId::FIRST).then(|| Controller::new(config.node_id, shared.known_levels)),
+        request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) * 5 / 8),
+        small_request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 8),
+        waiting_memory: Budget::new(config.waiting_memory_bytes_per_core(shared.cores)),
+        counted: RefCell::default(),
+        strangers_memory: Budget::new(STRANGERS_MEMORY_BYTES),
+        recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
+        handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
+        fetch_memory: crate::handlers::fetch::memory::FetchMemory::new(
+            config.fetch_memory_bytes_per_core(shared.cores),
+        ),
+        large_request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 4),
+        decoded_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 4),
+        mesh,
+        background: RefCell::default(),
+        log_io: Cell::default(),
+        raft: RefCell::new(raft),
+        partitions: RefCell::default(),
+        turn: Signal::default(),
+        unpersisted: RefCell::default(),
+        room: Signal::default(),
+        progress: Signal::default(),
+        adopted: Signal::default(),
+        without_room: RefCell::default(),
+        settled_version: Cell::new(0),
+        settled: Signal::default(),
+        dropped_version: Cell::new(0),
+        dropped: Signal::default(),
+        settled_everywhere: Cell::new(0),
+        watches: RefCell::default(),
+        next_watch: Cell::new(0),
+        clock: Cell::new(SteadyClock::new(wall_clock(), Instant::now())),
+        producer_ids: Cell::default(),
+        shared,
+    }
+}
+
+impl Core {
+    /// Runs a future for the whole life of this core: until it stops and closes its log.
+    pub(crate) fn in_background(&self, future: impl Future<Output = ()> + 'static) {
+        let task = spawn(future);
+        self.background.borrow_mut().push(task);
+    }
+
+    fn run_background(self: &Rc<Self>) {
+        self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
+        self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
+        let store = self.store.clone();
+        let wal = store.wal().clone();
+        let this = Rc::clone(self);
+        self.log_io.set(Some(spawn(async move {
+            if let Err(error) = wal.run().await
+                && !this.shared.is_stopping()
+            {
+                this.storage_failed(&error);
+            }
+        })));
+        let this = Rc::clone(self);
+        // The store closes itself, and its loop ends with that.
+        spawn(async move {
+            if let Err(error) = store.run().await
+                && !this.shared.is_stopping()
+            {
+                this.storage_failed(&error);
+            }
+        })
+        .detach();
+        self.in_background(Rc::clone(self).run_turns());
+        self.in_background(Rc::clone(self).run_persisted());
+        self.in_background(Rc::clone(self).run_ticks());
+        self.in_background(Rc::clone(self).run_reconcile());
+        self.in_background(Rc::clone(self).run_leader_news());
+        self.in_background(Rc::clone(self).run_rebalance());
+        self.in_background(Rc::clone(self).run_relief());
+        if self.id == CoreId::FIRST {
+            self.in_background(Rc::clone(self).run_room());
+            self.in_background(Rc::clone(self).run_owed_votes());
+            self.in_background(Rc::clone(self).run_unclean_elections());
+            self.in_background(Rc::clone(self).run_balancer());
+            self.in_background(Rc::clone(self).run_migrations());
+            self.in_background(Rc::clone(self).run_metadata_watch());
+        }
+        self.in_background(Rc::clone(self).run_member_changes());
+        self.in_background(Rc::clone(self).run_peer_events());
+        self.in_background(Rc::clone(self).run_housekeeping());
+        self.in_background(Rc::clone(self).run_repairs());
+    }
+
+    /// Opens what was found on disk.
+    fn open_groups(&self, recovered: Vec<RecoveredGroup>) {
+        for group in recovered {
+            self.open_group(group);
+        }
+    }
+
+    /// On the first core: makes the controller's group where the node has none yet.
+    pub(crate) async fn open_controller(&self) {
+        let Some(cluster) = self.shared.identity() else { return };
+        if self.partition(GROUP).is_none() {
+            let index = PartitionIndex(0);
+            let descriptor = LogDescriptor {
+                topic_id: *uuid::Uuid::from_u128(1).as_bytes(),
+                topic: LOG_TOPIC.to_owned(),
+                partition: index,
+                dir: self.shared.place(LOG_TOPIC, index),
+                voters: cluster.first_members(self.shared.config.node_id).0,
+                created: self.now(),
+                start: LogPoint::default(),
+                votes_from: thalweg_raft_types::RaftIndex::ZERO,
+                remembers: thalweg_raft_types::Term::ZERO,
+            };
+            if let Err(error) = self.create_group(GROUP, descriptor).await {
+                fatal(&format!("no room for the controller's log: {error}"));
+            }
+        }
+    }
+
+    /// The first core's part: the controller, this broker's registration, and the doors.
+    async fn lead_the_way(self: &Rc<Self>, doors: Listeners) {
+        if let Some(listener) = doors.nodes {
+            self.in_background(peer::run_accept(Rc::clone(self), listener));
+        }
+        // A node that others keep out for its certificate gets in with a better one.
+        self.in_background(Rc::clone(self).run_tls_renewal());
+        self.begin_cluster().await;
+        self.refresh_directory();
+        self.in_background(Rc::clone(self).run_pulses());
+        self.open_controller().await;
+        if self.shared.is_stopping() {
+            return;
+        }
+        self.load_controller().await;
+        self.in_background(Rc::clone(self).run_generations());
+        let clients = self.register_with_patience(doors.clients).await;
+        if self.shared.is_stopping() {
+            // Without having registered it may not know yet what was created here last.
+            return;
+        }
+        // Only now: an image of half the log would have the cores remove what the other half created.
+        self.in_background(Rc::clone(self).run_publisher());
+        self.in_background(Rc::clone(self).run_snapshots());
+        self.in_background(Rc::clone(self).run_levels());
+        self.in_background(Rc::clone(self).run_token_expiry());
+        if let Some(controller) = &self.controller {
+            let version = controller.image().version;
+            // Only a core that stops does not get there.
+            let _ = self.settle(version).await;
+        }
+        // The first client to ask should not hear that nobody leads.
+        self.await_known_leaders(|_| true).await;
+        // What was set while the broker ran before counts from the first client on.
+        self.renew_tls().await;
+        self.renew_provider_keys().await;
+        self.in_background(Rc::clone(self).run_provider_key_renewal());
+        self.accept_clients(clients);
+        self.shared.ready.store(true, Ordering::Release);
+        self.in_background(Rc::clone(self).run_returned());
+        tracing::info!(
+            topics = self.image().topics.len(),
+            partitions = self.image().partition_count(),
+            "serving clients"
+        );
+    }
+
+    /// Tells the controller that this broker is up, until it is heard, and waits until this node has read as much.
+    pub(crate) async fn register(self: &Rc<Self>) {
+        let config = &self.shared.config;
+        let register = Command::RegisterBroker {
+            node_id: config.node_id.0,
+            endpoints: settings::endpoints(config),
+            rack: config.broker_rack.clone(),
+            rpc: config.rpc_address(),
+            directory_id: self.shared.directory_id,
+        };
+        while !self.shared.is_stopping() {
+            match self.introduce(register.clone()).await {
+                Ok(version) => return self.await_metadata(version).await,
+                Err(error @ ControllerError::Rejected(_)) => {
+                    fatal(&format!("this broker cannot register with the controller: {error}"));
+                }
+                // Its leader may just be changing, here or on the way.
+                Err(error) => {
+                    tracing::info!(%error, "waiting for a controller to register with");
+                    sleep(CONTROLLER_SEARCH_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Tells the controller first which replicas went with drives that this node does without. Where the cluster cannot be told yet, all of them
+    /// are taken into their groups anew, as their node has another directory.
+    async fn introduce(self: &Rc<Self>, register: Command) -> Result<u64, ControllerError> {
+        let mut commands = vec![register];
+        if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {
+            let (_, version) = self.command(vec![Command::nothing()]).await?;
+            self.await_metadata(version).await;
+            let level = self.controller.as_ref().map(|controller| controller.image().level);
+            if level >= Some(ClusterLevel::FULL_NODES) {
+                let (node_id, directory_id) = (self.shared.config.node_id.0, self.shared.directory_id);
+                let migrated = migrated.iter().map(|(group, core)| (group.0, *core)).collect();
+                commands
+                    .insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone(), migrated });
+            }
+        }
+        self.command(commands).await.map(|(_, version)| version)
+    }
+
+    async fn await_metadata(&self, version: u64) {
+        let Some(controller) = &self.controller else { return };
+        while !self.shared.is_stopping()
+            && within(stop::LOOK_INTERVAL, controller.await_version(version)).await.is_none()
+        {}
+    }
+
+    async fn serve_until_stopped(self: &Rc<Self>) {
+        while !self.shared.is_leaving() {
+            sleep(stop::LOOK_INTERVAL).await;
+        }
+        self.leave().await;
+        self.stop().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+
+    #[test]
+    fn cores_are_pinned_to_cpus_that_the_process_may_use() {
+        let allowed = sched_getaffinity(None).unwrap();
+        let last = (0..CpuSet::MAX_CPU).rfind(|cpu| allowed.is_set(*cpu)).unwrap();
+        let mut only_last = CpuSet::new();
+        only_last.set(last);
+        // Of this thread alone.
+        rustix::thread::sched_setaffinity(None, &only_last).unwrap();
+        assert_eq!(cpus_for(1).unwrap(), [last]);
+        assert!(cpus_for(2).unwrap_err().contains("this process may use 1 CPUs, too few for thalweg.cores=2"));
+    }
+}

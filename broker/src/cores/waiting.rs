@@ -1,0 +1,64 @@
+//! A node that was started and finds nobody who leads the cluster's metadata. It serves no client, but operators have to see what is left of them, and
+//! to decide: `thalweg cluster recover --metadata`.
+
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{Either, select};
+use thalweg_protocol::admin;
+use thalweg_protocol::messages::ApiKey;
+use thalweg_reactor::sleep;
+
+use super::Core;
+use crate::net;
+
+/// Elections take less, and so do nodes that are started together.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Whether a node that does not serve yet answers this: who asks, and what only operators ask.
+pub(crate) fn is_answered_early(api_key: i16) -> bool {
+    let early = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
+    api_key == admin::API_KEY || early.iter().any(|key| *key as i16 == api_key)
+}
+
+impl Core {
+    /// Registers this broker, however long that takes. Gives back the doors that are still closed then.
+    pub(super) async fn register_with_patience(self: &Rc<Self>, doors: Vec<TcpListener>) -> Vec<TcpListener> {
+        match select(Box::pin(self.register()), Box::pin(sleep(PATIENCE))).await {
+            Either::Left(_) => doors,
+            Either::Right((_, registering)) => {
+                self.open_to_operators(doors).await;
+                registering.await;
+                Vec::new()
+            }
+        }
+    }
+
+    async fn open_to_operators(self: &Rc<Self>, doors: Vec<TcpListener>) {
+        let Some(controller) = &self.controller else { return };
+        // Who may ask is in the metadata. The replicas do not follow them yet: more may have been decided than is known to be here.
+        let image = controller.image();
+        for core in self.cores() {
+            let image = Arc::clone(&image);
+            self.tell(core, move |core| drop(core.image.replace(image)));
+        }
+        tracing::warn!(
+            "nobody leads the cluster's metadata: clients have to wait, and operators can see what is left of them"
+        );
+        self.accept_clients(doors);
+    }
+
+    pub(super) fn accept_clients(self: &Rc<Self>, doors: Vec<TcpListener>) {
+        for (index, listener) in doors.into_iter().enumerate() {
+            self.in_background(net::run_accept(Rc::clone(self), listener, index));
+        }
+    }
+
+    /// Whether requests of this kind are answered now.
+    pub(crate) fn answers(&self, api_key: i16) -> bool {
+        self.shared.ready.load(Ordering::Acquire) || is_answered_early(api_key)
+    }
+}

@@ -1,0 +1,150 @@
+//! ApiVersions: v0-5
+//!
+//! Behaviour: answers from the one table in `dispatch`, and names the one API of our own (`handlers/admin.rs`). Telemetry (KIP-714) is offered while
+//! somebody has subscribed to clients' metrics. A version we do not know is answered in v0 with
+//! UNSUPPORTED_VERSION and the versions of this API, so that any client can come down to what we speak (KIP-511).
+//!
+//! Version notes:
+//! - v3 is flexible and carries the client's software name, which must be well-formed; its response header stays v0
+//! - v4 lists features with minimum version 0 (KIP-584)
+//! - v5 says which node of which cluster the client means: an address may belong to others by now (KIP-1242)
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{self, LocalBoxFuture};
+use thalweg_model::metadata::features::Feature;
+use thalweg_model::metadata::{ClusterImage, features};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use thalweg_protocol::{StrBytes, admin, announced_versions};
+
+use crate::dispatch::{APIS, Answer, Api, Context, decode, encode};
+use crate::net::Software;
+
+/// As much as is kept of what a client calls itself, for as long as it is connected.
+const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
+
+/// Of a client that does not say which node it means.
+const NO_NODE: i32 = -1;
+
+pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    let answer = match decode::<ApiVersionsRequest>(&context, &mut body) {
+        Err(close) => close,
+        Ok(request) => {
+            let code = check(&context, &request).err().unwrap_or_default();
+            if context.version >= 3 && code == ErrorCode::None {
+                let short = |text: &str| text.chars().take(SOFTWARE_NAME_LENGTH_MAX).collect();
+                context.client.introduce(Software {
+                    name: short(&request.client_software_name),
+                    version: short(&request.client_software_version),
+                });
+            }
+            if code == ErrorCode::None
+                && let Some(session) = context.client.sasl()
+            {
+                session.borrow_mut().knows_versions();
+            }
+            let response = if code.is_error() { refusal(code) } else { response(&context) };
+            encode(context.correlation_id, context.version, &response)
+        }
+    };
+    future::ready(answer).boxed_local()
+}
+
+/// The answer to a version that is not ours.
+pub async fn unsupported(context: Context) -> Answer {
+    let ours = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions).map(described).collect();
+    encode(context.correlation_id, 0, &refusal(ErrorCode::UnsupportedVersion).with_api_keys(ours))
+}
+
+fn refusal(code: ErrorCode) -> ApiVersionsResponse {
+    ApiVersionsResponse::default().with_error_code(code.code())
+}
+
+fn check(context: &Context, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
+    let shared = &context.core.shared;
+    let is_whole = request.cluster_id.is_some() == (request.node_id != NO_NODE);
+    if !is_whole || !well_formed(request, context.version) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let is_here = |id: &StrBytes| shared.cluster_id() == &**id && request.node_id == shared.config.node_id.0;
+    // The client looks for its own cluster then, instead of writing into this one.
+    if request.cluster_id.as_ref().is_none_or(is_here) { Ok(()) } else { Err(ErrorCode::RebootstrapRequired) }
+}
+
+fn described(api: &Api) -> ApiVersion {
+    let versions = announced_versions(api.key, api.versions);
+    ApiVersion::default().with_api_key(api.key as i16).with_min_version(versions.min).with_max_version(versions.max)
+}
+
+fn response(context: &Context) -> ApiVersionsResponse {
+    let image = context.core.image();
+    let is_offered = |api: &&Api| !image.client_metrics.is_empty() || !is_telemetry(api.key);
+    let keys = APIS.iter().filter(is_offered).map(described);
+    let ours = ApiVersion::default()
+        .with_api_key(admin::API_KEY)
+        .with_min_version(admin::VERSION)
+        .with_max_version(admin::VERSION);
+    ApiVersionsResponse::default()
+        .with_api_keys(keys.chain([ours]).collect())
+        .with_supported_features(supported(context.version))
+        .with_finalized_features_epoch(i64::try_from(image.version).unwrap_or(i64::MAX))
+        .with_finalized_features(finalized(&image))
+}
+
+/// Clients that are offered these ask what is wanted of them, and some tell their users so each time.
+fn is_telemetry(key: ApiKey) -> bool {
+    matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
+}
+
+/// Older clients stop at a least level of 0: for them such features do not exist (KAFKA-17011).
+fn supported(version: i16) -> Vec<SupportedFeatureKey> {
+    let shown = features::SUPPORTED.iter().filter(|feature| version >= 4 || feature.min > 0);
+    let key = |feature: &Feature| {
+        SupportedFeatureKey::default()
+            .with_name(StrBytes::from_static_str(feature.name))
+            .with_min_version(feature.min)
+            .with_max_version(feature.max)
+    };
+    shown.map(key).collect()
+}
+
+/// The levels that everybody goes by; a level of 0 is the same as none.
+fn finalized(image: &ClusterImage) -> Vec<FinalizedFeatureKey> {
+    let levels = features::SUPPORTED.iter().map(|feature| (feature.name, image.feature(feature.name)));
+    let key = |(name, level)| {
+        let key = FinalizedFeatureKey::default().with_name(StrBytes::from_static_str(name));
+        key.with_min_version_level(level).with_max_version_level(level)
+    };
+    levels.filter(|(_, level)| *level > 0).map(key).collect()
+}
+
+/// Kafka's rule for software names and versions (`ApiVersionsRequest.SOFTWARE_NAME_VERSION_PATTERN`).
+fn well_formed(request: &ApiVersionsRequest, version: i16) -> bool {
+    version < 3 || [&request.client_software_name, &request.client_software_version].iter().all(|text| matches(text))
+}
+
+/// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`
+fn matches(text: &str) -> bool {
+    let ends_well = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
+    let bytes = text.as_bytes();
+    ends_well(bytes.first())
+        && ends_well(bytes.last())
+        && bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::matches;
+
+    #[test]
+    fn software_names() {
+        for good in ["apache-kafka-java", "a", "4.3.1", "librdkafka"] {
+            assert!(matches(good), "{good}");
+        }
+        for bad in ["", "-a", "a-", "a b", "a_b"] {
+            assert!(!matches(bad), "{bad}");
+        }
+    }
+}

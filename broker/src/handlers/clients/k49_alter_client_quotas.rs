@@ -1,0 +1,220 @@
+//! AlterClientQuotas: v0-1 (KIP-546)
+//!
+//! Behaviour: each entity is judged by itself, in the order and words of `ClientQuotaControlManager`; what is right is changed at once
+//! on every core. The answer has as many entries as there are entities.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use thalweg_model::limits::{QUOTA_CHANGES_MAX, QUOTA_ENTITIES_MAX, QUOTA_NAME_MAX_BYTES};
+use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
+use thalweg_model::quota::{Kind, connections};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::alter_client_quotas_request::{EntryData, OpData};
+use thalweg_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
+};
+
+use crate::dispatch::Context;
+use crate::handlers::capacity::Room;
+use crate::handlers::changes::change_security;
+use crate::handlers::topics::creation::Refused;
+
+/// What an entity's quotas become; without a value they are removed.
+type Changes = BTreeMap<String, Option<f64>>;
+
+/// What becomes of each entity.
+type Results = BTreeMap<QuotaEntity, Option<Refused>>;
+
+pub async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+    let mut results = Results::new();
+    let mut wanted = Vec::new();
+    let refused = refuse_all(&context, &request).err();
+    for entry in &request.entries {
+        let entity = entity(entry);
+        let checked = match &refused {
+            Some(refused) => Err(refused.clone()),
+            // What was said of it first is done all the same, as in Kafka.
+            None if results.contains_key(&entity) => {
+                Err(invalid(format!("Ignoring duplicate entity {}", describe(&entity))))
+            }
+            None => check(entry, &entity),
+        };
+        let refused = checked.map(|changes| wanted.push((entity.clone(), changes))).err();
+        results.insert(entity, refused);
+    }
+    if !request.validate_only {
+        change(&context, &wanted, &mut results).await;
+    }
+    let entries = results.into_iter().map(|(entity, refused)| answer(&entity, refused));
+    AlterClientQuotasResponse::default().with_entries(entries.collect())
+}
+
+fn refuse_all(context: &Context, request: &AlterClientQuotasRequest) -> Result<(), Refused> {
+    if !context.is_allowed_to_cluster(Operation::AlterConfigs) {
+        return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
+    }
+    if request.entries.iter().map(|entry| entry.ops.len()).sum::<usize>() > QUOTA_CHANGES_MAX {
+        let message = format!("One request changes at most {QUOTA_CHANGES_MAX} quotas.");
+        return Err(Refused::new(ErrorCode::PolicyViolation, message));
+    }
+    Ok(())
+}
+
+fn invalid(message: impl Into<String>) -> Refused {
+    Refused::new(ErrorCode::InvalidRequest, message)
+}
+
+fn entity(entry: &EntryData) -> QuotaEntity {
+    let parts = entry.entity.iter();
+    parts.map(|part| (part.entity_type.to_string(), part.entity_name.as_ref().map(StrBytes::to_string))).collect()
+}
+
+/// As Kafka writes an entity in its messages.
+fn describe(entity: &QuotaEntity) -> String {
+    let parts = entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));
+    format!("ClientQuotaEntity(entries={{{}}})", parts.collect::<Vec<_>>().join(", "))
+}
+
+fn check(entry: &EntryData, entity: &QuotaEntity) -> Result<Changes, Refused> {
+    let mut changes = Changes::new();
+    for OpData { key, value, remove, .. } in &entry.ops {
+        if changes.insert(key.to_string(), (!remove).then_some(*value)).is_some() {
+            let entity = describe(entity);
+            return Err(invalid(format!("Duplicate quota key {key} not updating quota for this entity {entity}")));
+        }
+    }
+    check_entity(entity)?;
+    for (key, value) in &changes {
+        if let Some(value) = value {
+            check_value(entity.contains_key(IP), key, *value)?;
+        }
+    }
+    Ok(changes)
+}
+
+fn check_entity(entity: &QuotaEntity) -> Result<(), Refused> {
+    if entity.is_empty() {
+        return Err(invalid("Invalid empty client quota entity"));
+    }
+    for (kind, name) in entity {
+        if ![USER, CLIENT_ID, IP].contains(&kind.as_str()) {
+            return Err(invalid(format!("Unhandled client quota entity type: {kind}")));
+        }
+        match name.as_ref().map(String::len) {
+            Some(0) => return Err(invalid(format!("Empty {kind} not supported"))),
+            Some(length) if length > QUOTA_NAME_MAX_BYTES => {
+                return Err(invalid(format!("A {kind} has at most {QUOTA_NAME_MAX_BYTES} bytes")));
+            }
+            _ => {}
+        }
+    }
+    match entity.get(IP) {
+        Some(_) if entity.len() > 1 => {
+            Err(invalid("Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"))
+        }
+        Some(Some(address)) if address.parse::<IpAddr>().is_err() => {
+            Err(invalid(format!("{address} is not a valid IP or resolvable host.")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
+    let is_known = match key {
+        connections::KEY => of_address,
+        key => !of_address && Kind::ALL.iter().any(|kind| kind.key() == key),
+    };
+    if !is_known {
+        return Err(invalid(format!("Invalid configuration key {key}")));
+    }
+    if value <= 0.0 || value.is_nan() {
+        return Err(invalid(format!("Quota {key} must be greater than 0")));
+    }
+    let (max, name) = match key {
+        connections::KEY => (f64::from(i32::MAX), "an INT"),
+        "producer_byte_rate" | "consumer_byte_rate" => (i64::MAX as f64, "a LONG"),
+        _ => return Ok(()),
+    };
+    if value > max {
+        return Err(invalid(format!("Proposed value for {key} is too large for {name}.")));
+    }
+    if value % 1.0 > 1e-6 {
+        return Err(invalid(format!("{key} cannot be a fractional value.")));
+    }
+    Ok(())
+}
+
+/// Makes the changes that are right, all on one way to the disk.
+async fn change(context: &Context, wanted: &[(QuotaEntity, Changes)], results: &mut Results) {
+    let (changed, changes) = plan(&context.core.image().security, wanted, results);
+    if let Err(refused) = change_security(&context.core, changes).await {
+        results.extend(changed.into_iter().map(|entity| (entity, Some(refused.clone()))));
+    }
+}
+
+/// What is to change, and of which entities. That it is so here already says nothing: it may just have been changed elsewhere.
+fn plan(
+    security: &SecurityImage,
+    wanted: &[(QuotaEntity, Changes)],
+    results: &mut Results,
+) -> (Vec<QuotaEntity>, Vec<SecurityChange>) {
+    let mut room = Room::new("users, client ids and addresses with quotas", security.quotas.len(), QUOTA_ENTITIES_MAX);
+    let mut changed = Vec::new();
+    let mut changes = Vec::new();
+    for (entity, wanted) in wanted.iter().filter(|(_, wanted)| !wanted.is_empty()) {
+        let set = wanted.iter().filter_map(|(key, value)| Some((key.clone(), value.as_ref()?.to_string())));
+        let set: BTreeMap<_, _> = set.collect();
+        let unset = wanted.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
+        let is_new = !set.is_empty() && !security.quotas.contains_key(entity);
+        match if is_new { room.take() } else { Ok(()) } {
+            Ok(()) => {
+                changed.push(entity.clone());
+                changes.push(SecurityChange::SetQuotas { entity: entity.clone(), set, unset });
+            }
+            Err(refused) => drop(results.insert(entity.clone(), Some(refused))),
+        }
+    }
+    (changed, changes)
+}
+
+fn answer(entity: &QuotaEntity, refused: Option<Refused>) -> response::EntryData {
+    let parts = entity.iter().map(|(kind, name)| {
+        response::EntityData::default()
+            .with_entity_type(StrBytes::from_string(kind.clone()))
+            .with_entity_name(name.clone().map(StrBytes::from_string))
+    });
+    let code = refused.as_ref().map_or(ErrorCode::None, |refused| refused.code);
+    response::EntryData::default()
+        .with_error_code(code.code())
+        .with_error_message(refused.map(|refused| StrBytes::from_string(refused.message)))
+        .with_entity(parts.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn only_so_many_have_quotas() {
+        let entity = |name: usize| QuotaEntity::from([(USER.to_owned(), Some(name.to_string()))]);
+        let rate = |rate: &str| BTreeMap::from([("producer_byte_rate".to_owned(), rate.to_owned())]);
+        let quotas = (1..QUOTA_ENTITIES_MAX).map(|name| (entity(name), Arc::new(rate("1")))).collect();
+        let security = SecurityImage { quotas, ..SecurityImage::default() };
+        let change = |name, rate| (entity(name), Changes::from([("producer_byte_rate".to_owned(), rate)]));
+        let (first, last, more) = (1, QUOTA_ENTITIES_MAX, QUOTA_ENTITIES_MAX + 1);
+        let wanted =
+            [change(first, Some(2.0)), change(last, Some(2.0)), change(more, Some(2.0)), change(first + 1, None)];
+        let mut results = Results::new();
+        let (changed, changes) = plan(&security, &wanted, &mut results);
+        assert_eq!((changed, changes.len()), (vec![entity(first), entity(last), entity(first + 1)], 3));
+        let refused: Vec<_> =
+            results.into_iter().map(|(of, refused)| (of, refused.map(|refused| refused.code))).collect();
+        assert_eq!(refused, [(entity(more), Some(ErrorCode::PolicyViolation))]);
+    }
+}

@@ -1,0 +1,121 @@
+//! The API of our own, which `thalweg` speaks: see `thalweg_protocol::admin`.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use futures::future::{join_all, ready};
+use thalweg_model::limits::ELECTIONS_TIME_MAX;
+use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::PartitionIndex;
+use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
+use thalweg_protocol::error::ErrorCode;
+
+use crate::controller::ControllerError;
+use crate::dispatch::{Answer, Context};
+use crate::handlers::changes::await_level;
+use crate::handlers::topics::creation::Refused;
+
+impl From<Refused> for AdminReply {
+    fn from(refused: Refused) -> Self {
+        Self::Refused { code: refused.code.code(), message: refused.message }
+    }
+}
+
+pub async fn answer(context: Context, body: Bytes) -> Answer {
+    let reply = match serde_json::from_slice(&body) {
+        Ok(request) => handle(&context, request).await.unwrap_or_else(AdminReply::from),
+        // A newer `thalweg` may ask for what this version does not know.
+        Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("not understood: {error}")).into(),
+    };
+    match encode(context.correlation_id, &reply) {
+        Some(frame) => Answer::Send(vec![frame]),
+        None => Answer::Close("an answer to thalweg cannot be written".to_owned()),
+    }
+}
+
+fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
+    let text = serde_json::to_vec(reply).ok()?;
+    let mut frame = BytesMut::with_capacity(text.len() + 8);
+    frame.put_i32(i32::try_from(text.len() + 4).ok()?);
+    frame.put_i32(correlation_id);
+    frame.put_slice(&text);
+    Some(frame.freeze())
+}
+
+async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
+    let core = &context.core;
+    context.check_cluster(match request {
+        AdminRequest::Nodes
+        | AdminRequest::Balance
+        | AdminRequest::Plan { .. }
+        | AdminRequest::Refusing
+        | AdminRequest::Leftovers
+        | AdminRequest::Metadata => Operation::Describe,
+        AdminRequest::SetNodeState { .. }
+        | AdminRequest::Rebalance
+        | AdminRequest::Keep { .. }
+        | AdminRequest::KeepMetadata { .. } => Operation::Alter,
+    })?;
+    match request {
+        AdminRequest::Nodes => {
+            let image = core.image();
+            let me = core.shared.config.node_id.0;
+            let damaged: u64 = core.shared.metrics.per_core.iter().map(|core| core.damaged.get()).sum();
+            let dead_drives = core.shared.config.lost_dirs.len() as u64;
+            let duty = |broker: &Arc<Broker>| NodeDuty {
+                node: broker.node_id,
+                state: broker.state,
+                is_full: broker.is_full,
+                is_owed_vote: broker.is_owed_vote,
+                damaged: if broker.node_id == me { damaged } else { 0 },
+                dead_drives: if broker.node_id == me { dead_drives } else { 0 },
+            };
+            Ok(AdminReply::Nodes(image.brokers.values().map(duty).collect()))
+        }
+        AdminRequest::SetNodeState { node, state } => {
+            await_level(core, ClusterLevel::SNAPSHOTS).await?;
+            core.change(Command::SetNodeState { node_id: node, state }).await?;
+            tracing::info!(node, state = state.name(), "what a node is to do was changed");
+            Ok(AdminReply::Done)
+        }
+        AdminRequest::Refusing => {
+            let asked = core.cores().map(|owner| core.on(owner, |owner| ready(owner.refusing_partitions())));
+            Ok(AdminReply::Refusing(join_all(asked).await.into_iter().flatten().flatten().collect()))
+        }
+        AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
+        AdminRequest::Keep { topic, partition, node } => {
+            await_level(core, ClusterLevel::FULL_NODES).await?;
+            let image = core.image();
+            let info = image.topic(&topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
+            let info =
+                info.ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such partition"))?;
+            if core.leader_of(info).node.is_some() {
+                return Err(Refused::new(ErrorCode::ElectionNotNeeded, "it has a leader"));
+            }
+            match core.keep(info.group, node, Instant::now() + ELECTIONS_TIME_MAX).await {
+                ErrorCode::None => Ok(AdminReply::Done),
+                code => Err(Refused::new(code, "the replica did not come to lead; look at the log of its node")),
+            }
+        }
+        AdminRequest::Metadata => {
+            let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node stops");
+            core.report_metadata().await.map(AdminReply::Metadata).ok_or_else(stopping)
+        }
+        AdminRequest::KeepMetadata { node } => {
+            let refused = |why: String| Refused::new(ErrorCode::InvalidRequest, why);
+            core.keep_metadata(node).await.map_err(refused)?;
+            Ok(AdminReply::Done)
+        }
+        AdminRequest::Balance | AdminRequest::Plan { .. } | AdminRequest::Rebalance => {
+            if let AdminRequest::Plan { without: Some(node) } = request {
+                // Would that be refused?
+                let command = Command::SetNodeState { node_id: node, state: NodeState::Decommissioning };
+                ClusterImage::clone(&core.image()).apply(command).map_err(ControllerError::from)?;
+            }
+            let nobody = || Refused::new(ErrorCode::NotController, "nobody leads the controller's group now");
+            core.ask_balancer(request).await.ok_or_else(nobody)
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! ElectLeaders: v0-2
+//!
+//! Behaviour: leadership goes to the preferred replica, the first in the list, by Raft's transfer; the answer comes when it has,
+//! and when this node knows. When all partitions are asked about, those that need no election are left out, as Kafka's
+//! controller does. An unclean election is for partitions without a leader, which have lost most of their replicas: the one that
+//! goes farthest of those that are up leads alone (`cluster/last_resort.rs`).
+//!
+//! Version notes:
+//! - v1 the election type (KIP-460) and a top-level error
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
+use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
+use thalweg_raft_types::GroupId;
+
+use crate::cluster::Election;
+use crate::cores::Core;
+use crate::dispatch::Context;
+use crate::handlers::topics;
+use crate::handlers::topics::creation::Refused;
+
+/// Kafka's `ElectionType`: the first replica in the list, or any at all.
+#[derive(Clone, Copy)]
+enum Kind {
+    Preferred,
+    Unclean,
+}
+
+impl Kind {
+    fn from_wire(kind: i8) -> Result<Self, Refused> {
+        match kind {
+            0 => Ok(Self::Preferred),
+            1 => Ok(Self::Unclean),
+            other => Err(Refused::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"))),
+        }
+    }
+}
+
+/// What became of an election.
+type Elected = Result<(), Refused>;
+
+pub async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
+    let checked = context.check_cluster(Operation::Alter).map_err(Refused::from);
+    let kind = match checked.and_then(|()| Kind::from_wire(request.election_type)) {
+        Ok(kind) => kind,
+        Err(refused) => return refuse(&context, &request, &refused),
+    };
+    let is_about_all = request.topic_partitions.is_none();
+    let wanted = wanted(&context.core.image(), &request);
+    let time_max = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(ELECTIONS_TIME_MAX);
+    let outcomes = elect_all(&context, kind, &wanted, Instant::now() + time_max).await;
+
+    let mut results: indexmap::IndexMap<TopicName, Vec<PartitionResult>> = indexmap::IndexMap::new();
+    for ((topic, index), outcome) in wanted.into_iter().zip(outcomes) {
+        let topic = results.entry(topic).or_default();
+        let needless = matches!(&outcome, Err(refused) if refused.code == ErrorCode::ElectionNotNeeded);
+        if !(is_about_all && needless) {
+            topic.push(result(index, &outcome));
+        }
+    }
+    let results = results
+        .into_iter()
+        .map(|(topic, results)| ReplicaElectionResult::default().with_topic(topic).with_partition_result(results));
+    ElectLeadersResponse::default().with_replica_election_results(results.collect())
+}
+
+/// All partitions that are asked about.
+fn wanted(image: &ClusterImage, request: &ElectLeadersRequest) -> Vec<(TopicName, i32)> {
+    match &request.topic_partitions {
+        None => {
+            let all = image.topics.values().flat_map(|topic| {
+                let indexes = (0..).zip(&topic.partitions).map(|(index, _)| index);
+                indexes.map(|index| (topics::wire(&topic.name), index))
+            });
+            all.collect()
+        }
+        Some(asked) => {
+            let each = |asked: &thalweg_protocol::messages::elect_leaders_request::TopicPartitions| {
+                let topic = asked.topic.clone();
+                asked.partitions.clone().into_iter().map(move |index| (topic.clone(), index))
+            };
+            asked.iter().flat_map(each).collect()
+        }
+    }
+}
+
+/// What is wrong with the request as a whole stands at every partition too: version 0 has no other place for it.
+fn refuse(context: &Context, request: &ElectLeadersRequest, refused: &Refused) -> ElectLeadersResponse {
+    let topics = request.topic_partitions.iter().flatten().map(|asked| {
+        let results = asked.partitions.iter().map(|index| result(*index, &Err(refused.clone())));
+        ReplicaElectionResult::default().with_topic(asked.topic.clone()).with_partition_result(results.collect())
+    });
+    let response = ElectLeadersResponse::default().with_replica_election_results(topics.collect());
+    if context.version == 0 { response } else { response.with_error_code(refused.code.code()) }
+}
+
+/// What is to be done about a partition.
+enum Step {
+    Done(Elected),
+    Move {
+        from: NodeId,
+        election: Election,
+    },
+    /// Whatever is left is to lead.
+    Force(GroupId),
+    /// An election is under way that nobody asked for.
+    Wait,
+}
+
+/// Moves what has to be moved, and asks again where somebody else came to lead in between.
+async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], until: Instant) -> Vec<Elected> {
+    let core = &context.core;
+    let mut outcomes: Vec<Option<Elected>> = vec![None; wanted.len()];
+    let mut moved = Vec::new();
+    loop {
+        let image = core.image();
+        let mut moves = BTreeMap::<NodeId, Vec<(usize, Election)>>::new();
+        let mut forced = Vec::new();
+        for (slot, (outcome, (topic, index))) in outcomes.iter_mut().zip(wanted).enumerate() {
+            if outcome.is_none() {
+                match step(core, &image, kind, &topic.0, *index) {
+                    Step::Done(done) => *outcome = Some(done),
+                    Step::Move { from, election } => moves.entry(from).or_default().push((slot, election)),
+                    Step::Force(group) => forced.push((slot, group)),
+                    Step::Wait => {}
+                }
+            }
+        }
+        let elected =
+            forced.into_iter().map(|(slot, group)| async move { (slot, core.elect_uncleanly(group, until).await) });
+        for (slot, code) in join_all(elected).await {
+            if let Some(outcome) = outcomes.get_mut(slot) {
+                let unavailable = || Refused::new(code, "Eligible topic partition leaders are not available.");
+                *outcome = Some(if code == ErrorCode::None { Ok(()) } else { Err(unavailable()) });
+            }
+        }
+        for (slot, code) in move_all(core, moves).await {
+            if let Some(outcome) = outcomes.get_mut(slot) {
+                match code {
+                    ErrorCode::NotLeaderOrFollower | ErrorCode::ElectionNotNeeded => {}
+                    ErrorCode::None => {
+                        moved.push(slot);
+                        *outcome = Some(Ok(()));
+                    }
+                    code => *outcome = Some(Err(preferred_not_available(code))),
+                }
+            }
+        }
+        if outcomes.iter().all(Option::is_some) || Instant::now() >= until || core.shared.is_stopping() {
+            break;
+        }
+        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+    }
+    await_known(core, moved.into_iter().filter_map(|slot| wanted.get(slot)).collect(), until).await;
+    let unsettled = || Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable));
+    outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unsettled)).collect()
+}
+
+fn step(core: &Core, image: &ClusterImage, kind: Kind, topic: &str, index: i32) -> Step {
+    let unknown = |what: String| Step::Done(Err(Refused::new(ErrorCode::UnknownTopicOrPartition, what)));
+    let Some(found) = image.topic(topic) else { return unknown(format!("No such topic as {topic}")) };
+    let Some(info) = found.partition(PartitionIndex(index)) else {
+        return unknown(format!("No such partition as {topic}-{index}"));
+    };
+    let seen = core.seen(image, info);
+    let not_needed = || {
+        Step::Done(Err(Refused::new(ErrorCode::ElectionNotNeeded, "Leader election not needed for topic partition.")))
+    };
+    let not_available = || Step::Done(Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable)));
+    match (kind, preferred(info), seen.leader.node) {
+        (Kind::Unclean, _, Some(_)) => not_needed(),
+        (Kind::Unclean, _, None) => Step::Force(info.group),
+        (Kind::Preferred, Some(preferred), Some(leader)) if preferred == leader => not_needed(),
+        (Kind::Preferred, Some(preferred), _) if seen.offline.contains(&preferred.0) => not_available(),
+        (Kind::Preferred, Some(preferred), Some(_)) if !seen.in_sync.contains(&preferred.0) => not_available(),
+        (Kind::Preferred, Some(preferred), Some(from)) => {
+            Step::Move { from, election: Election { group: info.group.0, to: preferred.0 } }
+        }
+        (Kind::Preferred, Some(_), None) => Step::Wait,
+        (Kind::Preferred, None, _) => not_available(),
+    }
+}
+
+fn preferred(info: &PartitionInfo) -> Option<NodeId> {
+    info.replicas.first().copied().map(NodeId)
+}
+
+/// Asks all leaders at once.
+async fn move_all(
+    core: &std::rc::Rc<Core>,
+    moves: BTreeMap<NodeId, Vec<(usize, Election)>>,
+) -> Vec<(usize, ErrorCode)> {
+    let asked = moves.into_iter().map(|(node, moves)| async move {
+        let mut codes = Vec::with_capacity(moves.len());
+        for part in moves.chunks(ELECTIONS_PER_QUESTION_MAX) {
+            let elections = part.iter().map(|(_, election)| *election).collect();
+            let answered = core.ask_to_elect(node, elections).await;
+            codes.extend(part.iter().map(|(slot, _)| *slot).zip(answered));
+        }
+        codes
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Whoever asked looks next who leads.
+async fn await_known(core: &Core, moved: Vec<&(TopicName, i32)>, until: Instant) {
+    let is_known = |(topic, index): &(TopicName, i32)| {
+        let image = core.image();
+        let info = image.topic(&topic.0).and_then(|topic| topic.partition(PartitionIndex(*index)));
+        info.is_none_or(|info| info.leadership.leader().node == preferred(info))
+    };
+    while !moved.iter().all(|moved| is_known(moved)) && Instant::now() < until && !core.shared.is_stopping() {
+        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+    }
+}
+
+fn preferred_not_available(code: ErrorCode) -> Refused {
+    Refused::new(code, "The preferred leader was not available.")
+}
+
+fn result(index: i32, elected: &Elected) -> PartitionResult {
+    let (code, message) = match elected {
+        Ok(()) => (ErrorCode::None, None),
+        Err(refused) => (refused.code, Some(StrBytes::from_string(refused.message.clone()))),
+    };
+    PartitionResult::default().with_partition_id(index).with_error_code(code.code()).with_error_message(message)
+}

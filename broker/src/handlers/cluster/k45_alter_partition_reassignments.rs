@@ -1,0 +1,206 @@
+//! AlterPartitionReassignments: v0-1 (KIP-455)
+//!
+//! Behaviour: as Kafka's controller. What passes is in the controller's log when it is answered; the partition's leader then
+//! brings the group's members there, and ListPartitionReassignments shows it for as long as that takes. To cancel is to go
+//! back: replicas that were being added are shown as being removed for a moment.
+//!
+//! Version notes:
+//! - v1 says whether the replication factor may change (KIP-860)
+
+use std::collections::BTreeSet;
+
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use thalweg_protocol::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId};
+use thalweg_protocol::{PartitionIndex, StrBytes};
+
+use crate::controller::ControllerError;
+use crate::dispatch::Context;
+use crate::handlers::topics::creation::Refused;
+
+pub async fn handle(
+    context: Context,
+    request: AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
+    let image = context.core.image();
+    let may_resize = request.allow_replication_factor_change;
+    let wanted =
+        request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
+    let checked = context.check_cluster(Operation::Alter);
+    let command = |(topic, partition): (&ReassignableTopic, &ReassignablePartition)| {
+        checked?;
+        command(&image, topic.name.0.as_str(), partition, may_resize)
+    };
+    let commands: Vec<_> = wanted.map(command).collect();
+    let mut results = carry_out(&context, commands).await.into_iter();
+    let topics = request.topics.iter().map(|topic| {
+        let answered = topic.partitions.iter().zip(results.by_ref()).map(|(partition, result)| {
+            let response = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
+            match result {
+                Ok(()) => response,
+                Err(refused) => response
+                    .with_error_code(refused.code.code())
+                    .with_error_message(Some(StrBytes::from_string(refused.message))),
+            }
+        });
+        ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(answered.collect())
+    });
+    AlterPartitionReassignmentsResponse::default()
+        .with_error_code(checked.err().unwrap_or(ErrorCode::None).code())
+        .with_allow_replication_factor_change(may_resize)
+        .with_responses(topics.collect())
+}
+
+/// Has the controller apply what passed; the results are in the commands' order.
+async fn carry_out(context: &Context, commands: Vec<Result<Command, Refused>>) -> Vec<Result<(), Refused>> {
+    let passed: Vec<Command> = commands.iter().filter_map(|command| command.as_ref().ok().cloned()).collect();
+    let outcomes = if passed.is_empty() { Ok(Vec::new()) } else { context.core.change_all(passed).await };
+    let mut outcomes = outcomes.map(Vec::into_iter);
+    let results = commands.into_iter().map(|command| {
+        command?;
+        match &mut outcomes {
+            Ok(outcomes) => match outcomes.next() {
+                Some(Ok(_)) => Ok(()),
+                Some(Err(rejection)) => Err(ControllerError::from(rejection).into()),
+                None => Err(ControllerError::Unheard.into()),
+            },
+            Err(error) => Err(error.clone().into()),
+        }
+    });
+    results.collect()
+}
+
+fn command(
+    image: &ClusterImage,
+    name: &str,
+    wanted: &ReassignablePartition,
+    may_resize: bool,
+) -> Result<Command, Refused> {
+    let unknown = |message| Refused::new(ErrorCode::UnknownTopicOrPartition, message);
+    let topic = image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+    let index = PartitionIndex(wanted.partition_index);
+    let info = topic.partition(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
+    let replicas = match &wanted.replicas {
+        Some(replicas) => {
+            check_replicas(image, replicas)?;
+            if !may_resize {
+                check_size(info, replicas.len())?;
+            }
+            Some(replicas.iter().map(|node| node.0).collect())
+        }
+        None if info.is_reassigning() => None,
+        None => {
+            let message = "No partition reassignment is in progress.";
+            return Err(Refused::new(ErrorCode::NoReassignmentInProgress, message));
+        }
+    };
+    Ok(Command::ReassignPartition { id: topic.id, partition: index.0, replicas, assigned: None })
+}
+
+/// As many as there are, or shall be.
+fn check_size(info: &PartitionInfo, wanted: usize) -> Result<(), Refused> {
+    let size = info.target().len();
+    if size == wanted {
+        return Ok(());
+    }
+    let message = format!("The replication factor is changed from {size} to {wanted}");
+    Err(Refused::new(ErrorCode::InvalidReplicationFactor, message))
+}
+
+/// Known brokers, none twice.
+fn check_replicas(image: &ClusterImage, replicas: &[BrokerId]) -> Result<(), Refused> {
+    let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
+    if replicas.is_empty() {
+        return refused("The manual partition assignment includes an empty replica list.".to_owned());
+    }
+    let mut seen = BTreeSet::new();
+    for BrokerId(node) in replicas {
+        if !image.brokers.contains_key(node) {
+            return refused(format!(
+                "The manual partition assignment includes broker {node}, but no such broker is registered."
+            ));
+        }
+        if !seen.insert(node) {
+            return refused(format!("The manual partition assignment includes the broker {node} more than once."));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_model::metadata::Command;
+
+    use super::*;
+
+    /// Two brokers; partition 0 of `t` on the first.
+    fn image() -> ClusterImage {
+        let mut image = ClusterImage::default();
+        let register = |node_id| Command::RegisterBroker {
+            node_id,
+            endpoints: Vec::new(),
+            rack: None,
+            rpc: None,
+            directory_id: uuid::Uuid::nil(),
+        };
+        let topic = Command::CreateTopic {
+            name: "t".to_owned(),
+            id: uuid::Uuid::from_u128(1),
+            internal: false,
+            assignments: vec![vec![1]],
+            configs: std::collections::BTreeMap::new(),
+        };
+        for command in [register(1), register(2), topic] {
+            assert!(image.apply(command).is_ok());
+        }
+        image
+    }
+
+    fn ask(
+        image: &ClusterImage,
+        name: &str,
+        index: i32,
+        replicas: Option<&[i32]>,
+        may_resize: bool,
+    ) -> Result<Command, ErrorCode> {
+        let replicas = replicas.map(|nodes| nodes.iter().map(|node| BrokerId(*node)).collect());
+        let wanted = ReassignablePartition::default().with_partition_index(index).with_replicas(replicas);
+        command(image, name, &wanted, may_resize).map_err(|refused| refused.code)
+    }
+
+    #[test]
+    fn mistakes_get_kafkas_codes() {
+        let image = image();
+        for (name, index, replicas, code) in [
+            ("t", 0, Some(&[][..]), ErrorCode::InvalidReplicaAssignment),
+            ("t", 0, Some(&[3]), ErrorCode::InvalidReplicaAssignment),
+            ("t", 0, Some(&[1, 1]), ErrorCode::InvalidReplicaAssignment),
+            ("t", 0, None, ErrorCode::NoReassignmentInProgress),
+            ("t", 1, Some(&[1]), ErrorCode::UnknownTopicOrPartition),
+            ("u", 0, Some(&[1]), ErrorCode::UnknownTopicOrPartition),
+        ] {
+            assert_eq!(ask(&image, name, index, replicas, true), Err(code), "{name}:{index} {replicas:?}");
+        }
+        assert_eq!(ask(&image, "t", 0, Some(&[1, 2]), false), Err(ErrorCode::InvalidReplicationFactor));
+    }
+
+    #[test]
+    fn a_reassignment_is_under_way_until_it_is_finished_and_can_be_cancelled_until_then() {
+        let mut image = image();
+        let moved = ask(&image, "t", 0, Some(&[2]), false).unwrap_or_else(|code| panic!("{code:?}"));
+        assert!(image.apply(moved).is_ok());
+        assert_eq!(ask(&image, "t", 0, Some(&[1, 2]), false), Err(ErrorCode::InvalidReplicationFactor));
+        let cancelled = ask(&image, "t", 0, None, true).unwrap_or_else(|code| panic!("{code:?}"));
+        assert!(image.clone().apply(cancelled).is_ok());
+        let (id, assigned) = (uuid::Uuid::from_u128(1), image.version);
+        assert!(image.apply(Command::FinishReassignment { id, partition: 0, assigned }).is_ok());
+        assert_eq!(ask(&image, "t", 0, None, true), Err(ErrorCode::NoReassignmentInProgress));
+        let info = image.topic("t").and_then(|topic| topic.partition(PartitionIndex(0)));
+        assert_eq!(info.map(|info| info.replicas.clone()), Some(vec![2]));
+    }
+}

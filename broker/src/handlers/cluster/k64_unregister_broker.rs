@@ -1,0 +1,53 @@
+//! UnregisterBroker: v0 (KIP-631)
+//!
+//! Behaviour: a broker that is down and has no replicas is forgotten, and leaves the controller's group. One that runs is refused,
+//! where Kafka would take the client's word for it and fence the node for good; so is one with replicas, which are to be moved
+//! elsewhere first.
+
+use thalweg_model::metadata::Command;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use thalweg_protocol::{NodeId, StrBytes};
+
+use crate::cluster::{Placing, Standing};
+use crate::dispatch::Context;
+use crate::handlers::topics::creation::Refused;
+
+pub async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+    match unregister(&context, "Broker", ErrorCode::BrokerIdNotRegistered, request.broker_id.0).await {
+        Ok(()) => UnregisterBrokerResponse::default(),
+        Err(refused) => UnregisterBrokerResponse::default()
+            .with_error_code(refused.code.code())
+            .with_error_message(Some(StrBytes::from_string(refused.message))),
+    }
+}
+
+/// `kind` is what the client calls a node.
+pub(super) async fn unregister(context: &Context, kind: &str, unknown: ErrorCode, id: i32) -> Result<(), Refused> {
+    context.check_cluster(Operation::Alter)?;
+    let core = &context.core;
+    let image = core.image();
+    if !image.brokers.contains_key(&id) {
+        let message = format!("{kind} ID {id} is not currently registered");
+        return Err(Refused::new(unknown, message));
+    }
+    let invalid = |message: String| Err(Refused::new(ErrorCode::InvalidRequest, message));
+    if core.is_up(NodeId(id)) {
+        return invalid(format!("{kind} ID {id} is running: only one that is down can be unregistered"));
+    }
+    let hosted = image.replica_count(id);
+    if hosted > 0 {
+        return invalid(format!("{kind} ID {id} still has {hosted} replicas: move them elsewhere first"));
+    }
+    let placing = Placing { node: id, directory: None, standing: Standing::Out };
+    match core.ask_to_place(placing).await {
+        ErrorCode::None => {}
+        code => {
+            let message = format!("{kind} ID {id} cannot leave the controller's group ({})", code.name());
+            return Err(Refused::new(code, message));
+        }
+    }
+    core.change(Command::UnregisterBroker { node_id: id }).await?;
+    Ok(())
+}

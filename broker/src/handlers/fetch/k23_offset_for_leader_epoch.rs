@@ -1,0 +1,59 @@
+//! OffsetForLeaderEpoch: v2-4
+//!
+//! Behaviour: the newest epoch not larger than the one asked for, and the offset at which it ended (KIP-320).
+
+use std::rc::Rc;
+
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use thalweg_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_raft_types::GroupId;
+
+use crate::cores::Core;
+use crate::dispatch::Context;
+use crate::handlers::split::{Asked, ask_owners};
+use crate::partition::EpochCheck;
+
+pub async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+    let mut asked = Vec::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let question =
+                (EpochCheck(LeaderEpoch(partition.current_leader_epoch)), LeaderEpoch(partition.leader_epoch));
+            asked.push(Asked { topic: topic.topic.clone(), partition: partition.partition, question });
+        }
+    }
+    // Replicas ask this too.
+    let needed = (!context.is_allowed_to_cluster(Operation::ClusterAction)).then_some(Operation::Describe);
+    let mut answers = ask_owners(&context, needed, &asked, find).await.into_iter();
+    let topics = request.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(answers.by_ref()).map(|(partition, answer)| {
+            let result = EpochEndOffset::default().with_partition(partition.partition);
+            match answer {
+                Ok((epoch, end)) => result.with_leader_epoch(epoch.0).with_end_offset(end.0),
+                Err(code) => result.with_error_code(code.code()).with_leader_epoch(-1).with_end_offset(-1),
+            }
+        });
+        let partitions = partitions.collect();
+        OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
+    });
+    let topics = topics.collect();
+    OffsetForLeaderEpochResponse::default().with_topics(topics)
+}
+
+async fn find(
+    core: Rc<Core>,
+    group: GroupId,
+    (believed, epoch): (EpochCheck, LeaderEpoch),
+) -> Result<(LeaderEpoch, KafkaOffset), ErrorCode> {
+    let partition = core.partition_here(group)?;
+    let partition = partition.borrow();
+    partition.check_leader(believed)?;
+    if epoch == partition.leader_epoch() {
+        return Ok((epoch, partition.high_watermark()));
+    }
+    let found = partition.log.borrow().end_offset_for_epoch(epoch);
+    Ok(found)
+}

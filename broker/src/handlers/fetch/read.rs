@@ -1,0 +1,307 @@
+//! The owner's part of a fetch: read what is there, and wait for more while the client allows it.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use thalweg_model::CoreId;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Signal, within};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{AbortedTransaction, LogRef, aborted_transactions};
+
+use super::closest::{Reader, closer_replica};
+use super::session::Wanted;
+use crate::cores::Core;
+use crate::errors;
+use crate::partition::EpochCheck;
+
+/// One partition to read.
+#[derive(Clone, Copy, Debug)]
+pub struct Item {
+    /// Where in the answer it goes.
+    pub slot: usize,
+    pub group: GroupId,
+    pub wanted: Wanted,
+}
+
+/// What one core is asked for.
+#[derive(Clone, Debug)]
+pub struct Order {
+    /// Shared by who asks and who reads.
+    pub items: Arc<[Item]>,
+    pub size_min_bytes: usize,
+    pub size_max_bytes: usize,
+    pub read_committed: bool,
+    pub reader: Reader,
+    pub deadline: Instant,
+    /// Under which the wait can be called off by the core that asked.
+    pub watch: (CoreId, u64),
+}
+
+/// What was read of a partition.
+#[derive(Clone, Debug)]
+pub struct Read {
+    pub slot: usize,
+    pub error: ErrorCode,
+    pub high_watermark: i64,
+    pub last_stable_offset: i64,
+    pub log_start_offset: i64,
+    pub divergence: Option<(LeaderEpoch, KafkaOffset)>,
+    /// Another replica that the reader should ask from now on; then nothing was read.
+    pub closer: Option<NodeId>,
+    pub records: Vec<Bytes>,
+    pub bytes: usize,
+    /// There is more than what was given, as the reader or the answer has no room for it: nobody waits for that.
+    pub is_full: bool,
+    /// Whose records among these are to be left out, by a reader of committed records.
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+impl Read {
+    /// Whether waiting for more would be of no use.
+    pub fn is_settled(&self) -> bool {
+        self.is_full || self.error != ErrorCode::None || self.divergence.is_some() || self.closer.is_some()
+    }
+}
+
+/// A wait that somebody else can end.
+#[derive(Default)]
+pub struct Watch {
+    pub signal: Rc<Signal>,
+    called_off: Cell<bool>,
+}
+
+impl Watch {
+    pub fn is_called_off(&self) -> bool {
+        self.called_off.get()
+    }
+
+    pub fn call_off(&self) {
+        self.called_off.set(true);
+        self.signal.raise();
+    }
+}
+
+/// Waits on other cores for one request. They end with this, so that a client that leaves leaves nothing behind.
+pub struct Waits {
+    core: Rc<Core>,
+    names: Vec<(CoreId, (CoreId, u64))>,
+}
+
+impl Waits {
+    /// Each by the core that waits and the name it was given.
+    pub fn new(core: &Rc<Core>, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
+        Self { core: Rc::clone(core), names }
+    }
+
+    pub fn call_off(&mut self) {
+        for (owner, name) in self.names.drain(..) {
+            self.core.tell(owner, move |core| core.call_off(name));
+        }
+    }
+
+    /// All have answered.
+    pub fn are_over(mut self) {
+        self.names.clear();
+    }
+}
+
+impl Drop for Waits {
+    fn drop(&mut self) {
+        self.call_off();
+    }
+}
+
+/// Reads until there is enough, or an error, or no time left. The watch is there when this returns, before anything is
+/// read: calling it off may follow at once.
+pub fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = Vec<Read>> {
+    let may_wait = order.size_min_bytes > 0 && Instant::now() < order.deadline;
+    let watch = may_wait.then(Rc::<Watch>::default);
+    if let Some(watch) = &watch {
+        core.watches.borrow_mut().insert(order.watch, Rc::clone(watch));
+    }
+    async move {
+        let Some(watch) = watch else { return read_all(&core, &order).await };
+        let reads = wait_and_read(&core, &order, &watch).await;
+        core.watches.borrow_mut().remove(&order.watch);
+        reads
+    }
+}
+
+async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch) -> Vec<Read> {
+    loop {
+        // Watching begins before reading: what comes in between is not missed.
+        let seen = watch.signal.count();
+        for item in order.items.iter() {
+            core.with_partition(item.group, |partition| partition.watch(&watch.signal));
+        }
+        let reads = read_all(core, order).await;
+        let bytes: usize = reads.iter().map(|read| read.bytes).sum();
+        let settled = reads.iter().any(|read| read.is_settled());
+        let left = order.deadline.saturating_duration_since(Instant::now());
+        if bytes >= order.size_min_bytes
+            || settled
+            || left.is_zero()
+            || watch.is_called_off()
+            || core.shared.is_stopping()
+        {
+            return reads;
+        }
+        // It is read again, and may be long until then.
+        drop(reads);
+        // Time up is not an error: the next round reads once more and returns.
+        let _ = within(left, watch.signal.wait(seen)).await;
+    }
+}
+
+async fn read_all(core: &Rc<Core>, order: &Order) -> Vec<Read> {
+    let mut room = order.size_max_bytes;
+    let mut reads = Vec::with_capacity(order.items.len());
+    let mut first = true;
+    for item in order.items.iter() {
+        let read = read_one(core, item, order, room, first).await;
+        room = room.saturating_sub(read.bytes);
+        first = first && read.bytes == 0;
+        reads.push(read);
+    }
+    reads
+}
+
+/// Reads one partition. The first that has anything gives at least one batch, however large (KIP-74).
+async fn read_one(core: &Rc<Core>, item: &Item, order: &Order, room: usize, first: bool) -> Read {
+    let read_committed = order.read_committed;
+    let (mut read, plan) = match prepare(core, item, order) {
+        Ok(prepared) => prepared,
+        Err(code) => return failed(item.slot, code),
+    };
+    let Some((log, from, end)) = plan else { return read };
+    let limit = usize::try_from(item.wanted.max_bytes).unwrap_or(0).min(room);
+    if limit == 0 && !first {
+        read.is_full = true;
+        return read;
+    }
+    let found = async {
+        let result = thalweg_storage::log::read(&log, from, end, limit).await?;
+        let bytes = result.size_bytes();
+        if bytes <= limit || first {
+            if read_committed && let Some(behind) = end_of(&result.batches) {
+                read.aborted = aborted_transactions(&log, from, behind.min(end)).await?;
+            }
+            // Of interest only where it is not enough.
+            read.is_full = bytes < order.size_min_bytes && end_of(&result.batches).is_some_and(|behind| behind < end);
+            (read.bytes, read.records) = (bytes, result.batches);
+            core.with_partition(item.group, |partition| partition.note_traffic(bytes));
+        } else {
+            read.is_full = true;
+        }
+        Ok::<_, StorageError>(())
+    };
+    match found.await {
+        Ok(()) => read,
+        Err(error) => {
+            let others = core.with_partition(item.group, |partition| partition.replicas().len() > 1);
+            let code = if others == Some(true) { errors::of_storage(&error) } else { errors::of_last_copy(&error) };
+            failed(item.slot, code)
+        }
+    }
+}
+
+/// The offset behind the last of these batches.
+fn end_of(batches: &[Bytes]) -> Option<KafkaOffset> {
+    let (mut rest, mut behind) = (batches.last()?.as_ref(), None);
+    while let Ok(header) = BatchHeader::parse(rest) {
+        behind = Some(header.next_offset());
+        rest = rest.get(header.size_bytes()..).unwrap_or_default();
+    }
+    behind
+}
+
+type Plan = Option<(LogRef, KafkaOffset, KafkaOffset)>;
+
+/// Checks what the client believes, and says what to read, if anything.
+fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), ErrorCode> {
+    let partition = core.partition_here(item.group)?;
+    let partition = partition.borrow();
+    let wanted = &item.wanted;
+    let believed = EpochCheck(LeaderEpoch(wanted.current_leader_epoch));
+    if order.reader.takes_any_replica {
+        partition.check_replica(believed)?;
+    } else {
+        partition.check_leader(believed)?;
+    }
+    let (high_watermark, stable) = (partition.high_watermark(), partition.last_stable_offset());
+    let mut read = Read {
+        slot: item.slot,
+        error: ErrorCode::None,
+        high_watermark: high_watermark.0,
+        last_stable_offset: stable.0,
+        log_start_offset: partition.log_start_offset().0,
+        divergence: None,
+        closer: None,
+        records: Vec::new(),
+        bytes: 0,
+        is_full: false,
+        aborted: Vec::new(),
+    };
+    let from = KafkaOffset(wanted.fetch_offset);
+    if partition.serves() {
+        read.closer = closer_replica(core, &partition, &order.reader, from);
+    } else {
+        // A follower that has less is not one whose log diverges.
+        partition.check_offset(from)?;
+    }
+    if read.closer.is_some() {
+        return Ok((read, None));
+    }
+    read.divergence = partition.divergence(LeaderEpoch(wanted.last_fetched_epoch), from);
+    if read.divergence.is_some() {
+        return Ok((read, None));
+    }
+    partition.check_offset(from)?;
+    let end = if order.read_committed { stable } else { high_watermark };
+    let plan = (from < end).then(|| (Rc::clone(&partition.log), from, end));
+    Ok((read, plan))
+}
+
+fn failed(slot: usize, code: ErrorCode) -> Read {
+    Read {
+        slot,
+        error: code,
+        high_watermark: -1,
+        last_stable_offset: -1,
+        log_start_offset: -1,
+        divergence: None,
+        closer: None,
+        records: Vec::new(),
+        bytes: 0,
+        is_full: false,
+        aborted: Vec::new(),
+    }
+}
+
+/// What an unknown topic or partition is answered with.
+pub fn refused(slot: usize, code: ErrorCode) -> Read {
+    failed(slot, code)
+}
+
+impl Core {
+    /// Ends a wait that another core asked for.
+    pub(super) fn call_off(&self, watch: (CoreId, u64)) {
+        if let Some(watch) = self.watches.borrow().get(&watch) {
+            watch.call_off();
+        }
+    }
+
+    /// Ends all waits: the process is stopping.
+    pub(crate) fn wake_all_watches(&self) {
+        for watch in self.watches.borrow().values() {
+            watch.call_off();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! OffsetCommit: v2-10
+//!
+//! Behaviour: answered once the offsets are durable. Partitions that do not exist, or may not be read, are refused; the rest is stored.
+//!
+//! Version notes:
+//! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
+
+use thalweg_coordinator::group::{Response, wire};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
+
+use super::Refusals;
+use super::topic_ids::{self, TOPIC_IDS_VERSION};
+use crate::dispatch::Context;
+use crate::handlers::groups;
+
+pub async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
+    if context.version < TOPIC_IDS_VERSION {
+        return commit(&context, request).await;
+    }
+    topic_ids::name_committed(&context.core.image(), &mut request);
+    let asked = request.clone();
+    let mut response = commit(&context, request).await;
+    topic_ids::identify_committed(&asked, &mut response);
+    response
+}
+
+async fn commit(context: &Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
+    let asked = request.clone();
+    let mut refused = Refusals::new();
+    for topic in &mut request.topics {
+        topic.partitions.retain(|partition| {
+            let code = groups::check_partition(context, &topic.name, partition.partition_index).err();
+            refused.extend(code.map(|code| ((topic.name.clone(), partition.partition_index), code)));
+            code.is_none()
+        });
+    }
+    request.topics.retain(|topic| !topic.partitions.is_empty());
+    let image = context.core.image();
+    for topic in &mut request.topics {
+        // Kept with the offset, so that a topic made anew under the same name does not inherit it.
+        topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
+    }
+    let group = request.group_id.0.clone();
+    let asking =
+        groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
+    let stored = match asking.await {
+        Ok(Response::OffsetCommit(response)) => response,
+        Ok(_) => unreachable!("a commit is answered as a commit"),
+        Err(code) => return wire::commit_error(&asked, code),
+    };
+    merge(&asked, stored, &refused)
+}
+
+/// The shard's results and the refusals. As in Kafka, what is refused comes first.
+fn merge(asked: &OffsetCommitRequest, stored: OffsetCommitResponse, refused: &Refusals) -> OffsetCommitResponse {
+    if refused.is_empty() {
+        return stored;
+    }
+    let mut results = stored.topics.into_iter().flat_map(|topic| topic.partitions);
+    let (mut topics, mut wholly_stored) = (Vec::new(), Vec::new());
+    for topic in &asked.topics {
+        let (mut partitions, mut stored) = (Vec::new(), Vec::new());
+        for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+            if let Some(code) = refused.get(&(topic.name.clone(), index)) {
+                let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
+                partitions.push(partition.with_error_code(code.code()));
+            } else {
+                stored.push(results.next().unwrap_or_default());
+            }
+        }
+        let list = if partitions.is_empty() { &mut wholly_stored } else { &mut topics };
+        partitions.append(&mut stored);
+        list.push(OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions));
+    }
+    topics.append(&mut wholly_stored);
+    OffsetCommitResponse::default().with_topics(topics)
+}

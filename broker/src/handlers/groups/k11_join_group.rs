@@ -1,0 +1,23 @@
+//! JoinGroup: v0-9
+//!
+//! Behaviour: the group's shard answers when the group has gathered; see `coordinator/group/join.rs`.
+
+use thalweg_coordinator::group::Response;
+use thalweg_coordinator::own;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
+
+use crate::dispatch::Context;
+use crate::handlers::groups;
+
+pub async fn handle(context: Context, request: JoinGroupRequest) -> JoinGroupResponse {
+    let group = own(&request.group_id);
+    let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
+        shard.join(&request, caller, now)
+    });
+    match asked.await {
+        Ok(Response::JoinGroup(response)) => response,
+        Ok(_) => unreachable!("a join is answered as a join"),
+        Err(code) => JoinGroupResponse::default().with_error_code(code.code()).with_generation_id(-1),
+    }
+}

@@ -1,0 +1,21 @@
+//! SyncGroup: v0-5
+
+use thalweg_coordinator::group::Response;
+use thalweg_coordinator::own;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
+
+use crate::dispatch::Context;
+use crate::handlers::groups;
+
+pub async fn handle(context: Context, request: SyncGroupRequest) -> SyncGroupResponse {
+    let group = own(&request.group_id);
+    let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
+        shard.sync(&request, caller, now)
+    });
+    match asked.await {
+        Ok(Response::SyncGroup(response)) => response,
+        Ok(_) => unreachable!("a sync is answered as a sync"),
+        Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
+    }
+}

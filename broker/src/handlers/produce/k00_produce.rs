@@ -1,0 +1,371 @@
+//! Produce: v3-13
+//!
+//! Behaviour:
+//! - `plan` decides the order: batches go to their owners before the connection's next request is started, so that one
+//!   connection pipelines and each partition still sees its batches in order. The answer comes when all are committed.
+//! - What belongs to a transaction is first vouched for by its coordinator (`produce_transactional`); the connection's next
+//!   request starts when that is done and the batches are with their owners.
+//! - Batches that their topic compresses anew wait for another thread in the same way (`produce_recompress`).
+//! - The broker's own topics are refused: what stands in them is the coordinators' (`ReplicaManager.appendRecords`).
+//! - acks=0 has no answer; acks=1 is answered when the leader has the batch on its device, acks=all when it is committed.
+//!
+//! Version notes:
+//! - v8 adds record errors and messages (KIP-467)
+//! - v9 is flexible
+//! - v10 adds the current leader to errors (KIP-951)
+//! - v11 TRANSACTION_ABORTABLE; v12 partitions are added to the transaction in passing (KIP-890)
+//! - v13 names topics by id (KIP-516)
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{FutureExt as _, future};
+use thalweg_coordinator::Guard;
+use thalweg_model::CoreId;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, PartitionProduceResponse, TopicProduceResponse,
+};
+use thalweg_protocol::messages::{BrokerId, ProduceResponse};
+use thalweg_protocol::records::{ProduceRejection, check_produce_version};
+use thalweg_protocol::request::ProduceBody;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
+
+use super::recompress::{Recompression, rules_of};
+use super::transactional;
+use crate::cores::{Core, Stopping};
+use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
+use crate::handlers::topics;
+use crate::partition::{Appended, Beginning, Checked, Produced, Sent};
+
+/// Answered when it is committed.
+const ACKS_ALL: i16 = -1;
+
+/// One partition's records, on their way to the owner.
+pub struct Item {
+    /// Where in the response the result goes: topic, partition within it.
+    pub(super) slot: (usize, usize),
+    pub(super) group: GroupId,
+    records: Bytes,
+    /// The producer and its transaction, if the batch is of one.
+    pub(super) transactional: Option<Beginning>,
+    /// Under which the coordinator vouched for it.
+    pub(super) guard: Option<Guard>,
+    pub(super) checked: Option<Box<Checked>>,
+}
+
+/// Items by the core that owns their partitions. There are few cores, and mostly one.
+pub type Items = Vec<(CoreId, Vec<Item>)>;
+
+/// Those of one core.
+pub fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
+    items.iter_mut().find(|(core, _)| *core == owner).map(|(_, items)| items)
+}
+
+/// What the owner says of an item.
+struct Outcome {
+    slot: (usize, usize),
+    result: Result<Appended, ProduceRejection>,
+}
+
+/// Splits the request by owner and hands each part over before returning.
+pub fn start(context: Context, body: Bytes) -> Starting {
+    let request = match ProduceBody::read(&body, context.version) {
+        Ok(request) => request,
+        Err(error) => {
+            let close = Answer::Close(format!("unreadable ProduceRequest of version {}: {error}", context.version));
+            return Starting::Ordered(future::ready(close).boxed_local());
+        }
+    };
+    let acks = request.acks;
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
+    let transactional_id = request.transactional_id.clone();
+    let Plan { mut response, mut items, is_transactional, recompression } = plan(&context, request, body.len());
+    if let Some(group) = context.core.migrations.under_way()
+        && items.iter().flat_map(|(_, items)| items).any(|item| item.group == group)
+    {
+        return Starting::Ordering(start_after_migration(context, body).boxed_local());
+    }
+    let refused = if (-1..=1).contains(&acks) {
+        transactional::check(&context, transactional_id.as_ref(), is_transactional, &items).err()
+    } else {
+        Some(ErrorCode::InvalidRequiredAcks)
+    };
+    if let Some(code) = refused {
+        refuse_all(&mut response, code);
+        let none: Vec<future::Ready<Result<Vec<Outcome>, Stopping>>> = Vec::new();
+        return Starting::Ordered(finish(context, acks, response, none).boxed_local());
+    }
+    context.client.asks(items.iter().map(|(owner, _)| *owner));
+    let transaction = transactional::Transaction::of(transactional_id, &items);
+    if transaction.is_none() && recompression.is_empty() {
+        return Starting::Ordered(append(context, acks, timeout, response, items));
+    }
+    // The answer is not waited for here: only until the batches are with their owners.
+    let prepared = async move {
+        if let Some(transaction) = transaction {
+            transaction.vouch(&context, &mut response, &mut items).await;
+        }
+        recompression.run(&context.core, &mut items).await;
+        (context, response, items)
+    };
+    let ordering = prepared.map(move |(context, response, items)| append(context, acks, timeout, response, items));
+    Starting::Ordering(ordering.boxed_local())
+}
+
+/// A partition of the request is on its way to another core.
+async fn start_after_migration(context: Context, body: Bytes) -> Pending {
+    context.core.migrations.await_end().await;
+    match start(context, body) {
+        Starting::Ordered(answer) => answer,
+        Starting::Ordering(ordering) => ordering.await,
+    }
+}
+
+/// Hands each owner its part before returning.
+fn append(context: Context, acks: i16, timeout: Duration, response: ProduceResponse, items: Items) -> Pending {
+    let parts: Vec<_> = items
+        .into_iter()
+        .map(|(owner, items)| context.core.on(owner, move |core| execute(&core, items, acks, timeout)))
+        .collect();
+    finish(context, acks, response, parts).boxed_local()
+}
+
+struct Plan {
+    /// With what can be said already.
+    response: ProduceResponse,
+    items: Items,
+    /// Whether any batch is of a transaction, also of those that are refused.
+    is_transactional: bool,
+    recompression: Recompression,
+}
+
+fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
+    let image = context.core.image.borrow();
+    let (mut items, mut recompression) = (Items::new(), Recompression::default());
+    let mut is_transactional = false;
+    let mut responses = Vec::with_capacity(request.topics.len());
+    for (topic_slot, data) in request.topics.into_iter().enumerate() {
+        let topic =
+            topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
+                .and_then(|topic| if topic.internal { Err(ErrorCode::InvalidTopicException) } else { Ok(topic) });
+        let rules =
+            topic.ok().filter(|_| Recompression::pays_for(size_bytes)).and_then(|it| rules_of(&context.core, it));
+        let mut partitions = Vec::with_capacity(data.partitions.len());
+        for (slot, partition) in data.partitions.into_iter().enumerate() {
+            let mut result = PartitionProduceResponse::default().with_index(partition.index.0).with_base_offset(-1);
+            let info =
+                topic.and_then(|topic| topic.partition(partition.index).ok_or(ErrorCode::UnknownTopicOrPartition));
+            let records = partition.records;
+            let transactional = records.as_ref().and_then(|records| transactional::beginning(context.version, records));
+            is_transactional |= transactional.is_some();
+            match (info, records) {
+                (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
+                (Ok(info), Some(records)) => {
+                    rules.iter().for_each(|rules| recompression.consider((topic_slot, slot), &records, rules));
+                    let item = Item {
+                        slot: (topic_slot, slot),
+                        group: info.group,
+                        transactional,
+                        records,
+                        guard: None,
+                        checked: None,
+                    };
+                    let owner = context.core.owner(info.group);
+                    match items_of(&mut items, owner) {
+                        Some(items) => items.push(item),
+                        None => items.push((owner, vec![item])),
+                    }
+                }
+                (Ok(_), None) => result.error_code = ErrorCode::InvalidRecord.code(),
+                (Err(code), _) => result.error_code = code.code(),
+            }
+            partitions.push(result);
+        }
+        responses.push(
+            TopicProduceResponse::default()
+                .with_name(data.name)
+                .with_topic_id(data.id)
+                .with_partition_responses(partitions),
+        );
+    }
+    Plan { response: ProduceResponse::default().with_responses(responses), items, is_transactional, recompression }
+}
+
+/// Refuses zstd from clients whose version of Produce cannot know it; says whether it did.
+fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResponse) -> bool {
+    let refused = check_produce_version(version, records).err();
+    if let Some(rejection) = &refused {
+        result.error_code = rejection.code.code();
+        result.error_message = Some(StrBytes::from_string(rejection.message.clone()));
+    }
+    refused.is_some()
+}
+
+/// On the owning core: appends now, answers when all is committed.
+fn execute(
+    core: &Rc<Core>,
+    items: Vec<Item>,
+    acks: i16,
+    timeout: Duration,
+) -> impl Future<Output = Vec<Outcome>> + use<> {
+    let now = core.wall_clock();
+    let mut pending = Vec::with_capacity(items.len());
+    for Item { slot, group, records, guard, checked, .. } in items {
+        let produced = core.with_partition(group, |partition| {
+            let sent = Sent { records: &records, acks, guard, checked };
+            partition.produce(core, sent, now)
+        });
+        let produced = produced.ok_or_else(|| core.why_missing(group));
+        pending.push((slot, produced));
+    }
+    // The device begins while Raft hears of it, and while the answer is prepared.
+    if pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))) {
+        core.store.wal().flush();
+    }
+    async move {
+        let mut outcomes = Vec::with_capacity(pending.len());
+        let deadline = std::time::Instant::now() + timeout;
+        for (slot, produced) in pending {
+            let result = match produced {
+                Err(code) => Err(rejection(code)),
+                Ok(Produced::Rejected(rejection)) => Err(rejection),
+                Ok(Produced::Pending(appended, commit)) => {
+                    committed(commit, deadline).await.map(|()| appended).map_err(rejection)
+                }
+            };
+            outcomes.push(Outcome { slot, result });
+        }
+        outcomes
+    }
+}
+
+/// Appends a batch that no client sent, on whichever core owns the partition; resolves once it is committed.
+pub(super) async fn append_own(
+    core: &Rc<Core>,
+    group: GroupId,
+    records: Bytes,
+    timeout: Duration,
+) -> Result<Appended, ProduceRejection> {
+    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
+    let appended = core.on(core.owner(group), move |core| execute(&core, vec![item], ACKS_ALL, timeout)).await;
+    let outcome = appended.ok().and_then(|mut outcomes| outcomes.pop());
+    outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
+}
+
+/// Waits for a commit, as long as the client said it would.
+async fn committed(
+    mut commit: futures::channel::oneshot::Receiver<Result<(), ErrorCode>>,
+    deadline: std::time::Instant,
+) -> Result<(), ErrorCode> {
+    // Batches of one request mostly share a write: after the first, none needs a clock.
+    if let Ok(Some(result)) = commit.try_recv() {
+        return result;
+    }
+    let left = deadline.saturating_duration_since(std::time::Instant::now());
+    if left.is_zero() {
+        return Err(ErrorCode::RequestTimedOut);
+    }
+    match within(left, commit).await {
+        Some(Ok(result)) => result,
+        Some(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
+        None => Err(ErrorCode::RequestTimedOut),
+    }
+}
+
+/// Puts the owners' outcomes into the response, on the connection's core.
+async fn finish(
+    context: Context,
+    acks: i16,
+    mut response: ProduceResponse,
+    parts: Vec<impl Future<Output = Result<Vec<Outcome>, Stopping>>>,
+) -> Answer {
+    let done = future::join_all(parts).await;
+    if acks == 0 {
+        return finish_unacknowledged(&response, &done);
+    }
+    for outcome in done.into_iter().flatten().flatten() {
+        let (topic, partition) = outcome.slot;
+        let slot = response.responses.get_mut(topic).and_then(|topic| topic.partition_responses.get_mut(partition));
+        if let Some(slot) = slot {
+            fill(slot, outcome.result);
+        }
+    }
+    name_leader(&context, &mut response);
+    encode_small(context.correlation_id, context.version, &response)
+}
+
+/// With acks=0 an error cannot be told; as Kafka does, closing the connection makes the client look at its metadata.
+fn finish_unacknowledged(response: &ProduceResponse, done: &[Result<Vec<Outcome>, Stopping>]) -> Answer {
+    let planned = response.responses.iter().flat_map(|topic| &topic.partition_responses).map(|slot| slot.error_code);
+    let refused = planned.into_iter().find(|code| *code != 0);
+    let failed = done.iter().flatten().flatten().find_map(|outcome| outcome.result.as_ref().err());
+    match (refused, failed) {
+        (Some(code), _) => Answer::Close(format!("an unacknowledged produce request failed with error {code}")),
+        (None, Some(error)) => {
+            Answer::Close(format!("an unacknowledged produce request failed: {:?} {}", error.code, error.message))
+        }
+        (None, None) => Answer::Nothing,
+    }
+}
+
+fn fill(slot: &mut PartitionProduceResponse, result: Result<Appended, ProduceRejection>) {
+    match result {
+        Ok(appended) => {
+            slot.base_offset = appended.base_offset.0;
+            slot.log_append_time_ms = appended.log_append_time.0;
+            slot.log_start_offset = appended.log_start_offset.0;
+        }
+        Err(rejection) => {
+            slot.error_code = rejection.code.code();
+            slot.log_append_time_ms = -1;
+            slot.log_start_offset = -1;
+            slot.error_message = Some(StrBytes::from_string(rejection.message));
+            slot.record_errors = rejection
+                .record_errors
+                .into_iter()
+                .map(|(index, message)| {
+                    BatchIndexAndErrorMessage::default()
+                        .with_batch_index(index)
+                        .with_batch_index_error_message(Some(StrBytes::from_string(message)))
+                })
+                .collect();
+        }
+    }
+}
+
+/// Where a partition answered that it does not lead, who does and the brokers' addresses travel along (KIP-951).
+fn name_leader(context: &Context, response: &mut ProduceResponse) {
+    if context.version < 10 {
+        return;
+    }
+    let mut moved = false;
+    for topic in &mut response.responses {
+        let (name, id) = (&topic.name, topic.topic_id);
+        let elsewhere = |slot: &&mut PartitionProduceResponse| slot.error_code == ErrorCode::NotLeaderOrFollower.code();
+        for slot in topic.partition_responses.iter_mut().filter(elsewhere) {
+            let leader = topics::leader(context, name, id, slot.index);
+            slot.current_leader = LeaderIdAndEpoch::default()
+                .with_leader_id(BrokerId(leader.node.map_or(-1, |node| node.0)))
+                .with_leader_epoch(leader.epoch.0);
+            moved = true;
+        }
+    }
+    if moved {
+        response.node_endpoints = topics::endpoints(context).map(Into::into).collect();
+    }
+}
+
+fn refuse_all(response: &mut ProduceResponse, code: ErrorCode) {
+    for slot in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
+        slot.error_code = code.code();
+    }
+}
+
+fn rejection(code: ErrorCode) -> ProduceRejection {
+    ProduceRejection { code, message: code.to_string(), record_errors: Vec::new() }
+}

@@ -1,0 +1,67 @@
+//! What the APIs of delegation tokens (KIP-48) share: who may ask, and which token a client means.
+
+use std::sync::Arc;
+
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{DelegationToken, SecurityChange};
+use thalweg_model::security::sasl::TokenSettings;
+use thalweg_model::security::{Principal, SecurityProtocol};
+use thalweg_protocol::error::ErrorCode;
+
+use crate::dispatch::Context;
+use crate::handlers::changes::change_security;
+
+/// In place of a time, where there is none.
+pub(super) const NO_TIME: i64 = -1;
+
+/// A client that may have to do with tokens, and what holds for them.
+pub(super) struct Asking {
+    pub(super) principal: Arc<Principal>,
+    config: Arc<Config>,
+}
+
+/// Kafka's `allowTokenRequests`: only who proved to be somebody, and not by a token.
+pub(super) fn is_client_known(context: &Context) -> bool {
+    let client = &context.client;
+    let protocol = context.core.shared.config.listeners.get(client.listener).map(|listener| listener.protocol);
+    let by_token = client.sasl().is_some_and(|session| session.borrow().identity().is_some_and(|who| who.by_token));
+    match protocol {
+        None | Some(SecurityProtocol::Plaintext) => false,
+        Some(SecurityProtocol::Ssl) => *client.principal() != Principal::anonymous(),
+        Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => !by_token,
+    }
+}
+
+impl Asking {
+    pub(super) fn new(context: &Context) -> Result<Self, ErrorCode> {
+        let config = context.core.config();
+        if config.sasl.tokens.is_none() {
+            return Err(ErrorCode::DelegationTokenAuthDisabled);
+        }
+        Ok(Self { principal: context.client.principal(), config })
+    }
+
+    pub(super) fn settings(&self) -> Result<&TokenSettings, ErrorCode> {
+        self.config.sasl.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)
+    }
+
+    /// The token with this secret.
+    pub(super) fn find(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
+        let settings = self.settings()?;
+        let image = context.core.image();
+        let mut tokens = image.security.tokens.values();
+        let found = tokens.find(|token| settings.is_secret_of(&token.token_id, hmac));
+        found.map(|token| DelegationToken::clone(token)).ok_or(ErrorCode::DelegationTokenNotFound)
+    }
+
+    /// The same, if the client may renew and expire it.
+    pub(super) fn find_own(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
+        let token = self.find(context, hmac)?;
+        if token.may_be_renewed_by(&self.principal) { Ok(token) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
+    }
+}
+
+/// Has the controller carry out a change of a token.
+pub(super) async fn change(context: &Context, change: SecurityChange) -> Result<(), ErrorCode> {
+    change_security(&context.core, [change]).await.map_err(|refused| refused.code)
+}

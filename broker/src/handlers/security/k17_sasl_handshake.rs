@@ -1,0 +1,52 @@
+//! SaslHandshake: v0-1
+//!
+//! Behaviour: the client names its mechanism. One that its listener does not offer ends the connection, after an answer that says which
+//! are offered. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
+//!
+//! Version notes:
+//! - v0: the mechanism's messages follow as they are, without SaslAuthenticate around them
+//! - v1: they come in SaslAuthenticate requests (KIP-152)
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
+
+use super::sasl;
+use crate::dispatch::{Answer, Context, decode, encode};
+use crate::security::sasl::HandshakeAnswer;
+
+pub fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    handle(context, body).boxed_local()
+}
+
+async fn handle(context: Context, mut body: Bytes) -> Answer {
+    let request = match decode::<SaslHandshakeRequest>(&context, &mut body) {
+        Ok(request) => request,
+        Err(close) => return close,
+    };
+    let config = context.core.config();
+    let listener = config.sasl.of(context.client.listener);
+    let answered = match (context.client.sasl(), listener) {
+        (Some(session), Some(listener)) => {
+            session.borrow_mut().shake_hands(context.version, &request.mechanism, listener)
+        }
+        _ => HandshakeAnswer::IllegalState,
+    };
+    let code = match answered {
+        HandshakeAnswer::Accepted => ErrorCode::None,
+        HandshakeAnswer::Unsupported => ErrorCode::UnsupportedSaslMechanism,
+        HandshakeAnswer::IllegalState => ErrorCode::IllegalSaslState,
+    };
+    let mut response = SaslHandshakeResponse::default().with_error_code(code.code());
+    if let Some(listener) = listener.filter(|_| answered != HandshakeAnswer::IllegalState) {
+        response.mechanisms = sasl::names(&listener.mechanisms);
+    }
+    let answer = encode(context.correlation_id, context.version, &response);
+    if answered == HandshakeAnswer::Unsupported {
+        let name: String = request.mechanism.chars().take(32).collect();
+        return sasl::refuse(&context.core, answer, format!("Unsupported SASL mechanism {name:?}")).await;
+    }
+    answer
+}

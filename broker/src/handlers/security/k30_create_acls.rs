@@ -1,0 +1,183 @@
+//! CreateAcls: v1-3
+//!
+//! Behaviour: access rules that are sound are made, others are refused one by one; one that is there already is none more. Answered when
+//! this node goes by them; others follow at once. SECURITY_DISABLED without an authorizer.
+//!
+//! Version notes:
+//! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
+
+use thalweg_model::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
+use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::security::acl::{ANY, Acl, Operation, ResourceType, pattern, permission};
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::create_acls_request::AclCreation;
+use thalweg_protocol::messages::create_acls_response::AclCreationResult;
+use thalweg_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
+
+use crate::dispatch::Context;
+use crate::handlers::capacity::Room;
+use crate::handlers::changes::change_security;
+use crate::handlers::topics::creation::Refused;
+
+pub async fn handle(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
+    let (mut results, acls) = match check_right(&context, request.creations.len()) {
+        Ok(()) => read_all(&context.core.image().security, &request.creations),
+        Err(refused) => (vec![Err(refused); request.creations.len()], Vec::new()),
+    };
+    if let Err(refused) = create(&context, acls).await {
+        results.iter_mut().filter(|result| result.is_ok()).for_each(|result| *result = Err(refused.clone()));
+    }
+    CreateAclsResponse::default().with_results(results.into_iter().map(told).collect())
+}
+
+/// What is said of each rule, and those that can be made.
+fn read_all(security: &SecurityImage, creations: &[AclCreation]) -> (Vec<Result<(), Refused>>, Vec<Acl>) {
+    let mut room = Room::new("access rules", security.acls.len(), ACLS_MAX);
+    let mut acls = Vec::new();
+    let mut take = |creation: &AclCreation| -> Result<(), Refused> {
+        let acl = read(creation)?;
+        if !security.acls.contains(&acl) {
+            room.take()?;
+        }
+        acls.push(acl);
+        Ok(())
+    };
+    let results = creations.iter().map(&mut take).collect();
+    (results, acls)
+}
+
+/// What both APIs that change rules need.
+pub(super) fn check_right(context: &Context, count: usize) -> Result<(), Refused> {
+    context.check_cluster(Operation::Alter)?;
+    if context.core.shared.config.authorizer.is_none() {
+        return Err(Refused::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
+    }
+    if count > ACLS_PER_REQUEST_MAX {
+        let message = format!("The request is about more than {ACLS_PER_REQUEST_MAX} access rules.");
+        return Err(Refused::new(ErrorCode::InvalidRequest, message));
+    }
+    Ok(())
+}
+
+async fn create(context: &Context, acls: Vec<Acl>) -> Result<(), Refused> {
+    carry_out(context, acls, |acls| SecurityChange::CreateAcls { acls }).await
+}
+
+/// Has the controller make or delete rules; a part of them at a time, so that no entry of its log grows large.
+pub(super) async fn carry_out(
+    context: &Context,
+    acls: Vec<Acl>,
+    change: fn(Vec<Acl>) -> SecurityChange,
+) -> Result<(), Refused> {
+    change_security(&context.core, acls.chunks(ACLS_PER_COMMAND_MAX).map(|part| change(part.to_vec()))).await
+}
+
+/// The rule, if it can be one. The checks and their words are those of Kafka's `AclApis` and `AclControlManager`.
+fn read(creation: &AclCreation) -> Result<Acl, Refused> {
+    let invalid = |message: String| Err(Refused::new(ErrorCode::InvalidRequest, message));
+    let name = creation.resource_name.as_str();
+    if creation.resource_type == ResourceType::Cluster as i8 && name != ResourceType::CLUSTER_NAME {
+        let valid = ResourceType::CLUSTER_NAME;
+        return invalid(format!("The only valid name for the CLUSTER resource is {valid}"));
+    }
+    if name.is_empty() {
+        return invalid("Invalid empty resource name".to_owned());
+    }
+    let numbers = [
+        ("resourceType", creation.resource_type, 2, ResourceType::LAST),
+        ("patternType", creation.resource_pattern_type, pattern::LITERAL, pattern::PREFIXED),
+        ("operation", creation.operation, 2, Operation::LAST),
+        ("permissionType", creation.permission_type, permission::DENY, permission::ALLOW),
+    ];
+    if let Some((what, given, ..)) = numbers.into_iter().find(|(_, given, min, max)| !(min..=max).contains(&given)) {
+        let given = match given {
+            ANY => "ANY",
+            pattern::MATCH => "MATCH",
+            _ => "UNKNOWN",
+        };
+        return invalid(format!("Invalid {what} {given}"));
+    }
+    let principal = creation.principal.as_str();
+    if !principal.contains(':') {
+        return invalid(format!(
+            "Could not parse principal from `{principal}` (no colon is present separating the principal type from the \
+             principal name)"
+        ));
+    }
+    if [name, principal, creation.host.as_str()].iter().any(|text| text.len() > ACL_TEXT_LENGTH_MAX) {
+        return invalid(format!("A name in an access rule is longer than {ACL_TEXT_LENGTH_MAX} bytes."));
+    }
+    Ok(Acl {
+        resource_type: creation.resource_type,
+        resource_name: name.to_owned(),
+        pattern_type: creation.resource_pattern_type,
+        principal: principal.to_owned(),
+        host: creation.host.to_string(),
+        operation: creation.operation,
+        permission: creation.permission_type,
+    })
+}
+
+fn told(result: Result<(), Refused>) -> AclCreationResult {
+    match result {
+        Ok(()) => AclCreationResult::default(),
+        Err(Refused { code, message }) => AclCreationResult::default()
+            .with_error_code(code.code())
+            .with_error_message(Some(StrBytes::from_string(message))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+    use super::*;
+
+    fn creation() -> AclCreation {
+        AclCreation::default()
+            .with_resource_type(ResourceType::Topic as i8)
+            .with_resource_name(StrBytes::from_static_str("t"))
+            .with_resource_pattern_type(pattern::PREFIXED)
+            .with_principal(StrBytes::from_static_str("User:alice"))
+            .with_host(StrBytes::from_static_str("*"))
+            .with_operation(Operation::Read as i8)
+            .with_permission_type(permission::ALLOW)
+    }
+
+    #[test]
+    fn rules_that_cannot_be_are_refused_in_kafkas_words() {
+        assert_eq!(read(&creation()).unwrap().principal, "User:alice");
+        let text = StrBytes::from_static_str;
+        for (creation, expected) in [
+            (creation().with_resource_type(4), "The only valid name for the CLUSTER resource is kafka-cluster"),
+            (creation().with_resource_name(text("")), "Invalid empty resource name"),
+            (creation().with_resource_type(ANY), "Invalid resourceType ANY"),
+            (creation().with_resource_type(8), "Invalid resourceType UNKNOWN"),
+            (creation().with_resource_pattern_type(pattern::MATCH), "Invalid patternType MATCH"),
+            (creation().with_operation(ANY), "Invalid operation ANY"),
+            (creation().with_permission_type(0), "Invalid permissionType UNKNOWN"),
+            (creation().with_principal(text("alice")), "Could not parse principal from `alice`"),
+            (creation().with_host(StrBytes::from_string("x".repeat(1_025))), "longer than 1024 bytes"),
+        ] {
+            let refused = read(&creation).unwrap_err();
+            assert_eq!(refused.code, ErrorCode::InvalidRequest);
+            assert!(refused.message.contains(expected), "{}", refused.message);
+        }
+    }
+
+    #[test]
+    fn a_cluster_has_only_so_many_rules() {
+        let named = |name| creation().with_resource_name(StrBytes::from_string(name));
+        let mut security = SecurityImage::default();
+        let known: Vec<AclCreation> = (0..ACLS_MAX - 1).map(|index| named(index.to_string())).collect();
+        let acls = known.iter().map(|creation| read(creation).unwrap()).collect();
+        security.create_acls(acls);
+
+        let asked = [known[0].clone(), named("last".to_owned()), named("more".to_owned()), known[1].clone()];
+        let (results, new) = read_all(&security, &asked);
+        let codes: Vec<_> = results.into_iter().map(|result| result.err().map(|refused| refused.code)).collect();
+        assert_eq!(codes, [None, None, Some(ErrorCode::PolicyViolation), None]);
+        // What is known here may just have been deleted elsewhere.
+        assert_eq!(new, [0, 1, 3].map(|index| read(&asked[index]).unwrap()));
+    }
+}

@@ -1,0 +1,54 @@
+//! SaslAuthenticate: v0-2 (KIP-152)
+//!
+//! Behaviour: a message of the mechanism that SaslHandshake named, and the answer to it. A refusal ends the connection, after
+//! `connection.failed.authentication.delay.ms`. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
+//!
+//! Version notes:
+//! - v1 says how long the session lasts; the client authenticates again before that, on the same connection (KIP-368)
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+
+use super::sasl::{self, Accepted, Refused};
+use crate::dispatch::{Answer, Context, decode, encode};
+
+pub fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    handle(context, body).boxed_local()
+}
+
+async fn handle(context: Context, mut body: Bytes) -> Answer {
+    let request = match decode::<SaslAuthenticateRequest>(&context, &mut body) {
+        Ok(request) => request,
+        Err(close) => return close,
+    };
+    let answer = |response: &SaslAuthenticateResponse| encode(context.correlation_id, context.version, response);
+    let failed = |code: ErrorCode, why: &str| {
+        let why = StrBytes::from_string(why.to_owned());
+        answer(&SaslAuthenticateResponse::default().with_error_code(code.code()).with_error_message(Some(why)))
+    };
+    if !context.client.is_stranger() {
+        return failed(
+            ErrorCode::IllegalSaslState,
+            "SaslAuthenticate request received after successful authentication",
+        );
+    }
+    match sasl::take(&context.core, &context.client, &request.auth_bytes).await {
+        Ok(Accepted { message, lifetime }) => answer(
+            &SaslAuthenticateResponse::default().with_auth_bytes(message).with_session_lifetime_ms(millis(lifetime)),
+        ),
+        Err(Refused { why, is_told }) => {
+            let answer = if is_told { failed(ErrorCode::SaslAuthenticationFailed, &why) } else { Answer::Nothing };
+            sasl::refuse(&context.core, answer, why).await
+        }
+    }
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,137 @@
+//! CreateDelegationToken: v1-3 (KIP-48)
+//!
+//! Behaviour: a new token for the client, or for another user where it may create tokens for that one (KIP-373, v3). Its secret is told
+//! here, and follows from its id and `delegation.token.secret.key`.
+
+use bytes::Bytes;
+use thalweg_model::limits::{
+    DELEGATION_TOKENS_MAX, DELEGATION_TOKENS_PER_USER_MAX, TOKEN_NAMES_MAX_BYTES, TOKEN_RENEWERS_MAX,
+};
+use thalweg_model::metadata::{DelegationToken, SecurityChange, SecurityImage};
+use thalweg_model::security::Principal;
+use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
+use uuid::Uuid;
+
+use super::delegation_tokens::{self, Asking, NO_TIME};
+use crate::dispatch::Context;
+
+pub async fn handle(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
+    let requester = context.client.principal();
+    let owner = match request.owner_principal_name.as_deref() {
+        None | Some("") => (*requester).clone(),
+        Some(name) => {
+            let kind = request.owner_principal_type.as_deref().unwrap_or(Principal::USER).to_owned();
+            Principal { kind, name: name.to_owned() }
+        }
+    };
+    let text = |text: &str| StrBytes::from_string(text.to_owned());
+    let mut response = CreateDelegationTokenResponse::default()
+        .with_principal_type(text(&owner.kind))
+        .with_principal_name(text(&owner.name));
+    if context.version >= 3 {
+        response.token_requester_principal_type = text(&requester.kind);
+        response.token_requester_principal_name = text(&requester.name);
+    }
+    match create(&context, &request, &requester, &owner).await {
+        Ok((token, hmac)) => response
+            .with_issue_timestamp_ms(token.issue_timestamp_ms)
+            .with_expiry_timestamp_ms(token.expiry_timestamp_ms)
+            .with_max_timestamp_ms(token.max_timestamp_ms)
+            .with_token_id(StrBytes::from_string(token.token_id))
+            .with_hmac(hmac.into()),
+        Err(code) => response
+            .with_error_code(code.code())
+            .with_issue_timestamp_ms(NO_TIME)
+            .with_expiry_timestamp_ms(NO_TIME)
+            .with_max_timestamp_ms(NO_TIME)
+            .with_hmac(Bytes::new()),
+    }
+}
+
+async fn create(
+    context: &Context,
+    request: &CreateDelegationTokenRequest,
+    requester: &Principal,
+    owner: &Principal,
+) -> Result<(DelegationToken, Vec<u8>), ErrorCode> {
+    if !delegation_tokens::is_client_known(context) {
+        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
+    }
+    let is_for_another = owner != requester;
+    if is_for_another && !context.is_allowed(Operation::CreateTokens, ResourceType::User, &owner.to_string()) {
+        return Err(ErrorCode::DelegationTokenAuthorizationFailed);
+    }
+    if request.renewers.iter().any(|renewer| &*renewer.principal_type != Principal::USER) {
+        return Err(ErrorCode::InvalidPrincipalType);
+    }
+    let asking = Asking::new(context)?;
+    let settings = asking.settings()?;
+    let lifetime_ms = match request.max_lifetime_ms {
+        wanted if wanted > 0 => wanted.min(settings.lifetime_max_ms),
+        _ => settings.lifetime_max_ms,
+    };
+    let now_ms = context.core.wall_clock().0;
+    let max_timestamp_ms = now_ms.saturating_add(lifetime_ms);
+    let renewers = request.renewers.iter().map(|renewer| Principal::user(&*renewer.principal_name).to_string());
+    let token = DelegationToken {
+        token_id: Uuid::new_v4().simple().to_string(),
+        owner: owner.to_string(),
+        requester: requester.to_string(),
+        renewers: renewers.collect(),
+        issue_timestamp_ms: now_ms,
+        max_timestamp_ms,
+        expiry_timestamp_ms: max_timestamp_ms.min(now_ms.saturating_add(settings.expiry_time_ms)),
+    };
+    if !has_room(&context.core.image().security, &token) {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    delegation_tokens::change(context, SecurityChange::SetToken { token: token.clone() }).await?;
+    let hmac = settings.hmac(&token.token_id);
+    Ok((token, hmac))
+}
+
+/// Every node has all tokens in memory, and nobody may take the room of others.
+fn has_room(security: &SecurityImage, token: &DelegationToken) -> bool {
+    let names_bytes: usize = token.renewers.iter().chain([&token.owner]).map(String::len).sum();
+    let of_owner = || security.tokens.values().filter(|other| other.owner == token.owner).count();
+    security.tokens.len() < DELEGATION_TOKENS_MAX
+        && token.renewers.len() <= TOKEN_RENEWERS_MAX
+        && names_bytes <= TOKEN_NAMES_MAX_BYTES
+        && (security.tokens.len() < DELEGATION_TOKENS_PER_USER_MAX || of_owner() < DELEGATION_TOKENS_PER_USER_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    fn token(number: usize, owner: &str, renewers: &[String]) -> DelegationToken {
+        DelegationToken {
+            token_id: number.to_string(),
+            owner: owner.to_owned(),
+            requester: owner.to_owned(),
+            renewers: renewers.to_vec(),
+            issue_timestamp_ms: 0,
+            max_timestamp_ms: 0,
+            expiry_timestamp_ms: 0,
+        }
+    }
+
+    #[test]
+    fn a_user_has_only_so_many_tokens_and_leaves_room_for_others() {
+        let mut security = SecurityImage::default();
+        for number in 0..DELEGATION_TOKENS_PER_USER_MAX {
+            assert!(number % 1000 > 0 || has_room(&security, &token(number, "a", &[])));
+            security.tokens.insert(number.to_string().as_str().into(), Arc::new(token(number, "a", &[])));
+        }
+        assert!(!has_room(&security, &token(0, "a", &[])));
+        assert!(has_room(&security, &token(0, "b", &[])));
+        assert!(has_room(&security, &token(0, "b", &vec!["r".repeat(80); TOKEN_RENEWERS_MAX])));
+        assert!(!has_room(&security, &token(0, "b", &vec!["r".repeat(90); TOKEN_RENEWERS_MAX])));
+        assert!(!has_room(&security, &token(0, "b", &vec![String::new(); TOKEN_RENEWERS_MAX + 1])));
+    }
+}

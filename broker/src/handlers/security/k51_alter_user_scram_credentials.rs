@@ -1,0 +1,164 @@
+//! AlterUserScramCredentials: v0 (KIP-554)
+//!
+//! Behaviour: sets and deletes credentials, each user once in a request; as Kafka's `ScramControlManager`. The client sends the salted
+//! password, of which only what follows from it is kept. Every node takes the new credential once it knows of it, a moment later.
+
+use std::collections::BTreeMap;
+
+use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
+use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion as Deletion, ScramCredentialUpsertion as Upsertion,
+};
+use thalweg_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult as Altered;
+use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use thalweg_protocol::scram::{self, Credential};
+
+use crate::dispatch::Context;
+use crate::handlers::capacity::Room;
+use crate::handlers::changes::change_security;
+use crate::handlers::topics::creation::Refused;
+
+/// Kafka's `ScramControlManager.MAX_ITERATIONS`.
+const ITERATIONS_MAX: u32 = 16_384;
+
+type Planned = BTreeMap<StrBytes, Result<SecurityChange, Refused>>;
+
+pub async fn handle(context: Context, request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
+    let image = context.core.image();
+    let mut planned = if !context.is_allowed_to_cluster(Operation::Alter) {
+        refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")
+    } else {
+        plan(&image.security, request)
+    };
+    let changes: Vec<_> = planned.values().filter_map(|planned| planned.clone().ok()).collect();
+    if let Err(refused) = change_security(&context.core, changes).await {
+        planned.values_mut().filter(|planned| planned.is_ok()).for_each(|planned| *planned = Err(refused.clone()));
+    }
+    let results = planned.into_iter().map(|(user, planned)| {
+        let altered = Altered::default().with_user(user);
+        match planned {
+            Ok(_) => altered,
+            Err(Refused { code, message }) => {
+                altered.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
+            }
+        }
+    });
+    AlterUserScramCredentialsResponse::default().with_results(results.collect())
+}
+
+fn refuse_all(request: &AlterUserScramCredentialsRequest, code: ErrorCode, why: &str) -> Planned {
+    let deleted = request.deletions.iter().map(|deletion| &deletion.name);
+    let users = deleted.chain(request.upsertions.iter().map(|upsertion| &upsertion.name));
+    users.map(|user| (user.clone(), Err(Refused::new(code, why)))).collect()
+}
+
+/// What happens to each user.
+fn plan(security: &SecurityImage, request: AlterUserScramCredentialsRequest) -> Planned {
+    let mut planned = Planned::new();
+    let mut add = |user: StrBytes, change: Result<SecurityChange, Refused>| {
+        let twice = || {
+            let why = "A user credential cannot be altered twice in the same request";
+            Err(Refused::new(ErrorCode::DuplicateResource, why))
+        };
+        planned.entry(user).and_modify(|before| *before = before.clone().and_then(|_| twice())).or_insert(change);
+    };
+    for deletion in request.deletions {
+        let change = delete(security, &deletion);
+        add(deletion.name, change);
+    }
+    let mut room = Room::new("SCRAM credentials", security.scram.len(), CREDENTIALS_MAX);
+    for upsertion in request.upsertions {
+        let change = set(security, &upsertion, &mut room);
+        add(upsertion.name, change);
+    }
+    planned
+}
+
+fn delete(security: &SecurityImage, deletion: &Deletion) -> Result<SecurityChange, Refused> {
+    let mechanism = check(&deletion.name, deletion.mechanism)?;
+    if !security.scram_of(&deletion.name).any(|(known, _)| known == mechanism) {
+        let why = "Attempt to delete a user credential that does not exist";
+        return Err(Refused::new(ErrorCode::ResourceNotFound, why));
+    }
+    Ok(SecurityChange::DeleteScramCredential { user: deletion.name.to_string(), mechanism })
+}
+
+fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Result<SecurityChange, Refused> {
+    let mechanism = check(&upsertion.name, upsertion.mechanism)?;
+    let refused = |why: &str| Err(Refused::new(ErrorCode::UnacceptableCredential, why));
+    let iterations = match u32::try_from(upsertion.iterations) {
+        Ok(iterations) if iterations > ITERATIONS_MAX => return refused("Too many iterations"),
+        Ok(iterations) if iterations >= scram::Mechanism::ITERATIONS_MIN => iterations,
+        _ => return refused("Too few iterations"),
+    };
+    if upsertion.salt.len() > CREDENTIAL_TEXT_MAX_BYTES {
+        return refused("The salt is too long");
+    }
+    if !security.scram_of(&upsertion.name).any(|(known, _)| known == mechanism) {
+        room.take()?;
+    }
+    let salt = upsertion.salt.to_vec();
+    let credential = Credential::of_salted_password(mechanism.into(), &upsertion.salted_password, salt, iterations);
+    let credential = ScramCredential::encode(&credential);
+    Ok(SecurityChange::SetScramCredential { user: upsertion.name.to_string(), mechanism, credential })
+}
+
+fn check(user: &str, mechanism: i8) -> Result<ScramMechanism, Refused> {
+    if user.is_empty() {
+        return Err(Refused::new(ErrorCode::UnacceptableCredential, "Username must not be empty"));
+    }
+    if user.len() > CREDENTIAL_TEXT_MAX_BYTES {
+        return Err(Refused::new(ErrorCode::UnacceptableCredential, "Username is too long"));
+    }
+    let known = [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter().find(|known| *known as i8 == mechanism);
+    known.ok_or_else(|| Refused::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::indexing_slicing, reason = "tests")]
+
+    use super::*;
+
+    fn upsertion(name: &'static str, mechanism: i8, iterations: i32) -> Upsertion {
+        let upsertion = Upsertion::default().with_name(StrBytes::from_static_str(name)).with_mechanism(mechanism);
+        upsertion.with_iterations(iterations)
+    }
+
+    #[test]
+    fn every_user_is_judged_for_itself() {
+        let upsertions = vec![
+            upsertion("alice", 1, 4096),
+            upsertion("bob", 1, 4095),
+            upsertion("carol", 2, 16_385),
+            upsertion("dave", 3, 4096),
+            upsertion("erin", 1, 4096),
+            upsertion("erin", 2, 4096),
+            upsertion("", 1, 4096),
+        ];
+        let deletions = vec![Deletion::default().with_name(StrBytes::from_static_str("frank")).with_mechanism(1)];
+        let request = AlterUserScramCredentialsRequest::default().with_upsertions(upsertions).with_deletions(deletions);
+        let planned = plan(&SecurityImage::default(), request);
+        let code = |user: &'static str| match &planned[&StrBytes::from_static_str(user)] {
+            Ok(_) => ErrorCode::None,
+            Err(refused) => refused.code,
+        };
+        assert_eq!(code("alice"), ErrorCode::None);
+        assert_eq!([code("bob"), code("carol"), code("")], [ErrorCode::UnacceptableCredential; 3]);
+        assert_eq!(code("dave"), ErrorCode::UnsupportedSaslMechanism);
+        assert_eq!(code("erin"), ErrorCode::DuplicateResource);
+        assert_eq!(code("frank"), ErrorCode::ResourceNotFound);
+    }
+
+    #[test]
+    fn a_cluster_has_only_so_many_credentials() {
+        let security = SecurityImage::default();
+        let mut room = Room::new("SCRAM credentials", CREDENTIALS_MAX - 1, CREDENTIALS_MAX);
+        let codes = ["alice", "bob"].map(|name| set(&security, &upsertion(name, 1, 4096), &mut room).err());
+        assert_eq!(codes.map(|refused| refused.map(|refused| refused.code)), [None, Some(ErrorCode::PolicyViolation)]);
+    }
+}

@@ -1,0 +1,38 @@
+//! ShareGroupHeartbeat: v1 (KIP-932)
+//!
+//! Behaviour: see `coordinator/group/share/heartbeat.rs`. Answered once the share coordinator was asked to begin with partitions
+//! that are new to the group. UNSUPPORTED_VERSION while `share.version` is 0.
+
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+
+use crate::dispatch::Context;
+use crate::handlers::{groups, share};
+
+pub async fn handle(context: Context, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
+    let failed = |code: ErrorCode| ShareGroupHeartbeatResponse::default().with_error_code(code.code());
+    if let Err(code) = share::check_enabled(&context.core) {
+        return failed(code);
+    }
+    let group = request.group_id.0.clone();
+    if let Err(code) = context.check_group(Operation::Read, &group) {
+        return failed(code);
+    }
+    if request.member_id.len() > share::MEMBER_ID_LENGTH_MAX {
+        return failed(ErrorCode::InvalidRequest);
+    }
+    let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
+    if let Err(code) = groups::check_seen(&context, topics) {
+        return failed(code);
+    }
+    match groups::tell(&context, &group, move |shard, caller, now| shard.share_heartbeat(&request, caller, now)).await {
+        Ok(Response::ShareHeartbeat(beat)) => {
+            share::begin(&context, &group, beat.begins).await;
+            beat.response
+        }
+        Ok(_) => unreachable!("a share member's heartbeat is answered as one"),
+        Err(code) => failed(code),
+    }
+}

@@ -1,0 +1,283 @@
+//! ShareFetch: v1-2 (KIP-932)
+//!
+//! Behaviour:
+//! - What the request says of records that the member has is carried out first, and answered once it is durable.
+//! - Owners are asked one after the other, until there are records enough; if none has any, all wait, until the first has some.
+//! - A member must be in a session ([`super::session`]), which begins only for groups that there are.
+//!
+//! v2: no more records than asked for, if so wanted (KIP-1206); a request that renews holds reads nothing (KIP-1222).
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _, future};
+use indexmap::IndexMap;
+use thalweg_coordinator::share::StateKey;
+use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
+use thalweg_model::CoreId;
+use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
+use thalweg_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
+use thalweg_reactor::yield_now;
+
+use super::Acknowledged;
+use super::fetch::{Got, Item, Order, acquire, wait};
+use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
+use crate::dispatch::{Answer, Context, decode, encode};
+use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
+use crate::handlers::fetch::memory;
+use crate::handlers::fetch::read::Waits;
+use crate::handlers::{coordinators, share};
+
+/// Kafka's `ShareAcquireMode`.
+const BATCH_OPTIMIZED: i8 = 0;
+const RECORD_LIMIT: i8 = 1;
+
+/// What a fetch holds while it waits: its tasks, and for each partition what it is known by, on the core of the connection and twice on that
+/// of the partition.
+const WAITING_FETCH_BYTES: usize = 8 * 1024;
+const WAITING_PARTITION_BYTES: usize = size_of::<TopicIndex>() + 3 * size_of::<Item>() + 64;
+
+pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    match decode::<ShareFetchRequest>(&context, &mut body) {
+        Ok(request) => answer(context, request).boxed_local(),
+        Err(close) => future::ready(close).boxed_local(),
+    }
+}
+
+async fn answer(context: Context, request: ShareFetchRequest) -> Answer {
+    let (version, correlation_id) = (context.version, context.correlation_id);
+    let (response, bytes) = match fetch(&context, request).await {
+        Ok(response) => response,
+        Err(code) => (ShareFetchResponse::default().with_error_code(code.code()), 0),
+    };
+    let held = context.core.fetch_memory.hold_bytes(bytes);
+    memory::until_sent(encode(correlation_id, version, &response), held)
+}
+
+async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFetchResponse, usize), ErrorCode> {
+    share::check_enabled(&context.core)?;
+    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let deadline = Instant::now() + wait.min(context.core.shared.config.connections_max_idle);
+    let member = share::member(context, request.group_id.clone(), request.member_id.clone())?;
+    let knows_mode = (BATCH_OPTIMIZED..=RECORD_LIMIT).contains(&request.share_acquire_mode);
+    if !knows_mode || (request.is_renew_ack && reads(&request)) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
+    let (epoch, renews) = (request.share_session_epoch, request.is_renew_ack);
+    let size_wanted_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+    let limit = Wanted {
+        records_max: i64::from(request.max_records).min(SHARE_FETCH_RECORDS_MAX),
+        exactly: request.share_acquire_mode == RECORD_LIMIT,
+        batch_size: i64::from(request.batch_size),
+    };
+    let asked = Asked::of(&request);
+    drop(request);
+    let wanted = open(context, &member, epoch, &asked).await?;
+    let acknowledged = share::acknowledge(context, &member, asked.acknowledged).await;
+    let mut answers: Answers = IndexMap::new();
+    let mut bytes = 0;
+    if epoch == FINAL_EPOCH {
+        share::release(&context.core, &member, wanted).await;
+    } else if !renews {
+        let wants_to_wait = deadline > Instant::now();
+        let held_bytes = WAITING_FETCH_BYTES + WAITING_PARTITION_BYTES * wanted.len();
+        let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.waiting_memory, held_bytes);
+        let deadline = if may_wait { deadline } else { Instant::now() };
+        // What it said is carried out.
+        context.memory.let_go();
+        let memory = context.core.fetch_memory.wait(deadline).await;
+        let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
+        let size_max_bytes = size_wanted_bytes.min(memory).min(quota_max_bytes);
+        for (partition, got) in gather(context, &member, &wanted, limit, size_max_bytes, deadline).await {
+            bytes += got.size_bytes();
+            if got.is_news() || epoch == INITIAL_EPOCH {
+                answers.insert(partition, told(partition, got));
+            }
+        }
+        if !may_wait && bytes == 0 {
+            context.pause(wait.min(PAUSE_INSTEAD_OF_WAIT));
+        }
+    }
+    // The member has these records now: it is given them and throttled afterwards.
+    if let Some(meter) = &context.meter {
+        meter.has_fetched(bytes);
+    }
+    for (partition, code) in acknowledged {
+        let answer = answers.entry(partition).or_insert_with(|| told(partition, Got::default()));
+        answer.acknowledge_error_code = code.code();
+    }
+    let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
+    let response =
+        ShareFetchResponse::default().with_acquisition_lock_timeout_ms(lock_ms).with_responses(by_topic(answers));
+    Ok((response, bytes))
+}
+
+/// Whether a request wants records: one that renews must not, in any of these.
+fn reads(request: &ShareFetchRequest) -> bool {
+    [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms].iter().any(|wanted| *wanted != 0)
+}
+
+type Answers = IndexMap<TopicIndex, PartitionData>;
+
+/// What a request says of partitions.
+struct Asked {
+    named: Vec<TopicIndex>,
+    forgotten: Vec<TopicIndex>,
+    acknowledged: Vec<Acknowledged>,
+}
+
+impl Asked {
+    fn of(request: &ShareFetchRequest) -> Self {
+        let mut asked = Self { named: Vec::new(), forgotten: Vec::new(), acknowledged: Vec::new() };
+        for topic in &request.topics {
+            for partition in &topic.partitions {
+                let of = (topic.topic_id, partition.partition_index);
+                asked.named.push(of);
+                if !partition.acknowledgement_batches.is_empty() {
+                    let batches = partition.acknowledgement_batches.iter().map(|batch| Acknowledgement {
+                        first: batch.first_offset,
+                        last: batch.last_offset,
+                        types: batch.acknowledge_types.clone(),
+                    });
+                    let (batches, renews) = (batches.collect(), request.is_renew_ack);
+                    asked.acknowledged.push(Acknowledged { partition: of, batches, renews });
+                }
+            }
+        }
+        for topic in &request.forgotten_topics_data {
+            asked.forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+        }
+        asked
+    }
+}
+
+/// Finds or makes the session that the request speaks of; the partitions to read, or to release.
+async fn open(context: &Context, member: &Member, epoch: i32, asked: &Asked) -> Result<Vec<TopicIndex>, ErrorCode> {
+    if epoch == INITIAL_EPOCH {
+        if !asked.acknowledged.is_empty() {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        context.core.share_group_has_members(&member.group).await?;
+        context.client.begins_share_session(member.clone());
+    }
+    let connection = context.client.name;
+    let home = member.home(context.core.shared.cores);
+    let (member, named, forgotten) = (member.clone(), asked.named.clone(), asked.forgotten.clone());
+    let opened = context.core.on(home, move |core| async move {
+        let mut sessions = core.share_sessions.borrow_mut();
+        match epoch {
+            INITIAL_EPOCH => sessions.open(&member, &named, connection, Instant::now()).map(|()| named),
+            FINAL_EPOCH => sessions.close(&member),
+            epoch => sessions.advance(&member, epoch, &named, &forgotten, Instant::now()),
+        }
+    });
+    opened.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
+}
+
+/// Reads until somebody has something, or it is time.
+async fn gather(
+    context: &Context,
+    member: &Member,
+    wanted: &[TopicIndex],
+    limit: Wanted,
+    size_max_bytes: usize,
+    deadline: Instant,
+) -> Vec<(TopicIndex, Got)> {
+    let (by_owner, mut refused) = plan(context, member, wanted);
+    loop {
+        let mut found = Vec::new();
+        let (mut records_left, mut bytes_left) = (limit.records_max, size_max_bytes);
+        for (owner, items) in &by_owner {
+            if records_left <= 0 || bytes_left == 0 {
+                break;
+            }
+            let order = Order {
+                items: items.clone(),
+                member: member.id.clone(),
+                wanted: Wanted { records_max: records_left, ..limit },
+                size_max_bytes: bytes_left,
+            };
+            let got = context.core.on(*owner, move |core| acquire(core, order)).await.unwrap_or_default();
+            records_left -= got.iter().map(Got::record_count).sum::<i64>();
+            bytes_left = bytes_left.saturating_sub(got.iter().map(Got::size_bytes).sum());
+            found.extend(got);
+        }
+        let settled = !refused.is_empty() || found.iter().any(Got::is_news);
+        // Without room for an answer there is nothing to wait for.
+        let none_asked = by_owner.is_empty() || limit.records_max <= 0 || size_max_bytes == 0;
+        if settled || none_asked || Instant::now() >= deadline || context.core.shared.is_stopping() {
+            found.append(&mut refused);
+            let named = found.into_iter().filter_map(|got| Some((*wanted.get(got.slot)?, got)));
+            return named.collect();
+        }
+        wait_for_any(context, &by_owner, deadline).await;
+        // Somebody else may have been quicker; others on this core get a turn in any case.
+        yield_now().await;
+    }
+}
+
+type ByOwner = BTreeMap<CoreId, Vec<Item>>;
+
+fn plan(context: &Context, member: &Member, wanted: &[TopicIndex]) -> (ByOwner, Vec<Got>) {
+    let (mut by_owner, mut refused) = (ByOwner::new(), Vec::new());
+    for (slot, partition) in wanted.iter().enumerate() {
+        match share::find(context, *partition) {
+            Ok(group) => {
+                let key = StateKey { group: member.group.clone(), topic: partition.0, partition: partition.1 };
+                by_owner.entry(context.core.owner(group)).or_default().push(Item { slot, group, key });
+            }
+            Err(code) => refused.push(Got { slot, error: Some(code), ..Got::default() }),
+        }
+    }
+    (by_owner, refused)
+}
+
+/// The first owner that may have something ends the wait of all.
+async fn wait_for_any(context: &Context, by_owner: &ByOwner, deadline: Instant) {
+    let mut names = Vec::with_capacity(by_owner.len());
+    let mut waiting = FuturesUnordered::new();
+    for (owner, items) in by_owner {
+        let (name, items) = (context.core.next_watch(), items.clone());
+        names.push((*owner, name));
+        waiting.push(context.core.on(*owner, move |core| wait(core, items, deadline, name)));
+    }
+    let mut waits = Waits::new(&context.core, names);
+    waiting.next().await;
+    waits.call_off();
+    // They end now; what they watched is let go before this returns.
+    while waiting.next().await.is_some() {}
+}
+
+fn told((_, index): TopicIndex, got: Got) -> PartitionData {
+    let acquired = got.acquired.iter().map(|acquired| {
+        AcquiredRecords::default()
+            .with_first_offset(acquired.first)
+            .with_last_offset(acquired.last)
+            .with_delivery_count(acquired.delivery_count)
+    });
+    let acquired = acquired.collect();
+    let mut records = BytesMut::with_capacity(got.size_bytes());
+    got.records.iter().for_each(|chunk| records.extend_from_slice(chunk));
+    PartitionData::default()
+        .with_partition_index(index)
+        .with_error_code(got.error.unwrap_or(ErrorCode::None).code())
+        .with_error_message(got.error.map(|code| StrBytes::from_static_str(code.name())))
+        .with_records(Some(records.freeze()))
+        .with_acquired_records(acquired)
+}
+
+fn by_topic(answers: Answers) -> Vec<ShareFetchableTopicResponse> {
+    let mut topics: IndexMap<uuid::Uuid, Vec<PartitionData>> = IndexMap::new();
+    for ((topic, _), data) in answers {
+        topics.entry(topic).or_default().push(data);
+    }
+    let topic = |(id, partitions)| ShareFetchableTopicResponse::default().with_topic_id(id).with_partitions(partitions);
+    topics.into_iter().map(topic).collect()
+}

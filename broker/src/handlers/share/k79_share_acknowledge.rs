@@ -1,0 +1,86 @@
+//! ShareAcknowledge: v1-2 (KIP-932)
+//!
+//! Behaviour: as the acknowledgements of a ShareFetch, without reading; answered once they are durable.
+//!
+//! v2: holds can be renewed, and how long they last is told (KIP-1222).
+
+use std::time::Instant;
+
+use indexmap::IndexMap;
+use thalweg_coordinator::share::partition::Acknowledgement;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::share_acknowledge_response::{PartitionData, ShareAcknowledgeTopicResponse};
+use thalweg_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+
+use super::Acknowledged;
+use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
+use crate::dispatch::Context;
+use crate::handlers::share;
+
+pub async fn handle(context: Context, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
+    match acknowledge(&context, request).await {
+        Ok(response) => response,
+        Err(code) => ShareAcknowledgeResponse::default().with_error_code(code.code()),
+    }
+}
+
+async fn acknowledge(
+    context: &Context,
+    request: ShareAcknowledgeRequest,
+) -> Result<ShareAcknowledgeResponse, ErrorCode> {
+    share::check_enabled(&context.core)?;
+    let member = share::member(context, request.group_id.clone(), request.member_id.clone())?;
+    let epoch = request.share_session_epoch;
+    let session = use_session(context, &member, epoch).await?;
+    let results = share::acknowledge(context, &member, asked(&request)).await;
+    if epoch == FINAL_EPOCH {
+        share::release(&context.core, &member, session).await;
+    }
+    let mut topics: IndexMap<uuid::Uuid, Vec<PartitionData>> = IndexMap::new();
+    for ((topic, index), code) in results {
+        let message = (code == ErrorCode::InvalidRecordState).then(|| StrBytes::from_static_str(code.name()));
+        let data = PartitionData::default().with_partition_index(index).with_error_code(code.code());
+        let data = data.with_error_message(message);
+        topics.entry(topic).or_default().push(data);
+    }
+    let topic =
+        |(id, partitions)| ShareAcknowledgeTopicResponse::default().with_topic_id(id).with_partitions(partitions);
+    let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
+    let response = ShareAcknowledgeResponse::default().with_acquisition_lock_timeout_ms(lock_ms);
+    Ok(response.with_responses(topics.into_iter().map(topic).collect()))
+}
+
+fn asked(request: &ShareAcknowledgeRequest) -> Vec<Acknowledged> {
+    let partitions = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| {
+            let batches = partition.acknowledgement_batches.iter().map(|batch| Acknowledgement {
+                first: batch.first_offset,
+                last: batch.last_offset,
+                types: batch.acknowledge_types.clone(),
+            });
+            Acknowledged {
+                partition: (topic.topic_id, partition.partition_index),
+                batches: batches.collect(),
+                renews: request.is_renew_ack,
+            }
+        })
+    });
+    partitions.collect()
+}
+
+/// The session goes on, or ends. None begins with this API.
+async fn use_session(context: &Context, member: &Member, epoch: i32) -> Result<Vec<TopicIndex>, ErrorCode> {
+    if epoch == INITIAL_EPOCH {
+        return Err(ErrorCode::InvalidShareSessionEpoch);
+    }
+    let (home, member) = (member.home(context.core.shared.cores), member.clone());
+    let used = context.core.on(home, move |core| async move {
+        let mut sessions = core.share_sessions.borrow_mut();
+        match epoch {
+            FINAL_EPOCH => sessions.close(&member),
+            epoch => sessions.advance(&member, epoch, &[], &[], Instant::now()),
+        }
+    });
+    used.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
+}

@@ -1,0 +1,31 @@
+//! InitializeShareGroupState: v0 (KIP-932)
+//!
+//! Behaviour: begins share-partitions, or begins them anew. Of those that are known already, an older state epoch is refused.
+
+use futures::future::join_all;
+use thalweg_coordinator::share::Ask;
+use thalweg_protocol::messages::initialize_share_group_state_response::{InitializeStateResult, PartitionResult};
+use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
+
+use super::state;
+use crate::dispatch::Context;
+
+pub async fn handle(context: Context, request: InitializeShareGroupStateRequest) -> InitializeShareGroupStateResponse {
+    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
+    let results = topics.map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |partition| {
+            let ask = Ask::Initialize {
+                state_epoch: Some(partition.state_epoch),
+                start_offset: partition.start_offset,
+                leader_epoch: 0,
+            };
+            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            let (code, message) = state::told(kept.err());
+            let result = PartitionResult::default().with_partition(partition.partition);
+            result.with_error_code(code).with_error_message(message)
+        });
+        InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+    });
+    InitializeShareGroupStateResponse::default().with_results(join_all(results).await)
+}

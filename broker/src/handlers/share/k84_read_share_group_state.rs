@@ -1,0 +1,51 @@
+//! ReadShareGroupState: v0 (KIP-932)
+//!
+//! Behaviour: what is kept of share-partitions. Leaders of older epochs than the asker's write nothing more.
+
+use futures::future::join_all;
+use thalweg_coordinator::share::partition::KeptState;
+use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::read_share_group_state_response::{PartitionResult, ReadStateResult, StateBatch};
+use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
+
+use super::state;
+use crate::dispatch::Context;
+
+pub async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
+    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
+    let results = topics.map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |partition| {
+            let ask = Ask::Read { leader_epoch: partition.leader_epoch };
+            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            // What was never begun cannot be read.
+            let kept = kept.and_then(|kept| kept.ok_or(ErrorCode::InvalidRequest));
+            result(partition.partition, kept)
+        });
+        ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+    });
+    ReadShareGroupStateResponse::default().with_results(join_all(results).await)
+}
+
+fn result(index: i32, kept: Result<KeptState, ErrorCode>) -> PartitionResult {
+    let result = PartitionResult::default().with_partition(index);
+    match kept {
+        Ok(kept) => result
+            .with_state_epoch(kept.state_epoch)
+            .with_start_offset(kept.start_offset)
+            .with_state_batches(kept.batches.iter().map(batch).collect()),
+        Err(code) => {
+            let (code, message) = state::told(Some(code));
+            result.with_error_code(code).with_error_message(message)
+        }
+    }
+}
+
+fn batch(kept: &kept::StateBatch) -> StateBatch {
+    StateBatch::default()
+        .with_first_offset(kept.first)
+        .with_last_offset(kept.last)
+        .with_delivery_state(kept.state)
+        .with_delivery_count(kept.delivery_count)
+}

@@ -1,0 +1,46 @@
+//! WriteShareGroupState: v0-1 (KIP-932)
+//!
+//! Behaviour: what changed of share-partitions; answered once it is durable.
+//!
+//! v1: how many records behind the start are done with (KIP-1226).
+
+use futures::future::join_all;
+use thalweg_coordinator::share::partition::StateChange;
+use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_protocol::messages::write_share_group_state_request::StateBatch;
+use thalweg_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
+use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
+
+use super::state;
+use crate::dispatch::Context;
+
+pub async fn handle(context: Context, request: WriteShareGroupStateRequest) -> WriteShareGroupStateResponse {
+    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
+    let results = topics.map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |partition| {
+            let change = StateChange {
+                start_offset: partition.start_offset,
+                delivery_complete_count: partition.delivery_complete_count,
+                batches: partition.state_batches.iter().map(batch).collect(),
+            };
+            let (state_epoch, leader_epoch) = (partition.state_epoch, partition.leader_epoch);
+            let ask = Ask::Write { state_epoch, leader_epoch, change };
+            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            let (code, message) = state::told(kept.err());
+            let result = PartitionResult::default().with_partition(partition.partition);
+            result.with_error_code(code).with_error_message(message)
+        });
+        WriteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+    });
+    WriteShareGroupStateResponse::default().with_results(join_all(results).await)
+}
+
+fn batch(batch: &StateBatch) -> kept::StateBatch {
+    kept::StateBatch {
+        first: batch.first_offset,
+        last: batch.last_offset,
+        state: batch.delivery_state,
+        delivery_count: batch.delivery_count,
+    }
+}

@@ -1,0 +1,27 @@
+//! DeleteShareGroupState: v0 (KIP-932)
+//!
+//! Behaviour: share-partitions are forgotten; those that are not known are gone already.
+
+use futures::future::join_all;
+use thalweg_coordinator::share::Ask;
+use thalweg_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
+use thalweg_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
+
+use super::state;
+use crate::dispatch::Context;
+
+pub async fn handle(context: Context, request: DeleteShareGroupStateRequest) -> DeleteShareGroupStateResponse {
+    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
+    let results = topics.map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |partition| {
+            let ask = Ask::Delete;
+            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            let (code, message) = state::told(kept.err());
+            let result = PartitionResult::default().with_partition(partition.partition);
+            result.with_error_code(code).with_error_message(message)
+        });
+        DeleteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+    });
+    DeleteShareGroupStateResponse::default().with_results(join_all(results).await)
+}

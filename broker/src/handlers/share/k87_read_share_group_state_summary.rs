@@ -1,0 +1,51 @@
+//! ReadShareGroupStateSummary: v0-1 (KIP-932)
+//!
+//! Behaviour: where groups are in partitions; -1 where they have not begun.
+//!
+//! v1: how many records behind the start are done with (KIP-1226).
+
+use futures::future::join_all;
+use thalweg_coordinator::share::partition::KeptState;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::read_share_group_state_summary_response::{PartitionResult, ReadStateSummaryResult};
+use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
+
+use super::state;
+use crate::dispatch::Context;
+
+/// Where a group has not begun.
+const UNKNOWN: i64 = -1;
+const UNKNOWN_COUNT: i32 = -1;
+
+pub async fn handle(
+    context: Context,
+    request: ReadShareGroupStateSummaryRequest,
+) -> ReadShareGroupStateSummaryResponse {
+    // Without a group nothing is said.
+    let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
+    let results = topics.map(async |topic| {
+        let partitions = topic.partitions.iter().map(async |partition| {
+            let of = (topic.topic_id, partition.partition);
+            let kept = state::summary(&context, &request.group_id, of).await;
+            result(partition.partition, kept)
+        });
+        ReadStateSummaryResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+    });
+    ReadShareGroupStateSummaryResponse::default().with_results(join_all(results).await)
+}
+
+fn result(index: i32, kept: Result<Option<(KeptState, i32)>, ErrorCode>) -> PartitionResult {
+    let result = PartitionResult::default().with_partition(index);
+    match kept {
+        Ok(Some((kept, leader_epoch))) => result
+            .with_state_epoch(kept.state_epoch)
+            .with_leader_epoch(leader_epoch)
+            .with_start_offset(kept.start_offset)
+            .with_delivery_complete_count(kept.delivery_complete_count),
+        Ok(None) => result.with_start_offset(UNKNOWN).with_delivery_complete_count(UNKNOWN_COUNT),
+        Err(code) => {
+            let (code, message) = state::told(Some(code));
+            result.with_error_code(code).with_error_message(message)
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! AlterShareGroupOffsets: v0 (KIP-932)
+//!
+//! Behaviour: lets a group without members begin elsewhere. What it has done with records from there on is forgotten. A group that does not exist
+//! is made, so that its first member begins where it is to.
+
+use futures::future::join_all;
+use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
+};
+use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+use thalweg_protocol::{PartitionIndex, StrBytes};
+use uuid::Uuid;
+
+use crate::dispatch::Context;
+use crate::handlers::{coordinators, share, topics};
+
+pub async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
+    let response = AlterShareGroupOffsetsResponse::default();
+    if let Err(code) = check_or_new(&context, &request.group_id.0).await {
+        let message = StrBytes::from_static_str(code.name());
+        return response.with_error_code(code.code()).with_error_message(Some(message));
+    }
+    // All at once, so that what is written of them goes to the device together.
+    let altered = request.topics.iter().map(async |topic| {
+        let found = topics::find(&context, Some(Operation::Read), false, &topic.topic_name, Uuid::nil());
+        let results = topic.partitions.iter().map(async |partition| {
+            let topic = found.as_ref().map_err(|code| *code)?.id;
+            let key = StateKey { group: request.group_id.0.clone(), topic, partition: partition.partition_index };
+            alter(&context, key, partition.start_offset).await
+        });
+        (topic, found.as_ref().ok().map(|found| found.id), join_all(results).await)
+    });
+    let mut responses = Vec::with_capacity(request.topics.len());
+    let mut begun = Vec::new();
+    for (topic, id, results) in join_all(altered).await {
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for (partition, result) in topic.partitions.iter().zip(results) {
+            let index = partition.partition_index;
+            begun.extend(id.filter(|_| result.is_ok()).map(|id| (id, index)));
+            let code = result.err().unwrap_or(ErrorCode::None);
+            let message = result.err().map(|code| StrBytes::from_static_str(code.name()));
+            let answer = AlterShareGroupOffsetsResponsePartition::default().with_partition_index(index);
+            partitions.push(answer.with_error_code(code.code()).with_error_message(message));
+        }
+        let answer = AlterShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
+        responses.push(answer.with_topic_id(id.unwrap_or_default()).with_partitions(partitions));
+    }
+    context.core.reload_share_group(&request.group_id.0, None).await;
+    share::note_begun(&context, &request.group_id.0, begun, true).await;
+    response.with_responses(responses)
+}
+
+/// As [`check`], but the group may be one that there is not yet.
+async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
+    match check(context, Operation::Read, group).await {
+        Err(ErrorCode::GroupIdNotFound) if share::is_id_free_here(&context.core, group).await? => Ok(()),
+        checked => checked,
+    }
+}
+
+/// The group must be there, and nobody in it.
+pub async fn check(context: &Context, needed: Operation, group: &StrBytes) -> Result<(), ErrorCode> {
+    share::check_enabled(&context.core)?;
+    context.check_group(needed, group)?;
+    if group.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
+    coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
+    if context.core.share_group_has_members(group).await? { Err(ErrorCode::NonEmptyGroup) } else { Ok(()) }
+}
+
+async fn alter(context: &Context, key: StateKey, start_offset: i64) -> Result<(), ErrorCode> {
+    let image = context.core.image();
+    let topic = image.topic_by_id(key.topic);
+    let found = topic.and_then(|topic| topic.partition(PartitionIndex(key.partition)));
+    let leader = context.core.leader_of(found.ok_or(ErrorCode::UnknownTopicOrPartition)?);
+    if start_offset < 0 {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let ask = Ask::Initialize { state_epoch: None, start_offset, leader_epoch: leader.epoch.0 };
+    context.core.share_state(&key, ask).await.map(drop)
+}

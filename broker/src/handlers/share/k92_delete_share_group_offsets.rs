@@ -1,0 +1,57 @@
+//! DeleteShareGroupOffsets: v0 (KIP-932)
+//!
+//! Behaviour: a group without members forgets topics: it begins anew if it reads them again.
+
+use futures::future::join_all;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
+use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+
+use super::k91_alter_share_group_offsets::check;
+use crate::dispatch::Context;
+use crate::handlers::share;
+use crate::handlers::topics::creation::Refused;
+
+pub async fn handle(context: Context, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
+    let response = DeleteShareGroupOffsetsResponse::default();
+    if let Err(code) = check(&context, Operation::Delete, &request.group_id.0).await {
+        let message = StrBytes::from_static_str(code.name());
+        return response.with_error_code(code.code()).with_error_message(Some(message));
+    }
+    // All at once, so that what is written of them goes to the device together.
+    let topics = request.topics.iter().map(async |topic| {
+        if let Err(code) = context.check_topic(Operation::Read, &topic.topic_name) {
+            let answer = DeleteShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
+            let message = StrBytes::from_string(Refused::from(code).message);
+            return answer.with_error_code(code.code()).with_error_message(Some(message));
+        }
+        let known = context.core.image().topic(topic.topic_name.0.as_str()).map(|topic| topic.id);
+        let found = read_by(&context, &request.group_id.0, known).await;
+        let result = match found {
+            Some(id) => share::forget(&context, &request.group_id.0, Some(id)).await,
+            None => Err(ErrorCode::UnknownTopicOrPartition),
+        };
+        let code = result.err().unwrap_or(ErrorCode::None);
+        let message = result.err().map(|code| StrBytes::from_static_str(words(code)));
+        let answer = DeleteShareGroupOffsetsResponseTopic::default()
+            .with_topic_name(topic.topic_name.clone())
+            .with_topic_id(found.unwrap_or_default());
+        answer.with_error_code(code.code()).with_error_message(message)
+    });
+    response.with_responses(join_all(topics).await)
+}
+
+/// The topic, if the group has done anything with it.
+async fn read_by(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Option<uuid::Uuid> {
+    let states = context.core.share_states(group).await.unwrap_or_default();
+    topic.filter(|id| states.iter().any(|(name, ..)| name.topic == *id))
+}
+
+fn words(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
+        other => other.name(),
+    }
+}

@@ -1,0 +1,337 @@
+//! What the APIs of share groups have in common: acknowledging, releasing, and finding what is kept.
+
+pub mod fetch;
+pub mod k76_share_group_heartbeat;
+pub mod k77_share_group_describe;
+pub mod k78_share_fetch;
+pub mod k79_share_acknowledge;
+pub mod k83_initialize_share_group_state;
+pub mod k84_read_share_group_state;
+pub mod k85_write_share_group_state;
+pub mod k86_delete_share_group_state;
+pub mod k87_read_share_group_state_summary;
+pub mod k90_describe_share_group_offsets;
+pub mod k91_alter_share_group_offsets;
+pub mod k92_delete_share_group_offsets;
+pub mod session;
+pub mod state;
+
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future;
+use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
+use thalweg_coordinator::share::partition::Acknowledgement;
+use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, ShareStateShard, StateKey};
+use thalweg_model::metadata::{ClusterImage, features};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
+use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, TimestampMs};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
+
+use self::session::{Member, TopicIndex};
+use super::{coordinators, groups, topics};
+use crate::cluster::share::{Kept, ShareName};
+use crate::cores::Core;
+use crate::dispatch::Context;
+use crate::partition::Partition;
+
+/// Members choose their ids, which Kafka's limit suffices for: a UUID's text.
+pub const MEMBER_ID_LENGTH_MAX: usize = 36;
+
+/// Much less than a session: a member must not lose its place over it.
+const BEGIN_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Whether share groups are served: `share.version`.
+pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
+    if core.image().feature(features::SHARE_VERSION) > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+}
+
+/// Who asks, if it may be in the group; names that are missing are none.
+pub fn member(context: &Context, group: Option<GroupName>, member: Option<StrBytes>) -> Result<Member, ErrorCode> {
+    let group = group.map(|group| group.0).ok_or(ErrorCode::InvalidRequest)?;
+    context.check_group(Operation::Read, &group)?;
+    let id = member.filter(|id| (1..=MEMBER_ID_LENGTH_MAX).contains(&id.len())).ok_or(ErrorCode::InvalidRequest)?;
+    // What is kept of them must not pin the frame that they came in.
+    let own = |text: &StrBytes| StrBytes::from_string(text.to_string());
+    Ok(Member { group: own(&group), id: own(&id) })
+}
+
+/// The Raft group of a partition.
+pub fn locate(image: &ClusterImage, (topic, index): TopicIndex) -> Result<GroupId, ErrorCode> {
+    let topic = image.topic_by_id(topic).ok_or(ErrorCode::UnknownTopicId)?;
+    topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// The same for a client, which must be allowed to read it.
+pub fn find(context: &Context, (topic, index): TopicIndex) -> Result<GroupId, ErrorCode> {
+    let topic = topics::find(context, Some(Operation::Read), true, &TopicName::default(), topic)?;
+    topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// What a member says of the records of one partition.
+#[derive(Clone, Debug)]
+pub struct Acknowledged {
+    pub partition: TopicIndex,
+    pub batches: Vec<Acknowledgement>,
+    /// Holds may be renewed by it (KIP-1222).
+    pub renews: bool,
+}
+
+/// Carries it out; answered once it is durable, partition by partition. Of partitions that nothing is said of something is
+/// told only beside others, as in Kafka.
+pub async fn acknowledge(
+    context: &Context,
+    member: &Member,
+    mut all: Vec<Acknowledged>,
+) -> Vec<(TopicIndex, ErrorCode)> {
+    if all.iter().all(|it| it.batches.is_empty()) {
+        all.clear();
+    }
+    let answers = all.into_iter().map(|Acknowledged { partition, batches, renews }| {
+        let found = find(context, partition);
+        let key = StateKey { group: member.group.clone(), topic: partition.0, partition: partition.1 };
+        let id = member.id.clone();
+        async move {
+            let group = match found {
+                Ok(group) => group,
+                Err(code) => return (partition, code),
+            };
+            let owner = context.core.owner(group);
+            let asked = context.core.on(owner, move |core| acknowledge_here(core, group, key, id, batches, renews));
+            let result = asked.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
+            (partition, result.err().unwrap_or(ErrorCode::None))
+        }
+    });
+    future::join_all(answers).await
+}
+
+async fn acknowledge_here(
+    core: Rc<Core>,
+    group: GroupId,
+    key: StateKey,
+    member: StrBytes,
+    batches: Vec<Acknowledgement>,
+    renews: bool,
+) -> Result<(), ErrorCode> {
+    if batches.is_empty() {
+        return Ok(());
+    }
+    if !Acknowledgement::are_valid(&batches, renews) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    // Nobody has records of a share-partition that nobody has read since it is led here.
+    core.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let hosted = core.share_partition(group, &key).await?;
+    let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now()));
+    let change = hosted.with(|share| {
+        share.set_limits(limits);
+        share.acknowledge(&member, &batches, renewal)
+    })??;
+    let Some(change) = change else { return Ok(()) };
+    let written = core.keep_share(&hosted, change);
+    // What was released may go to others.
+    hosted.wake();
+    written.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
+}
+
+/// A member's session is over: what it still has may go to others.
+pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicIndex>) {
+    let image = core.image();
+    let found = partitions.into_iter().filter_map(|partition| Some((partition, locate(&image, partition).ok()?)));
+    let released = found.map(|(_, group)| {
+        let member = member.clone();
+        core.on(core.owner(group), move |core| release_here(core, group, member))
+    });
+    future::join_all(released).await;
+}
+
+async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
+    let Some(hosted) = core.shares.get(group, &member.group) else { return };
+    let limits = core.share_settings(&member.group).limits;
+    let released = hosted.with(|share| {
+        share.set_limits(limits);
+        share.release_member(&member.id)
+    });
+    if let Ok(Some(change)) = released {
+        let written = core.keep_share(&hosted, change);
+        hosted.wake();
+        // It is free in any case: a new start gives it out again.
+        let _ = written.await;
+    }
+}
+
+/// Whether there is a share group of this id, and it has members, as this node's coordinator knows.
+pub async fn has_members_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
+    ask_here(core, group, GroupShard::share_group_has_members).await
+}
+
+/// Whether a share group may be made under this id, as this node's coordinator knows.
+pub async fn is_id_free_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
+    ask_here(core, group, GroupShard::is_id_free).await
+}
+
+async fn ask_here(
+    core: &Rc<Core>,
+    group: &StrBytes,
+    ask: fn(&GroupShard, &str) -> Result<bool, ErrorCode>,
+) -> Result<bool, ErrorCode> {
+    let shard = groups::shard_of(core, group).map_err(|_| ErrorCode::GroupIdNotFound)?;
+    let group = group.clone();
+    let asked = core.on(core.owner(shard), move |core: Rc<Core>| async move {
+        let hosted = core.shard::<GroupShard>(shard).await?;
+        ask(&hosted.shard.borrow(), &group)
+    });
+    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
+}
+
+/// What is kept of a group in the partitions of the state topic that this node leads.
+pub async fn states_here(core: &Rc<Core>, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
+    let parts = coordinators::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
+        let group = group.clone();
+        core.on(owner, move |core| states_of(core, shards, group))
+    });
+    let mut all = Vec::new();
+    for part in future::join_all(parts).await {
+        all.extend(part.unwrap_or(Err(ErrorCode::NotCoordinator))?);
+    }
+    Ok(all)
+}
+
+async fn states_of(core: Rc<Core>, shards: Vec<GroupId>, group: StrBytes) -> Result<Vec<Kept>, ErrorCode> {
+    let mut found = Vec::new();
+    for shard in shards {
+        let hosted = core.shard::<ShareStateShard>(shard).await?;
+        let shard = hosted.shard.borrow();
+        shard.check_serving()?;
+        let states = shard.of_group(&group);
+        found.extend(states.map(|(key, state)| (ShareName::of(key), state.kept.clone(), state.leader_epoch)));
+    }
+    Ok(found)
+}
+
+/// Has the share coordinator begin with partitions that are new to a group. What fails, or takes too long for the heartbeat that
+/// waits for it, is left to the first who reads there, and to a later heartbeat.
+pub async fn begin(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>) {
+    if partitions.is_empty() || coordinators::ensure_topic(context, STATE_TOPIC).await.is_err() {
+        return;
+    }
+    let asked = partitions.into_iter().map(|(topic, partition)| async move {
+        let key = StateKey { group: group.clone(), topic, partition };
+        context.core.share_state(&key, Ask::Begin).await.map(|_| (topic, partition))
+    });
+    let begun = within(BEGIN_TIME_MAX, future::join_all(asked)).await;
+    note_begun(context, group, begun.into_iter().flatten().flatten().collect(), false).await;
+}
+
+/// The group learns what is kept of it now. With `create` it is made where it does not exist.
+pub async fn note_begun(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>, create: bool) {
+    if !partitions.is_empty() {
+        let id = group.clone();
+        note(context, group, move |shard, caller, now| shard.share_begun(&id, &partitions, create, caller, now)).await;
+    }
+}
+
+async fn note<F>(context: &Context, group: &StrBytes, change: F)
+where
+    F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
+{
+    let code = match groups::tell(context, group, change).await {
+        Ok(GroupResponse::ShareKept(0)) => return,
+        Ok(GroupResponse::ShareKept(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
+        Ok(_) => unreachable!("a change of what is kept is answered as one"),
+        Err(code) => code,
+    };
+    tracing::debug!(group = &**group, %code, "a share group was not told what is kept of it");
+}
+
+/// Forgets what a group has done, wherever it is kept: all of it, or with one topic.
+pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
+    context.core.forget_share_states(group, topic).await?;
+    context.core.reload_share_group(group, topic).await;
+    if let Some(topic) = topic {
+        let id = group.clone();
+        note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await;
+    }
+    Ok(())
+}
+
+/// The same in the partitions that this node leads.
+pub async fn forget_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
+    let parts = coordinators::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
+        let group = group.clone();
+        core.on(owner, move |core| forget_in(core, shards, group, topic))
+    });
+    for part in future::join_all(parts).await {
+        part.unwrap_or(Err(ErrorCode::NotCoordinator))?;
+    }
+    Ok(())
+}
+
+async fn forget_in(
+    core: Rc<Core>,
+    shards: Vec<GroupId>,
+    group: StrBytes,
+    topic: Option<uuid::Uuid>,
+) -> Result<(), ErrorCode> {
+    for shard in shards {
+        let group = group.clone();
+        let asked = Rc::clone(&core).ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
+            shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now)
+        });
+        match asked.await? {
+            Response::Written(result) => result?,
+            Response::Read(_) => return Err(ErrorCode::UnknownServerError),
+        }
+    }
+    Ok(())
+}
+
+/// What this node's cores have in memory of a group is not so any more.
+pub fn reload_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) {
+    for owner in core.cores() {
+        let group = group.clone();
+        core.tell(owner, move |core| core.reload_shares(&group, topic));
+    }
+}
+
+/// Where partitions end; those whose leader does not say so are missing.
+pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i64> {
+    let image = core.image();
+    let mut by_node = BTreeMap::<NodeId, Vec<TopicIndex>>::new();
+    for (topic, index) in of {
+        let found = image.topic_by_id(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
+        if let Some(node) = found.and_then(|info| core.leader_of(info).node) {
+            by_node.entry(node).or_default().push((topic, index));
+        }
+    }
+    let asked = by_node.into_iter().map(|(node, of)| async move {
+        let ends = if node == core.shared.config.node_id {
+            ends_here(core, &of).await
+        } else {
+            core.ask_for_ends(node, of.clone()).await.unwrap_or_default()
+        };
+        of.into_iter().zip(ends).filter(|(_, end)| *end >= 0).collect::<Vec<_>>()
+    });
+    future::join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// -1 where this node does not lead.
+pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
+    let image = core.image();
+    let ends = of.iter().map(|partition| {
+        let found = locate(&image, *partition);
+        async move {
+            let Ok(group) = found else { return -1 };
+            let end = core.on(core.owner(group), move |core: Rc<Core>| async move {
+                let end = |partition: &mut Partition| partition.serves().then(|| partition.high_watermark().0);
+                core.with_partition(group, end).flatten()
+            });
+            end.await.ok().flatten().unwrap_or(-1)
+        }
+    });
+    future::join_all(ends).await
+}

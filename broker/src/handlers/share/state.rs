@@ -1,0 +1,131 @@
+//! What the APIs of the share coordinator have in common, which only brokers call. They are answered by whoever leads the
+//! partition of `__share_group_state`.
+
+use thalweg_coordinator::share::partition::{KeptState, StateBatch};
+use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{PartitionIndex, StrBytes};
+
+use super::session::TopicIndex;
+use crate::dispatch::Context;
+use crate::handlers::share;
+
+/// Where a group has not begun.
+const UNKNOWN: i64 = -1;
+
+/// Available, acknowledged, archiving, archived.
+const KEPT_STATES: [i8; 4] = [0, 2, 3, 4];
+
+/// Has a share-partition's state read or changed; what was read of it.
+pub async fn ask(
+    context: &Context,
+    group: &StrBytes,
+    of: TopicIndex,
+    ask: Ask,
+) -> Result<Option<KeptState>, ErrorCode> {
+    context.check_cluster(Operation::ClusterAction)?;
+    let key = key(group, of)?;
+    if !is_sound(&ask) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let is_there = check(context, of);
+    if let (Err(code), Ask::Initialize { .. } | Ask::Delete) = (is_there, &ask) {
+        return Err(code);
+    }
+    // Kafka looks at what it keeps first, and then whether there still is such a partition.
+    let kept = context.core.share_state_here(&key, Ask::Read { leader_epoch: -1 }).await?;
+    if kept.is_none() && !matches!(ask, Ask::Initialize { .. } | Ask::Delete) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    is_there?;
+    context.core.share_state_here(&key, ask).await
+}
+
+/// Whether what is to be kept can be: offsets that there may be, one batch behind the other, in states that are kept.
+fn is_sound(ask: &Ask) -> bool {
+    match ask {
+        Ask::Initialize { start_offset, .. } => *start_offset >= UNKNOWN,
+        // Only coordinators may leave out an epoch.
+        Ask::Write { state_epoch: ..0, .. } | Ask::Write { leader_epoch: ..0, .. } => false,
+        Ask::Write { change, .. } => {
+            let mut next = 0;
+            let follows = |batch: &StateBatch| {
+                let sound = batch.first >= next && (batch.first..i64::MAX).contains(&batch.last);
+                next = batch.last.saturating_add(1);
+                sound && batch.delivery_count >= 0 && KEPT_STATES.contains(&batch.state)
+            };
+            change.start_offset >= UNKNOWN && change.batches.iter().all(follows)
+        }
+        Ask::BeginAt { start_offset, .. } => *start_offset >= 0,
+        Ask::Read { .. } | Ask::Begin | Ask::Delete => true,
+    }
+}
+
+/// What is kept of a share-partition, and the epoch of the leader that said so.
+pub async fn summary(
+    context: &Context,
+    group: &StrBytes,
+    of: TopicIndex,
+) -> Result<Option<(KeptState, i32)>, ErrorCode> {
+    context.check_cluster(Operation::ClusterAction)?;
+    let key = key(group, of)?;
+    check(context, of)?;
+    let states = share::states_here(&context.core, &key.group).await?;
+    let found = states.into_iter().find(|(name, ..)| (name.topic, name.partition) == of);
+    Ok(found.map(|(_, kept, leader_epoch)| (kept, leader_epoch)))
+}
+
+fn key(group: &StrBytes, (topic, partition): TopicIndex) -> Result<StateKey, ErrorCode> {
+    if group.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
+    if partition < 0 {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    // What is kept must not pin the frame that it came in.
+    Ok(StateKey { group: StrBytes::from_string(group.to_string()), topic, partition })
+}
+
+fn check(context: &Context, (topic, partition): TopicIndex) -> Result<(), ErrorCode> {
+    let image = context.core.image();
+    let found = image.topic_by_id(topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
+    found.map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// An error's code and its words; 0 and none where there is none.
+pub fn told(code: Option<ErrorCode>) -> (i16, Option<StrBytes>) {
+    let message = code.map(|code| StrBytes::from_static_str(code.name()));
+    (code.unwrap_or(ErrorCode::None).code(), message)
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_coordinator::share::partition::StateChange;
+
+    use super::*;
+
+    #[test]
+    fn what_cannot_be_kept_is_refused() {
+        let batch = |first, last| StateBatch { first, last, state: 2, delivery_count: 1 };
+        let write = |start_offset, batches: &[StateBatch]| {
+            let change = StateChange { start_offset, delivery_complete_count: 0, batches: batches.to_vec() };
+            is_sound(&Ask::Write { state_epoch: 0, leader_epoch: 0, change })
+        };
+        assert!(write(-1, &[batch(0, 0), batch(1, 4), batch(9, i64::MAX - 1)]));
+        assert!(!write(-2, &[]));
+        for batches in [
+            &[batch(0, i64::MAX)][..],
+            &[batch(-1, 0)],
+            &[batch(3, 2)],
+            &[batch(0, 4), batch(4, 5)],
+            &[batch(5, 6), batch(0, 1)],
+            &[StateBatch { state: 1, ..batch(0, 0) }],
+            &[StateBatch { delivery_count: -1, ..batch(0, 0) }],
+        ] {
+            assert!(!write(0, batches), "{batches:?}");
+        }
+        let begin = |start_offset| is_sound(&Ask::Initialize { state_epoch: None, start_offset, leader_epoch: 0 });
+        assert!(begin(-1) && begin(i64::MAX) && !begin(i64::MIN));
+    }
+}

@@ -1,0 +1,109 @@
+//! StreamsGroupHeartbeat: v0 (KIP-1071), v1 (asks for a description of the topology, KIP-1331; tells of missing client tags, KIP-1357)
+//!
+//! Behaviour: see `coordinator/group/streams/heartbeat.rs`. Internal topics that the application lacks are made before its
+//! member is answered, and where that fails the answer says why. UNSUPPORTED_VERSION while `streams.version` is 0.
+
+use std::collections::BTreeSet;
+
+use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
+use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+
+use crate::dispatch::Context;
+use crate::handlers::topics::creation::Refused;
+use crate::handlers::{groups, streams, topics};
+
+pub async fn handle(context: Context, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
+    let failed = |code: ErrorCode| StreamsGroupHeartbeatResponse::default().with_error_code(code.code());
+    if let Err(code) = streams::check_enabled(&context.core) {
+        return failed(code);
+    }
+    let group = request.group_id.0.clone();
+    if let Err(code) = context.check_group(Operation::Read, &group) {
+        return failed(code);
+    }
+    if let Some(Err(refused)) = request.topology.as_ref().map(check_names) {
+        return failed(refused.code).with_error_message(Some(StrBytes::from_string(refused.message)));
+    }
+    let topics = request.topology.iter().flat_map(names);
+    if let Err(code) = groups::check_seen(&context, topics) {
+        return failed(code);
+    }
+    let asked =
+        groups::tell(&context, &group, move |shard, caller, now| shard.streams_heartbeat(&request, caller, now));
+    match asked.await {
+        Ok(Response::StreamsHeartbeat(beat)) => with_topics(&context, *beat).await,
+        Ok(_) => unreachable!("a streams member's heartbeat is answered as one"),
+        Err(code) => failed(code),
+    }
+}
+
+/// All topics that an application names.
+fn names(topology: &Topology) -> impl Iterator<Item = &str> {
+    topology.subtopologies.iter().flat_map(|part| {
+        let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+        let named = part.source_topics.iter().chain(&part.repartition_sink_topics);
+        named.chain(internal.map(|topic| &topic.name)).map(|name| name.0.as_str())
+    })
+}
+
+/// Names that cannot be those of an application's topics.
+fn check_names(topology: &Topology) -> Result<(), Refused> {
+    let mut seen = BTreeSet::new();
+    let names: Vec<&str> = names(topology).filter(|name| seen.insert(*name)).collect();
+    let refused = |message| Err(Refused::new(ErrorCode::StreamsInvalidTopology, message));
+    let prohibited: Vec<&str> = names.iter().copied().filter(|name| crate::handlers::internal(name)).collect();
+    if !prohibited.is_empty() {
+        let names = prohibited.join(",");
+        return refused(format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited."));
+    }
+    let invalid: Vec<&str> = names.into_iter().filter(|name| topics::check_name(name).is_err()).collect();
+    if invalid.is_empty() {
+        return Ok(());
+    }
+    refused(format!("Topic names {} are not valid topic names.", invalid.join(",")))
+}
+
+/// Failures that are told at most; the others are counted.
+const FAILURES_TOLD_MAX: usize = 3;
+
+/// The answer once the missing topics are made. The next heartbeat finds them.
+async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartbeatResponse {
+    let StreamsBeat { mut response, missing } = beat;
+    let denied = may_not_create(context, &missing);
+    if !denied.is_empty() {
+        tell_missing(&mut response, &format!("Unauthorized to CREATE on topics {}.", denied.join(", ")));
+        return response;
+    }
+    let failures = streams::create_topics(&context.core, missing).await;
+    if failures.is_empty() {
+        return response;
+    }
+    let told = failures.iter().take(FAILURES_TOLD_MAX).map(|(name, why)| format!("{name} ({why})"));
+    let mut told = told.collect::<Vec<_>>().join(", ");
+    if let Some(more) = failures.len().checked_sub(FAILURES_TOLD_MAX).filter(|more| *more > 0) {
+        told += &format!(" and {more} more");
+    }
+    tell_missing(&mut response, &format!("Creation failed: {told}."));
+    response
+}
+
+/// If there are any, none of the topics is made.
+fn may_not_create(context: &Context, missing: &[MissingTopic]) -> Vec<String> {
+    if missing.is_empty() || context.is_allowed_to_cluster(Operation::Create) {
+        return Vec::new();
+    }
+    let denied = missing.iter().filter(|topic| context.check_topic(Operation::Create, &topic.name).is_err());
+    denied.map(|topic| topic.name.to_string()).collect()
+}
+
+/// Says more of why internal topics are missing.
+fn tell_missing(response: &mut StreamsGroupHeartbeatResponse, why: &str) {
+    let code = StatusCode::MissingInternalTopics as i8;
+    for status in response.status.iter_mut().flatten().filter(|status| status.status_code == code) {
+        status.status_detail = StrBytes::from_string(format!("{}; {why}", status.status_detail));
+    }
+}

@@ -1,0 +1,58 @@
+//! StreamsGroupDescribe: v0 (KIP-1071), v1 (the assignor, KIP-1357, and what the application is made of, KIP-1331)
+
+use std::rc::Rc;
+
+use futures::future;
+use thalweg_coordinator::group::GroupShard;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::streams_group_describe_response::DescribedGroup;
+use thalweg_protocol::messages::{GroupId, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+
+use crate::cores::Core;
+use crate::dispatch::Context;
+use crate::handlers::{groups, streams};
+
+pub async fn handle(context: Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
+    let described = |id| describe(&context, id, request.include_topology_description);
+    let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(described);
+    let mut described = future::join_all(described).await;
+    for group in described.iter_mut().filter(|group| group.error_code == 0) {
+        let asked = request.include_authorized_operations;
+        group.authorized_operations = groups::operations(&context, asked, &group.group_id);
+        let parts = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+        let topics = parts.flat_map(|part| {
+            let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+            let named = part.source_topics.iter().chain(&part.repartition_sink_topics);
+            named.chain(internal.map(|topic| &topic.name)).map(|name| name.as_str())
+        });
+        if let Err(code) = groups::check_seen(&context, topics) {
+            let message = "The described group uses topics that the client is not authorized to describe.";
+            let hidden = DescribedGroup::default().with_group_id(group.group_id.clone()).with_topology(None);
+            *group = hidden.with_error_code(code.code()).with_error_message(Some(StrBytes::from_static_str(message)));
+        }
+    }
+    StreamsGroupDescribeResponse::default().with_groups(described)
+}
+
+async fn describe(context: &Context, id: GroupId, with_description: bool) -> DescribedGroup {
+    let failed = |code: ErrorCode| DescribedGroup::default().with_group_id(id.clone()).with_error_code(code.code());
+    let checked = streams::check_enabled(&context.core).and_then(|()| context.check_group(Operation::Describe, &id));
+    if let Err(code) = checked {
+        return failed(code);
+    }
+    // Without the topic there never was a group.
+    let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
+    let wanted = id.clone();
+    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+        let hosted = core.shard::<GroupShard>(shard).await?;
+        let described = hosted.shard.borrow().describe_streams(&wanted, with_description);
+        Ok::<_, ErrorCode>(described)
+    });
+    match asked.await {
+        Ok(Ok(described)) => described,
+        Ok(Err(code)) => failed(code),
+        Err(_) => failed(ErrorCode::NotCoordinator),
+    }
+}

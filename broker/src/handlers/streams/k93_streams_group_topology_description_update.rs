@@ -1,0 +1,33 @@
+//! StreamsGroupTopologyDescriptionUpdate: v0 (KIP-1331)
+//!
+//! Behaviour: see `coordinator/group/streams/description.rs`. UNSUPPORTED_VERSION while `streams.version` is 0.
+
+use thalweg_coordinator::group::Response;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{
+    StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+};
+
+use crate::dispatch::Context;
+use crate::handlers::{groups, streams};
+
+pub async fn handle(
+    context: Context,
+    request: StreamsGroupTopologyDescriptionUpdateRequest,
+) -> StreamsGroupTopologyDescriptionUpdateResponse {
+    let failed =
+        |code: ErrorCode| StreamsGroupTopologyDescriptionUpdateResponse::default().with_error_code(code.code());
+    if let Err(code) = streams::check_enabled(&context.core) {
+        return failed(code);
+    }
+    let group = request.group_id.0.clone();
+    let told = groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
+        shard.streams_description(request, caller, now)
+    });
+    match told.await {
+        Ok(Response::StreamsDescription(response)) => response,
+        Ok(_) => unreachable!("a description is answered as one"),
+        Err(code) => failed(code),
+    }
+}

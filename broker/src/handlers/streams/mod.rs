@@ -1,0 +1,67 @@
+//! What the APIs of streams groups have in common: whether they are served, and making an application's internal topics.
+
+pub mod k88_streams_group_heartbeat;
+pub mod k89_streams_group_describe;
+pub mod k93_streams_group_topology_description_update;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use thalweg_coordinator::group::MissingTopic;
+use thalweg_model::config::alter;
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::features;
+use thalweg_protocol::error::ErrorCode;
+
+use super::topics::creation;
+use super::topics::creation::{NewTopic, Refused};
+use crate::cluster::balance::Placer;
+use crate::cores::Core;
+
+/// Whether streams groups are served: `streams.version`.
+pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
+    if core.image().feature(features::STREAMS_VERSION) > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+}
+
+/// Makes topics; what failed, by name and with the reason. One that somebody else made meanwhile is there.
+pub async fn create_topics(core: &Rc<Core>, missing: Vec<MissingTopic>) -> Vec<(String, String)> {
+    let (mut new, mut failures) = (Vec::new(), Vec::new());
+    let mut room = PARTITIONS_PER_REQUEST_MAX;
+    let mut placer = Placer::new(core, &core.image());
+    for topic in missing {
+        match prepare(core, &topic, &mut room, &mut placer) {
+            Ok(topic) => new.push(topic),
+            Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
+            Err(refused) => failures.push((topic.name.to_string(), refused.message)),
+        }
+    }
+    let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
+    for (name, result) in names.into_iter().zip(creation::create(core, new).await) {
+        match result {
+            Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}
+            Err(refused) => failures.push((name, refused.message)),
+        }
+    }
+    for (name, why) in &failures {
+        tracing::warn!(topic = name, why, "a topic of a Streams application cannot be made");
+    }
+    failures
+}
+
+fn prepare(core: &Core, topic: &MissingTopic, room: &mut usize, placer: &mut Placer) -> Result<NewTopic, Refused> {
+    let image = core.image();
+    creation::check_free(&image, &topic.name)?;
+    let partitions = usize::try_from(topic.partitions).unwrap_or(0);
+    *room = room.checked_sub(partitions).ok_or_else(|| {
+        let message = format!("More than {PARTITIONS_PER_REQUEST_MAX} partitions would be made at once.");
+        Refused::new(ErrorCode::PolicyViolation, message)
+    })?;
+    let factor = match topic.replication_factor {
+        0 | -1 => usize::from(core.shared.config.default_replication_factor),
+        factor => usize::try_from(factor).unwrap_or(0),
+    };
+    let assignments = creation::assign(placer, None, partitions, factor)?;
+    let entries = topic.configs.iter().map(|(key, value)| (key.to_string(), Some(value.to_string())));
+    let configs: BTreeMap<String, String> = alter::new_topic(&entries.collect::<Vec<_>>(), &core.config().layers)?;
+    Ok(NewTopic { name: topic.name.to_string(), internal: false, assignments, configs })
+}

@@ -1,0 +1,231 @@
+//! Making topics: what CreateTopics, CreatePartitions, auto-creation and the coordinators share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::{ClusterImage, Command, Rejection, Topic};
+use thalweg_protocol::error::ErrorCode;
+use uuid::Uuid;
+
+use crate::cluster::balance::Placer;
+use crate::controller::{ControllerError, LOG_TOPIC};
+use crate::cores::Core;
+use crate::handlers::topics;
+
+/// A topic that may be created.
+#[derive(Clone, Debug)]
+pub struct NewTopic {
+    pub name: String,
+    pub internal: bool,
+    pub assignments: Vec<Vec<i32>>,
+    pub configs: BTreeMap<String, String>,
+}
+
+/// Why not, in Kafka's code and words.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refused {
+    pub code: ErrorCode,
+    pub message: String,
+}
+
+impl Refused {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+}
+
+impl From<ErrorCode> for Refused {
+    /// In Kafka's words, where it has some for clients that may not do what they ask for.
+    fn from(code: ErrorCode) -> Self {
+        let message = match code {
+            ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
+            ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
+            ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
+            ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
+            ErrorCode::DelegationTokenAuthorizationFailed => "Delegation Token authorization failed.",
+            other => other.name(),
+        };
+        Self::new(code, message)
+    }
+}
+
+impl From<ControllerError> for Refused {
+    fn from(error: ControllerError) -> Self {
+        let code = match &error {
+            ControllerError::Rejected(Rejection::HasReplicas(_)) => ErrorCode::InvalidRequest,
+            ControllerError::Rejected(Rejection::NotRegistered(_)) => ErrorCode::BrokerIdNotRegistered,
+            ControllerError::Rejected(Rejection::TooFewNodes { .. }) => ErrorCode::InvalidReplicationFactor,
+            ControllerError::Rejected(Rejection::TopicExists(_)) => ErrorCode::TopicAlreadyExists,
+            ControllerError::Rejected(Rejection::UnknownTopic) => ErrorCode::UnknownTopicOrPartition,
+            ControllerError::Rejected(Rejection::PartitionsChanged(_)) => ErrorCode::InvalidPartitions,
+            ControllerError::Rejected(Rejection::NoReassignment) => ErrorCode::NoReassignmentInProgress,
+            ControllerError::Rejected(Rejection::UnknownBroker(_)) => ErrorCode::InvalidReplicaAssignment,
+            ControllerError::NotController => ErrorCode::NotController,
+            ControllerError::Unheard => ErrorCode::RequestTimedOut,
+            ControllerError::TimedOut(_) => ErrorCode::RequestTimedOut,
+            ControllerError::Unwritable(_) => ErrorCode::KafkaStorageError,
+            ControllerError::Stopping(_) => ErrorCode::BrokerNotAvailable,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+/// A name that is legal, free and not confusable with another.
+pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
+    topics::check_name(name)
+        .map_err(|why| Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}")))?;
+    // Its directory stands beside those of the topics.
+    if name == LOG_TOPIC {
+        let message = format!("Creation of internal topic {name} is prohibited.");
+        return Err(Refused::new(ErrorCode::InvalidRequest, message));
+    }
+    if image.topic(name).is_some() {
+        return Err(Refused::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
+    }
+    if let Some(other) = topics::colliding(image, name) {
+        let message = format!("Topic '{name}' collides with existing topic: {other}");
+        return Err(Refused::new(ErrorCode::InvalidTopicException, message));
+    }
+    Ok(())
+}
+
+/// Replicas for `count` more partitions of a topic, which may be new: `factor` brokers each.
+pub fn assign(
+    placer: &mut Placer,
+    topic: Option<&Topic>,
+    count: usize,
+    factor: usize,
+) -> Result<Vec<Vec<i32>>, Refused> {
+    if factor == 0 || factor > placer.nodes() {
+        let message = format!(
+            "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} cannot be \
+             reached because only {} broker(s) are registered.",
+            placer.nodes()
+        );
+        return Err(Refused::new(ErrorCode::InvalidReplicationFactor, message));
+    }
+    Ok(placer.place(topic, count, factor))
+}
+
+/// A client's own assignment: every partition once, the same number of replicas each, known brokers, none twice.
+pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Result<(), Refused> {
+    let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
+    let factor = assignments.first().map_or(0, Vec::len);
+    for (partition, replicas) in assignments.iter().enumerate() {
+        let distinct: BTreeSet<_> = replicas.iter().collect();
+        if replicas.is_empty() {
+            return refused(format!("The manual partition assignment for partition {partition} has no replicas."));
+        }
+        if distinct.len() != replicas.len() {
+            return refused(format!("The manual partition assignment includes a broker more than once: {replicas:?}"));
+        }
+        if replicas.len() != factor {
+            return refused(format!(
+                "Partition {partition} has {} replicas where others have {factor}.",
+                replicas.len()
+            ));
+        }
+        if let Some(unknown) = replicas.iter().find(|node| !image.brokers.contains_key(*node)) {
+            return refused(format!(
+                "The manual partition assignment includes broker {unknown}, but no such broker is registered."
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Creates topics together; the results are in the topics' order.
+pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused>> {
+    let ids: Vec<Uuid> = new.iter().map(|_| Uuid::new_v4()).collect();
+    let commands = new.into_iter().zip(&ids).map(|(topic, id)| Command::CreateTopic {
+        name: topic.name,
+        id: *id,
+        internal: topic.internal,
+        assignments: topic.assignments,
+        configs: topic.configs,
+    });
+    match core.change_all(commands.collect()).await {
+        Ok(outcomes) => {
+            // Clients ask for the new topics' leaders next.
+            core.await_known_leaders(|topic| ids.contains(&topic.id)).await;
+            let outcomes = outcomes.into_iter().zip(&ids);
+            outcomes
+                .map(|(outcome, id)| outcome.map(|_| *id).map_err(|why| ControllerError::from(why).into()))
+                .collect()
+        }
+        Err(error) => ids.iter().map(|_| Err(error.clone().into())).collect(),
+    }
+}
+
+/// A topic as the broker makes it of its own accord: its coordinators' with the settings that the broker's own keys give
+/// them.
+pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
+    let config = &core.shared.config;
+    let brokers = placer.nodes();
+    let (partitions, factor, configs) = match name {
+        thalweg_coordinator::group::OFFSETS_TOPIC => {
+            let factor = config.offsets_topic_replication_factor.among(brokers);
+            (config.offsets_topic_num_partitions, factor, config.offsets_topic_configs())
+        }
+        thalweg_coordinator::transaction::STATE_TOPIC => {
+            let settings = &config.transactions;
+            (settings.topic_num_partitions, settings.topic_replication_factor.among(brokers), settings.topic_configs())
+        }
+        thalweg_coordinator::share::STATE_TOPIC => {
+            let settings = &config.share;
+            (settings.topic_num_partitions, settings.topic_replication_factor.among(brokers), settings.topic_configs())
+        }
+        _ => (config.num_partitions, usize::from(config.default_replication_factor), BTreeMap::new()),
+    };
+    let assignments = assign(placer, None, partitions, factor)?;
+    Ok(NewTopic { internal: crate::handlers::internal(name), name: name.to_owned(), assignments, configs })
+}
+
+/// Creates a topic that share groups may have as a dead-letter queue.
+pub async fn create_dead_letter_queue(core: &Rc<Core>, name: &str) -> Result<(), Refused> {
+    let image = core.image();
+    check_free(&image, name)?;
+    let mut topic = by_default(core, &mut Placer::new(core, &image), name)?;
+    let settings = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
+    topic.configs.extend(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    create(core, vec![topic]).await.pop().map_or(Ok(()), |created| created.map(drop))
+}
+
+/// Creates topics that a Metadata request named and that do not exist; what failed, by name.
+pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+    let mut failed = BTreeMap::new();
+    let mut new = Vec::new();
+    let image = core.image();
+    let mut placer = Placer::new(core, &image);
+    let mut room = PARTITIONS_PER_REQUEST_MAX;
+    for name in names.into_iter().collect::<BTreeSet<_>>() {
+        match check_free(&image, &name).and_then(|()| by_default(core, &mut placer, &name)) {
+            Ok(topic) if topic.assignments.len() <= room => {
+                room -= topic.assignments.len();
+                new.push(topic);
+            }
+            // Clients ask again for what is not there yet.
+            Ok(_) => drop(failed.insert(name, ErrorCode::UnknownTopicOrPartition)),
+            // Somebody else was faster.
+            Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
+            Err(refused) => {
+                failed.insert(name, refused.code);
+            }
+        }
+    }
+    if new.is_empty() {
+        return failed;
+    }
+    let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
+    for (name, result) in names.into_iter().zip(create(core, new).await) {
+        match result {
+            // Likewise.
+            Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}
+            Err(refused) => {
+                failed.insert(name, refused.code);
+            }
+        }
+    }
+    failed
+}

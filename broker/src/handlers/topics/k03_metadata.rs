@@ -1,0 +1,200 @@
+//! Metadata: v0-13
+//!
+//! Behaviour: answered from the connection core's image, whoever owns the partitions. Brokers that are down are left out, as Kafka
+//! leaves out fenced ones; what is on them is offline. Where the client and `auto.create.topics.enable` both allow it, an unknown
+//! topic is created before the answer, which says that it is unknown, as Kafka's does: clients ask again, and programs that look whether a topic
+//! is gone are told so. Topics that the client may not describe are left out where it asks
+//! for all, and refused by name without a word of whether they are there.
+//!
+//! Version notes:
+//! - v0 takes an empty list for "all topics", later ones null
+//! - v4 lets the client forbid creation
+//! - v5 offline replicas
+//! - v8-10 carry authorized operations; v11 moved the cluster's to DescribeCluster
+//! - v10 has topic ids, v12 asks by id (KIP-516)
+//! - v13 has a top-level error code
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
+use thalweg_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
+use uuid::Uuid;
+
+use super::creation;
+use crate::cluster::Seen;
+use crate::dispatch::Context;
+use crate::handlers::topics;
+use crate::security::acl::OPERATIONS_NOT_ASKED;
+
+pub async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
+    let wanted = match &request.topics {
+        Some(wanted) if !(wanted.is_empty() && context.version == 0) => Some(wanted),
+        _ => None,
+    };
+    let topics = match wanted {
+        None => {
+            let image = context.core.image();
+            let seen = image.topics.values().filter(|topic| may_see(&context, &topic.name));
+            seen.map(|topic| describe(&context, &image, topic)).collect()
+        }
+        Some(wanted) => {
+            let may_create = request.allow_auto_topic_creation || context.version < 4;
+            find_all(&context, wanted, may_create).await
+        }
+    };
+    let mut response = cluster(&context);
+    response.topics = topics;
+    if request.include_topic_authorized_operations {
+        let denied = ErrorCode::TopicAuthorizationFailed.code();
+        for topic in response.topics.iter_mut().filter(|topic| topic.error_code != denied) {
+            let Some(name) = &topic.name else { continue };
+            topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
+        }
+    }
+    response.cluster_authorized_operations =
+        cluster_operations(&context, request.include_cluster_authorized_operations);
+    response
+}
+
+/// What the client may do with the cluster; not said unless asked for, and nothing to those who may not look at it.
+pub(crate) fn cluster_operations(context: &Context, asked: bool) -> i32 {
+    if !asked {
+        return OPERATIONS_NOT_ASKED;
+    }
+    if !context.is_allowed_to_cluster(Operation::Describe) {
+        return 0;
+    }
+    context.authorized_operations(ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+}
+
+fn may_see(context: &Context, topic: &str) -> bool {
+    context.is_allowed(Operation::Describe, ResourceType::Topic, topic)
+}
+
+fn cluster(context: &Context) -> MetadataResponse {
+    let brokers = topics::endpoints(context).map(|topics::BrokerAddress { node, host, port, rack, .. }| {
+        MetadataResponseBroker::default().with_node_id(BrokerId(node)).with_host(host).with_port(port).with_rack(rack)
+    });
+    MetadataResponse::default()
+        .with_brokers(brokers.collect())
+        .with_cluster_id(Some(StrBytes::from_string(context.core.shared.cluster_id().to_owned())))
+        .with_controller_id(BrokerId(context.core.shared.config.node_id.0))
+        .with_cluster_authorized_operations(OPERATIONS_NOT_ASKED)
+}
+
+async fn find_all(context: &Context, wanted: &[MetadataRequestTopic], may_create: bool) -> Vec<MetadataResponseTopic> {
+    let image = context.core.image();
+    let named = wanted.iter().filter_map(asked_name).map(|name| name.0.as_str());
+    let missing = named.filter(|name| image.topic(name).is_none() && may_see(context, name));
+    let missing: Vec<String> = missing.map(ToOwned::to_owned).collect();
+    let failed = if may_create && context.core.shared.config.auto_create_topics_enable && !missing.is_empty() {
+        create(context, missing).await
+    } else {
+        Default::default()
+    };
+    let mut answered = HashSet::new();
+    let once = wanted.iter().filter(|topic| answered.insert((&topic.name, topic.topic_id)));
+    once.map(|topic| find(context, &image, topic, &failed)).collect()
+}
+
+/// Why topics could not be made, by name.
+type Failures = BTreeMap<String, ErrorCode>;
+
+/// Creates those that the client may, now: what is beyond its quota is not there yet, so that it asks again.
+async fn create(context: &Context, names: Vec<String>) -> Failures {
+    let may_create_all = context.is_allowed_to_cluster(Operation::Create);
+    let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
+    let names: BTreeSet<String> = names.into_iter().collect();
+    let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(may_create);
+    let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
+    let is_new = |name: &str| creation::check_free(&image, name).is_ok();
+    allowed.retain(|name| !is_new(name) || context.change_partitions(partitions, 0).is_ok());
+    let mut failed = creation::auto_create(&context.core, allowed).await;
+    failed.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
+    failed
+}
+
+/// The name that is asked for, if a topic is asked for by name: with an id, clients leave the name null or empty.
+fn asked_name(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
+    wanted.name.as_ref().filter(|_| wanted.topic_id.is_nil())
+}
+
+fn find(
+    context: &Context,
+    image: &ClusterImage,
+    wanted: &MetadataRequestTopic,
+    failed: &Failures,
+) -> MetadataResponseTopic {
+    let Some(name) = asked_name(wanted) else {
+        return match image.topic_by_id(wanted.topic_id) {
+            // An id is no secret, a name may be.
+            Some(topic) if context.check_topic(Operation::Describe, &topic.name).is_err() => {
+                unknown(None, wanted.topic_id, ErrorCode::TopicAuthorizationFailed)
+            }
+            Some(topic) => describe(context, image, topic),
+            None => unknown(None, wanted.topic_id, ErrorCode::UnknownTopicId),
+        };
+    };
+    if let Err(code) = context.check_topic(Operation::Describe, name) {
+        return unknown(Some(name.clone()), Uuid::nil(), code);
+    }
+    match image.topic(name.0.as_str()) {
+        Some(topic) => describe(context, image, topic),
+        None => {
+            let code = failed.get(name.0.as_str()).copied().unwrap_or_else(|| match topics::check_name(&name.0) {
+                Err(_) => ErrorCode::InvalidTopicException,
+                Ok(()) => ErrorCode::UnknownTopicOrPartition,
+            });
+            unknown(Some(name.clone()), Uuid::nil(), code)
+        }
+    }
+}
+
+fn unknown(name: Option<TopicName>, id: Uuid, code: ErrorCode) -> MetadataResponseTopic {
+    MetadataResponseTopic::default()
+        .with_error_code(code.code())
+        .with_name(name)
+        .with_topic_id(id)
+        .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
+}
+
+fn describe(context: &Context, image: &ClusterImage, topic: &Arc<Topic>) -> MetadataResponseTopic {
+    let core = &context.core;
+    let partitions = topic.partitions.iter().enumerate();
+    let partitions = partitions.map(|(index, info)| {
+        let seen = core.seen(image, info);
+        let leader = topics::leader_for(context, image, &seen, context.version >= 6);
+        describe_partition(index, info, seen, leader)
+    });
+    MetadataResponseTopic::default()
+        .with_name(Some(topics::wire(&topic.name)))
+        .with_topic_id(topic.id)
+        .with_is_internal(topic.internal)
+        .with_partitions(partitions.collect())
+        .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
+}
+
+fn describe_partition(
+    index: usize,
+    info: &PartitionInfo,
+    seen: Seen,
+    leader_id: Result<BrokerId, ErrorCode>,
+) -> MetadataResponsePartition {
+    let Seen { leader, in_sync, offline } = seen;
+    MetadataResponsePartition::default()
+        .with_error_code(leader_id.err().unwrap_or(ErrorCode::None).code())
+        .with_partition_index(i32::try_from(index).unwrap_or(i32::MAX))
+        .with_leader_id(leader_id.unwrap_or(BrokerId(-1)))
+        .with_leader_epoch(leader.epoch.0)
+        .with_replica_nodes(topics::broker_ids(&info.replicas))
+        .with_isr_nodes(topics::broker_ids(&in_sync))
+        .with_offline_replicas(topics::broker_ids(&offline))
+}

@@ -1,0 +1,165 @@
+//! What several handlers need to know of topics and brokers.
+
+pub mod creation;
+pub mod k03_metadata;
+pub mod k19_create_topics;
+pub mod k20_delete_topics;
+pub mod k21_delete_records;
+pub mod k37_create_partitions;
+pub mod k75_describe_topic_partitions;
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
+use thalweg_model::metadata::{ClusterImage, Leader, Topic};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::{BrokerId, TopicName};
+use thalweg_protocol::{LeaderEpoch, PartitionIndex, StrBytes};
+use uuid::Uuid;
+
+use crate::cluster::Seen;
+use crate::dispatch::Context;
+
+/// A topic by name, or by id where the API's version names it so; `needed` is what the client must be allowed to do with it. Who
+/// may not hears nothing of whether there is a topic of that name.
+pub fn find(
+    context: &Context,
+    needed: Option<Operation>,
+    by_id: bool,
+    name: &TopicName,
+    id: Uuid,
+) -> Result<Arc<Topic>, ErrorCode> {
+    find_in(&context.core.image.borrow(), context, needed, by_id, name, id).cloned()
+}
+
+/// The same without counting a reference, which is a write to memory that all cores share.
+pub fn find_in<'a>(
+    image: &'a ClusterImage,
+    context: &Context,
+    needed: Option<Operation>,
+    by_id: bool,
+    name: &TopicName,
+    id: Uuid,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
+    let check = |name: &str| needed.map_or(Ok(()), |needed| context.check_topic(needed, name));
+    if by_id {
+        let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+        return check(&topic.name).map(|()| topic);
+    }
+    check(&name.0)?;
+    image.topic(name.0.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// A name as the wire's type.
+pub fn wire(name: &str) -> TopicName {
+    TopicName(StrBytes::from_string(name.to_owned()))
+}
+
+/// Who leads a partition as far as this node knows: for clients that asked the wrong one (KIP-951).
+pub fn leader(context: &Context, topic: &TopicName, id: Uuid, partition: i32) -> Leader {
+    let image = context.core.image();
+    let topic = if id.is_nil() { image.topic(topic.0.as_str()) } else { image.topic_by_id(id) };
+    let info = topic.and_then(|topic| topic.partition(PartitionIndex(partition)));
+    info.map_or(Leader { node: None, epoch: LeaderEpoch::NONE }, |info| context.core.leader_of(info))
+}
+
+/// Node ids as the wire's type.
+pub fn broker_ids(nodes: &[i32]) -> Vec<BrokerId> {
+    nodes.iter().map(|node| BrokerId(*node)).collect()
+}
+
+/// Where a broker is reached, in the wire's types.
+pub struct BrokerAddress {
+    pub node: i32,
+    pub host: StrBytes,
+    pub port: i32,
+    pub rack: Option<StrBytes>,
+    /// It is down: clients are told of it only where they ask for such.
+    pub is_fenced: bool,
+}
+
+/// The leader of a partition, if the client can reach it: over the listener that it came in by. `knows_listeners` says whether it knows the error
+/// that a leader has no such listener.
+pub(crate) fn leader_for(
+    context: &Context,
+    image: &ClusterImage,
+    seen: &Seen,
+    knows_listeners: bool,
+) -> Result<BrokerId, ErrorCode> {
+    let node = seen.leader.node.ok_or(ErrorCode::LeaderNotAvailable)?;
+    let listener = context.core.shared.config.listener_name(context.client.listener);
+    let is_out_of_reach = image.brokers.get(&node.0).is_some_and(|broker| broker.endpoint(listener).is_none());
+    match (is_out_of_reach, knows_listeners) {
+        (false, _) => Ok(BrokerId(node.0)),
+        (true, true) => Err(ErrorCode::ListenerNotFound),
+        (true, false) => Err(ErrorCode::LeaderNotAvailable),
+    }
+}
+
+/// Every broker that is not down, as seen by the listener that the client came in by. Brokers without a listener of that name are left out.
+pub fn endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use<> {
+    all_endpoints(context).filter(|broker| !broker.is_fenced)
+}
+
+/// The same with those that are down.
+pub fn all_endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use<> {
+    let core = Rc::clone(&context.core);
+    let listener = context.client.listener;
+    let image = core.image();
+    let brokers: Vec<_> =
+        image.brokers.values().map(|broker| (Arc::clone(broker), context.core.is_fenced(broker))).collect();
+    brokers.into_iter().filter_map(move |(broker, is_fenced)| {
+        let endpoint = broker.endpoint(core.shared.config.listener_name(listener))?;
+        Some(BrokerAddress {
+            node: broker.node_id,
+            host: StrBytes::from_string(endpoint.host.clone()),
+            port: i32::from(endpoint.port),
+            rack: broker.rack.clone().map(StrBytes::from_string),
+            is_fenced,
+        })
+    })
+}
+
+/// Why a topic may not have this name, in Kafka's terms (`Topic.validate`).
+pub fn check_name(name: &str) -> Result<(), String> {
+    let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
+    if name.is_empty() {
+        Err("the empty string is not allowed".to_owned())
+    } else if name == "." || name == ".." {
+        Err(format!("'{name}' is not allowed"))
+    } else if name.len() > TOPIC_NAME_LENGTH_MAX {
+        Err(format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LENGTH_MAX}"))
+    } else if !name.bytes().all(legal) {
+        Err(format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"))
+    } else {
+        Ok(())
+    }
+}
+
+/// `.` and `_` are the same in metric names, so two topics that differ only there collide (`Topic.hasCollision`).
+pub fn colliding<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
+    if !name.contains(['.', '_']) {
+        return None;
+    }
+    let plain = |byte: u8| if byte == b'.' { b'_' } else { byte };
+    let same =
+        |other: &str| other.len() == name.len() && other.bytes().zip(name.bytes()).all(|(a, b)| plain(a) == plain(b));
+    image.topics.keys().map(|other| &**other).find(|other| *other != name && same(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_name;
+
+    #[test]
+    fn names_are_checked_as_kafka_does() {
+        for good in ["a", "a.b_c-d", "0", "...", &"x".repeat(249)] {
+            assert_eq!(check_name(good), Ok(()), "{good}");
+        }
+        for bad in ["", ".", "..", "a b", "a/b", "ä", "a\0", &"x".repeat(250)] {
+            assert!(check_name(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! AddPartitionsToTxn: v0-5
+//!
+//! Behaviour: all partitions of a transaction are added, or none. If one does not exist, the others are answered with
+//! OPERATION_NOT_ATTEMPTED.
+//!
+//! Version notes:
+//! - v2 PRODUCER_FENCED (KIP-588)
+//! - v4 is for brokers: several transactions at once, and asking whether partitions are in them (KIP-890); what is added by
+//!   it is a transaction of V2
+//! - v5 TRANSACTION_ABORTABLE (KIP-890)
+
+use futures::future;
+use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use thalweg_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+};
+use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
+use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId};
+
+use crate::dispatch::Context;
+use crate::handlers::{topics, transactions};
+
+pub async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+    if context.version < 4 {
+        let only = AddPartitionsToTxnTransaction::default()
+            .with_transactional_id(request.v3_and_below_transactional_id)
+            .with_producer_id(request.v3_and_below_producer_id)
+            .with_producer_epoch(request.v3_and_below_producer_epoch)
+            .with_topics(request.v3_and_below_topics);
+        let result = one(&context, only).await;
+        return AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(result.topic_results);
+    }
+    if let Err(code) = context.check_cluster(Operation::ClusterAction) {
+        return AddPartitionsToTxnResponse::default().with_error_code(code.code());
+    }
+    let results = request.transactions.into_iter().map(|transaction| one(&context, transaction));
+    AddPartitionsToTxnResponse::default().with_results_by_transaction(future::join_all(results).await)
+}
+
+async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
+    let codes = match check(context, &transaction) {
+        Ok(()) => ask(context, &transaction).await,
+        Err(codes) => codes,
+    };
+    let mut codes = codes.into_iter();
+    let topics = transaction.topics.into_iter().map(|topic| {
+        let results = topic.partitions.iter().map(|index| {
+            let code = codes.next().unwrap_or(ErrorCode::UnknownServerError);
+            AddPartitionsToTxnPartitionResult::default()
+                .with_partition_index(*index)
+                .with_partition_error_code(code.code())
+        });
+        let results = results.collect();
+        AddPartitionsToTxnTopicResult::default().with_name(topic.name).with_results_by_partition(results)
+    });
+    let topics = topics.collect();
+    AddPartitionsToTxnResult::default().with_transactional_id(transaction.transactional_id).with_topic_results(topics)
+}
+
+/// Every partition, in the order of the request.
+fn partitions(topics: &[AddPartitionsToTxnTopic]) -> impl Iterator<Item = (&TopicName, i32)> {
+    topics.iter().flat_map(|topic| topic.partitions.iter().map(move |index| (&topic.name, *index)))
+}
+
+/// If a partition does not exist, or the client may not write to it, what each of them is answered with. Brokers ask for clients that
+/// they have checked.
+fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Result<(), Vec<ErrorCode>> {
+    let topics = &transaction.topics;
+    let needed = (context.version < 4).then_some(Operation::Write);
+    if needed.is_some()
+        && let Err(code) = context.check_transactional_id(Operation::Write, &transaction.transactional_id)
+    {
+        return Err(vec![code; partitions(topics).count()]);
+    }
+    let find = |(topic, index): (&TopicName, i32)| {
+        // Clients add groups by AddOffsetsToTxn, which asks for a right to the group.
+        if needed.is_some() && crate::handlers::internal(&topic.0) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        let topic = topics::find(context, needed, false, topic, uuid::Uuid::nil())?;
+        topic.partition(PartitionIndex(index)).map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
+    };
+    let found: Vec<_> = partitions(topics).map(find).collect();
+    if found.iter().all(Result::is_ok) {
+        return Ok(());
+    }
+    Err(found.into_iter().map(|found| found.err().unwrap_or(ErrorCode::OperationNotAttempted)).collect())
+}
+
+async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Vec<ErrorCode> {
+    let producer =
+        Producer { id: ProducerId(transaction.producer_id.0), epoch: ProducerEpoch(transaction.producer_epoch) };
+    let id = transaction.transactional_id.0.as_str();
+    let wanted: Vec<TopicPartition> =
+        partitions(&transaction.topics).map(|(topic, index)| transactions::partition(topic, index)).collect();
+    if transaction.verify_only {
+        return transactions::verify_partitions(&context.core, id, producer, wanted).await;
+    }
+    let version = if context.version < 4 { TransactionVersion::V0 } else { TransactionVersion::V2 };
+    let count = wanted.len();
+    let code = transactions::add_partitions(&context.core, id, producer, wanted, version).await;
+    vec![transactions::fenced_as_known(code, context.version >= 2); count]
+}

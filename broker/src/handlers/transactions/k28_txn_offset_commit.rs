@@ -1,0 +1,176 @@
+//! TxnOffsetCommit: v0-6
+//!
+//! Behaviour: offsets committed within a transaction; answered once they are durable, and seen once the transaction was
+//! committed. The transaction's coordinator says first that it knows of them, as it does for Produce.
+//!
+//! Version notes:
+//! - v2 leader epochs; v3 member, instance and generation are checked (KIP-447)
+//! - v4 TRANSACTION_ABORTABLE; v5 the group is added to the transaction in passing (KIP-890)
+//! - v6 topics by id, and errors as OffsetCommit has them (KIP-1319)
+
+use std::rc::Rc;
+
+use thalweg_coordinator::Guard;
+use thalweg_coordinator::group::{Response, wire};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
+
+use super::verification;
+use super::verification::{Abilities, Named, Patience};
+use crate::cores::Core;
+use crate::dispatch::Context;
+use crate::handlers::groups::{Refusals, topic_ids};
+use crate::handlers::{coordinators, groups, topics};
+use crate::partition::Beginning;
+
+/// From this version on the client knows TRANSACTION_ABORTABLE.
+const KNOWS_ABORTABLE_FROM: i16 = 4;
+/// From this version on the group is added to the transaction in passing.
+const ADDS_GROUP_FROM: i16 = 5;
+/// Before this version clients do not know COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
+const KNOWS_LOADING_FROM: i16 = 2;
+/// From this version on topics are named by id.
+const TOPIC_IDS_FROM: i16 = 6;
+/// The group coordinator's records have no sequence numbers of their producer.
+const NO_SEQUENCE: i32 = -1;
+
+pub async fn handle(context: Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+    let image = context.core.image();
+    for topic in &mut request.topics {
+        if context.version >= TOPIC_IDS_FROM {
+            topic.name = topic_ids::name_of(&image, topic.topic_id);
+        } else {
+            topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
+        }
+    }
+    let asked = request.clone();
+    if let Err(code) = check(&context, &request) {
+        return wire::txn_commit_error(&request, code);
+    }
+    let refused = take_refused(&context, &mut request);
+    let stored = if request.topics.is_empty() {
+        TxnOffsetCommitResponse::default()
+    } else {
+        let failed = |code| wire::txn_commit_error(&request, code);
+        store(&context, request.clone()).await.unwrap_or_else(failed)
+    };
+    let mut response = merge(&asked, stored, &refused);
+    if context.version < KNOWS_LOADING_FROM {
+        hide_loading(&mut response);
+    }
+    response
+}
+
+fn check(context: &Context, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
+    context.check_transactional_id(Operation::Write, &request.transactional_id)?;
+    context.check_group(Operation::Read, &request.group_id)
+}
+
+/// Takes out what names no partition that exists, or one that the client may not read.
+fn take_refused(context: &Context, request: &mut TxnOffsetCommitRequest) -> Refusals {
+    let mut refused = Refusals::new();
+    for topic in &mut request.topics {
+        topic.partitions.retain(|partition| {
+            let code = check_partition(context, &topic.name, partition.partition_index).err();
+            refused.extend(code.map(|code| ((topic.name.clone(), partition.partition_index), code)));
+            code.is_none()
+        });
+    }
+    request.topics.retain(|topic| !topic.partitions.is_empty());
+    refused
+}
+
+fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Result<(), ErrorCode> {
+    if topic.is_empty() && context.version >= TOPIC_IDS_FROM {
+        return Err(ErrorCode::UnknownTopicId);
+    }
+    groups::check_partition(context, topic, index)
+}
+
+async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<TxnOffsetCommitResponse, ErrorCode> {
+    if request.group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
+    let guard = vouch(context, &request).await?;
+    let group = request.group_id.0.clone();
+    let asked = groups::tell(context, &group, move |shard, caller, now| {
+        shard.commit_in_transaction(&request, guard, caller, now)
+    });
+    match asked.await? {
+        Response::TxnOffsetCommit(response) => Ok(response),
+        _ => unreachable!("a commit is answered as a commit"),
+    }
+}
+
+/// The guard under which the coordinator vouches for the commit, if it has to.
+async fn vouch(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Option<Guard>, ErrorCode> {
+    let found = coordinators::partition_of(&context.core, thalweg_coordinator::group::OFFSETS_TOPIC, &request.group_id);
+    let (index, shard) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    let abilities = Abilities {
+        knows_abortable: context.version >= KNOWS_ABORTABLE_FROM,
+        adds: context.version >= ADDS_GROUP_FROM,
+    };
+    if !verification::is_asked(context, abilities) {
+        return Ok(None);
+    }
+    let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
+    let beginning = Beginning { producer, epoch, sequence: NO_SEQUENCE, epoch_per_transaction: abilities.adds };
+    let begin = move |core: Rc<Core>| {
+        let begun = core.with_partition(shard, |partition| partition.begin_transaction(beginning));
+        std::future::ready(begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))
+    };
+    let named = Named { id: request.transactional_id.clone(), producer, epoch };
+    let partition = [(topics::wire(thalweg_coordinator::group::OFFSETS_TOPIC), index)];
+    let patience = Patience::new(context);
+    loop {
+        let begun = context.core.on(context.core.owner(shard), begin).await;
+        let begun = begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)).map_err(|_| ErrorCode::NotCoordinator)?;
+        let Some(guard) = begun else { return Ok(None) };
+        let answers = verification::ask(context, &named, &partition, abilities).await;
+        if patience.again(context, &answers, abilities).await {
+            continue;
+        }
+        return match answers.first().copied().unwrap_or(ErrorCode::CoordinatorNotAvailable) {
+            ErrorCode::None => Ok(Some(guard)),
+            // What the client asks again for.
+            ErrorCode::NetworkException => Err(ErrorCode::CoordinatorLoadInProgress),
+            code => Err(code),
+        };
+    }
+}
+
+fn hide_loading(response: &mut TxnOffsetCommitResponse) {
+    let partitions = response.topics.iter_mut().flat_map(|topic| topic.partitions.iter_mut());
+    for partition in partitions.filter(|partition| partition.error_code == ErrorCode::CoordinatorLoadInProgress.code())
+    {
+        partition.error_code = ErrorCode::CoordinatorNotAvailable.code();
+    }
+}
+
+/// The shard's results and the refusals, in the request's order.
+fn merge(
+    asked: &TxnOffsetCommitRequest,
+    stored: TxnOffsetCommitResponse,
+    refused: &Refusals,
+) -> TxnOffsetCommitResponse {
+    let mut results = stored.topics.into_iter().flat_map(|topic| topic.partitions);
+    let topics = asked.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let index = partition.partition_index;
+            if let Some(code) = refused.get(&(topic.name.clone(), index)) {
+                let response = TxnOffsetCommitResponsePartition::default().with_partition_index(index);
+                return response.with_error_code(code.code());
+            }
+            results.next().unwrap_or_default()
+        });
+        let response = TxnOffsetCommitResponseTopic::default().with_partitions(partitions.collect());
+        response.with_name(topic.name.clone()).with_topic_id(topic.topic_id)
+    });
+    let topics = topics.collect();
+    TxnOffsetCommitResponse::default().with_topics(topics)
+}

@@ -1,0 +1,254 @@
+//! Replicas migrate from a busy core to an idle one of the same node (docs/adr/0027). The first core decides, one replica at a time.
+//!
+//! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other node is
+//! elected; the cluster's balancer spreads the leaders. The durable steps are in `thalweg_storage::store` (`migrate.rs`).
+//!
+//! **Invariant:** no core reconciles during a migration: it would take the replica for missing, and create it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use rustix::time::{ClockId, clock_gettime};
+use thalweg_model::CoreId;
+use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Budget, Permit, Signal, sleep, within};
+use thalweg_storage::StorageError;
+use thalweg_storage::io::direct_disk;
+use thalweg_storage::store::{Owners, ParkedLog};
+
+use self::plan::{CoreLoad, Migration, plan};
+use crate::cores::{Core, Stopping};
+
+mod plan;
+
+/// For a sole replica to commit what it has taken, and to lead again.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// One core's part in migrations.
+pub(crate) struct Migrations {
+    pub(crate) owners: RefCell<Owners>,
+    /// Held while this core reconciles, or a replica migrates.
+    pub(super) turn: Budget,
+    turn_taken: RefCell<Option<Permit>>,
+    hold: RefCell<Option<Hold>>,
+    ended: Signal,
+    /// When the load was last taken, and the thread's CPU time then.
+    measured: Cell<(Instant, Duration)>,
+}
+
+struct Hold {
+    group: GroupId,
+    /// The last one that was reconciled.
+    image: Arc<ClusterImage>,
+}
+
+impl Migrations {
+    pub(crate) fn new(owners: Owners) -> Self {
+        let measured = Cell::new((Instant::now(), cpu_time()));
+        Self {
+            owners: owners.into(),
+            turn: Budget::new(1),
+            turn_taken: None.into(),
+            hold: None.into(),
+            ended: Signal::default(),
+            measured,
+        }
+    }
+
+    /// The group that migrates now. Produce requests for it wait.
+    pub(crate) fn under_way(&self) -> Option<GroupId> {
+        self.hold.borrow().as_ref().map(|hold| hold.group)
+    }
+
+    pub(crate) async fn await_end(&self) {
+        if self.under_way().is_some() {
+            self.ended.wait(self.ended.count()).await;
+        }
+    }
+}
+
+fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+// On the first core.
+impl Core {
+    /// A core is relieved when it is overloaded in two intervals in a row.
+    pub(crate) async fn run_migrations(self: Rc<Self>) {
+        let config = &self.shared.config;
+        let Some(interval) = config.migration_interval.filter(|_| self.shared.cores > 1) else { return };
+        let mut overloaded = None;
+        loop {
+            sleep(interval).await;
+            let Ok(loads) = self.on_all(async |core| core.take_load()).await else { return };
+            // A node that loses a core has to tell the controller which replicas were there.
+            let may_migrate = self.image().level >= ClusterLevel::FULL_NODES && !self.shared.is_leaving();
+            match plan(&loads, config.migration_busy_percent).filter(|_| may_migrate) {
+                Some(migration) if overloaded.take() == Some(migration.from) => {
+                    if self.migrate(migration).await.is_err() {
+                        return;
+                    }
+                }
+                planned => overloaded = planned.map(|migration| migration.from),
+            }
+        }
+    }
+
+    async fn on_all<R, Fut>(
+        self: &Rc<Self>,
+        job: impl FnOnce(Rc<Self>) -> Fut + Clone + Send + 'static,
+    ) -> Result<Vec<R>, Stopping>
+    where
+        R: Send + 'static,
+        Fut: Future<Output = R> + 'static,
+    {
+        try_join_all(self.cores().map(|core| self.on(core, job.clone()))).await
+    }
+
+    async fn migrate(self: &Rc<Self>, migration: Migration) -> Result<(), Stopping> {
+        let Migration { group, from, to } = migration;
+        let mut owners = self.owners_without_deleted().await?;
+        owners.migrated.insert(group, from.0);
+        let listed = owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await;
+        self.migrations.owners.replace(owners.clone());
+        if let Err(error) = listed {
+            tracing::warn!(%group, %error, "a replica stays on its core");
+            return Ok(());
+        }
+        let began = Instant::now();
+        let versions = self.on_all(move |core| core.hold(migration)).await?;
+        let agree = versions.iter().all(|version| version.is_some() && Some(version) == versions.first());
+        if agree && self.hand_to_core(migration).await? {
+            owners.migrated.insert(group, to.0);
+            // After a failure neither core may go on with the replica: only a start can tell which list counts.
+            self.or_fail(owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await);
+        }
+        let owner = CoreId(owners.of(group, self.shared.cores));
+        self.on(owner, move |core| core.resume_replica(group)).await?;
+        self.on_all(async move |core| core.release(group, owners)).await?;
+        if owner == to {
+            self.shared.metrics.migrations.add(1);
+            tracing::info!(%group, from = from.0, to = to.0, pause = ?began.elapsed(), "a replica migrated to another core");
+        }
+        Ok(())
+    }
+
+    /// Whether both cores have the replica parked, durably.
+    async fn hand_to_core(self: &Rc<Self>, Migration { group, from, to }: Migration) -> Result<bool, Stopping> {
+        let Some(state) = self.on(from, move |core| core.park_replica(group)).await? else { return Ok(false) };
+        self.on(to, async move |core| {
+            !core.shared.is_stopping() && core.or_fail(core.store.take_parked(group, state).await)
+        })
+        .await
+    }
+
+    /// A deleted group is struck off once no core's checkpoint has it any more.
+    async fn owners_without_deleted(self: &Rc<Self>) -> Result<Owners, Stopping> {
+        let (mut owners, image) = (self.migrations.owners.borrow().clone(), self.image());
+        if owners.migrated.keys().all(|group| image.groups.contains_key(group)) {
+            return Ok(owners);
+        }
+        self.settle(image.version).await?;
+        let taken = self
+            .on_all(async |core| !core.shared.is_stopping() && core.or_fail(core.store.checkpoint_removals().await));
+        if !taken.await?.contains(&false) {
+            owners.migrated.retain(|group, _| image.groups.contains_key(group));
+        }
+        Ok(owners)
+    }
+}
+
+// On each core.
+impl Core {
+    fn take_load(&self) -> CoreLoad {
+        let now = (Instant::now(), cpu_time());
+        let (began, cpu_before) = self.migrations.measured.replace(now);
+        let busy_percent = ((now.1 - cpu_before).div_duration_f64(now.0 - began) * 100.0) as u64;
+        let partitions = self.partitions.borrow();
+        let mut movable: Vec<_> = partitions.iter().map(|(group, it)| (*group, it.borrow_mut().take_work())).collect();
+        let work = movable.iter().map(|(_, work)| work).sum();
+        movable.retain(|(group, share)| plan::may_relieve(*share, work) && self.may_migrate(*group));
+        CoreLoad { busy_percent, work, movable }
+    }
+
+    /// Coordinators and share groups keep state beside their partitions. A group that misses a replica cannot spare another.
+    fn may_migrate(&self, group: GroupId) -> bool {
+        let image = self.image();
+        let topic = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic));
+        let (Some(topic), Some(info), Some(partition)) =
+            (topic, image.partition_of_group(group), self.partition(group))
+        else {
+            return false;
+        };
+        let is_settled = info.adding.is_empty() && info.removing.is_empty();
+        let is_in_sync = info.leadership.in_sync(&info.replicas).len() == info.replicas.len();
+        let leads_others = partition.borrow().leads() && info.replicas.len() > 1;
+        let has_leader = self.raft.borrow().status(group).is_some_and(|status| status.leader.is_some());
+        let has_state = topic.internal || self.shares.all().iter().any(|share| share.group == group);
+        is_settled && is_in_sync && has_leader && !leads_others && !has_state && self.store.may_park(group)
+    }
+
+    /// Stops reconciling, and producing to the group. Gives the version of this core's replicas, or `None` while that changes.
+    async fn hold(self: Rc<Self>, Migration { group, from, .. }: Migration) -> Option<u64> {
+        let (image, version) = (self.image(), self.settled_version.get());
+        let turn = self.migrations.turn.try_take(1).filter(|_| image.version == version)?;
+        self.migrations.hold.replace(Some(Hold { group, image }));
+        self.migrations.turn_taken.replace(Some(turn));
+        // Batches that are on their way arrive before this does.
+        self.on(from, async |_| ()).await.ok().map(|()| version)
+    }
+
+    async fn park_replica(self: Rc<Self>, group: GroupId) -> Option<ParkedLog> {
+        let partition = self.partition(group)?;
+        let owes_answers = || partition.borrow().leads() && partition.borrow().has_uncommitted();
+        if owes_answers() {
+            let committed = partition.borrow_mut().await_all();
+            within(WAIT_MAX, committed).await;
+        }
+        if owes_answers() || !self.may_migrate(group) || self.shared.is_stopping() {
+            return None;
+        }
+        self.close_group(group);
+        self.or_fail(self.store.park(group).await)
+    }
+
+    async fn resume_replica(self: Rc<Self>, group: GroupId) {
+        let Some(image) = self.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image)) else { return };
+        if self.partition(group).is_some() || self.shared.is_stopping() {
+            return;
+        }
+        let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
+        let (Some(info), Some(recovered)) = (image.partition_of_group(group), self.store.resume(group)) else { return };
+        let is_sole = info.replicas.len() == 1;
+        self.open_group(recovered);
+        self.with_partition(group, |partition| {
+            partition.assume_leader(info.leadership.leader());
+            partition.attach(topic, &self.config());
+        });
+        if is_sole {
+            within(WAIT_MAX, self.await_leaders(vec![group])).await;
+        }
+    }
+
+    fn release(&self, group: GroupId, owners: Owners) {
+        self.migrations.owners.replace(owners);
+        if self.owner(group) != self.id {
+            self.store.forget_parked(group);
+        }
+        self.early.borrow_mut().take(group);
+        self.migrations.hold.take();
+        // A node that stops may have left the replica parked, and reconciles no more.
+        if !self.shared.is_stopping() {
+            self.migrations.turn_taken.take();
+        }
+        self.migrations.ended.raise();
+    }
+
+    fn or_fail<T>(&self, result: Result<T, StorageError>) -> T {
+        result.unwrap_or_else(|error| self.storage_failed(&error))
+    }
+}

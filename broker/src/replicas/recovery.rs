@@ -1,0 +1,160 @@
+//! Replicas that are behind catch up at a rate that leaves the disks and the network to those who are served.
+//!
+//! `thalweg.recovery.bytes.per.second` counts on the side that gives and, for segments, on the side that takes. Kafka's throttles of
+//! reassignments come beside it: `leader.replication.throttled.rate` for replicas that a topic lists, and
+//! `follower.replication.throttled.rate`, which a follower keeps by taking appends later that were committed long before they
+//! came. Replicas in sync wait for none of this.
+
+use std::cell::RefCell;
+use std::collections::{HashMap, VecDeque};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use thalweg_model::limits::HELD_APPENDS_MAX_BYTES;
+use thalweg_protocol::NodeId;
+use thalweg_raft::{PeerMessage, PeerMessageKind, node_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
+
+use super::byte_rate::ByteRate;
+use crate::cores::Core;
+
+/// What all cores of a node have together.
+pub struct Recovery {
+    begun: Instant,
+    given: ByteRate,
+    taken: ByteRate,
+    given_throttled: ByteRate,
+    taken_throttled: ByteRate,
+}
+
+impl Default for Recovery {
+    fn default() -> Self {
+        Self {
+            begun: Instant::now(),
+            given: ByteRate::default(),
+            taken: ByteRate::default(),
+            given_throttled: ByteRate::default(),
+            taken_throttled: ByteRate::default(),
+        }
+    }
+}
+
+/// Appends of throttled groups, in the order in which they came. One task per group hands them on.
+#[derive(Default)]
+pub(crate) struct HeldAppends {
+    by_group: RefCell<HashMap<GroupId, Held>>,
+}
+
+#[derive(Default)]
+struct Held {
+    waiting: VecDeque<PeerMessage>,
+    bytes: usize,
+    /// Of the newest entry that was held.
+    last: RaftIndex,
+}
+
+fn data_bytes(message: &PeerMessage) -> usize {
+    message.entries.iter().map(|entry| entry.data.len()).sum()
+}
+
+impl Core {
+    /// Before bytes go to a replica that is behind.
+    pub(super) async fn pace_giving(&self, group: GroupId, bytes: usize) {
+        let (config, recovery) = (self.config(), &self.shared.recovery);
+        let now = recovery.begun.elapsed();
+        let mut wait = recovery.given.take(now, bytes, config.recovery_bytes_per_second);
+        if self.with_partition(group, |partition| partition.is_leader_throttled()) == Some(true) {
+            wait = wait.max(recovery.given_throttled.take(now, bytes, config.leader_throttled_bytes_per_second));
+        }
+        pause(wait).await;
+    }
+
+    /// Before segments are asked for.
+    pub(super) async fn pace_taking(&self, group: GroupId, bytes: usize) {
+        let (config, recovery) = (self.config(), &self.shared.recovery);
+        let wait = recovery.taken.take(recovery.begun.elapsed(), bytes, config.recovery_bytes_per_second);
+        pause(wait.max(self.follower_throttle(group, bytes))).await;
+    }
+
+    fn follower_throttle(&self, group: GroupId, bytes: usize) -> Duration {
+        if self.with_partition(group, |partition| partition.is_follower_throttled()) != Some(true) {
+            return Duration::ZERO;
+        }
+        let (rate, recovery) = (self.config().follower_throttled_bytes_per_second, &self.shared.recovery);
+        recovery.taken_throttled.take(recovery.begun.elapsed(), bytes, rate)
+    }
+
+    /// Whether a follower that is not in sync needs entries from `low` on.
+    pub(super) fn is_recovering(&self, group: GroupId, low: RaftIndex) -> bool {
+        let in_sync = self.with_partition(group, |partition| partition.in_sync()).unwrap_or_default();
+        let me = self.shared.config.node_id;
+        let is_behind = |(id, matched): &(u64, RaftIndex)| {
+            let is_out = |node: NodeId| node != me && !in_sync.contains(&node.0);
+            *matched < low && node_id(*id).is_some_and(is_out)
+        };
+        self.raft.borrow().matched(group).iter().any(is_behind)
+    }
+
+    /// Keeps an append back while this follower is throttled. Gives back whatever Raft is to see now.
+    pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
+        let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
+        let Some(last) = last else { return Some(message) };
+        if let Some(held) = self.held_appends.by_group.borrow_mut().get_mut(&group) {
+            let bytes = data_bytes(&message);
+            // Sent again because it was not answered; or too much, which Raft sends again.
+            if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
+                held.bytes += bytes;
+                held.last = last;
+                held.waiting.push_back(message);
+            }
+            return None;
+        }
+        // Who keeps up is sent entries before they are committed.
+        if last > message.commit {
+            return Some(message);
+        }
+        let wait = self.follower_throttle(group, data_bytes(&message));
+        if wait.is_zero() {
+            return Some(message);
+        }
+        let held = Held { waiting: VecDeque::new(), bytes: 0, last };
+        self.held_appends.by_group.borrow_mut().insert(group, held);
+        let core = Rc::clone(self);
+        thalweg_reactor::spawn(async move { core.hand_on(group, message, wait).await }).detach();
+        None
+    }
+
+    async fn hand_on(self: &Rc<Self>, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
+        loop {
+            pause(wait).await;
+            if self.shared.is_stopping() {
+                return;
+            }
+            if let Err(error) = self.raft.borrow_mut().step(group, message) {
+                tracing::debug!(%group, %error, "an append that was held back is of no use");
+            }
+            self.turn.raise();
+            let next = {
+                let mut by_group = self.held_appends.by_group.borrow_mut();
+                let next = by_group.get_mut(&group).and_then(|held| {
+                    let next = held.waiting.pop_front()?;
+                    held.bytes -= data_bytes(&next);
+                    Some(next)
+                });
+                if next.is_none() {
+                    by_group.remove(&group);
+                }
+                next
+            };
+            let Some(next) = next else { return };
+            wait = self.follower_throttle(group, data_bytes(&next));
+            message = next;
+        }
+    }
+}
+
+async fn pause(wait: Duration) {
+    if !wait.is_zero() {
+        thalweg_reactor::sleep(wait).await;
+    }
+}

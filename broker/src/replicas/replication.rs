@@ -1,0 +1,319 @@
+//! What a core does for replicas whose group is on several nodes: messages in and out, and who of them is in sync.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::Instant;
+
+use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX, FOLLOWER_READ_BYTES};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_protocol::admin::RefusingPartition;
+use thalweg_protocol::{KafkaOffset, NodeId};
+use thalweg_raft::{MultiRaft, PeerMessage, PeerMessageKind, RaftError, RoleChange, raft_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
+
+use crate::cluster::lacks_room_for;
+use crate::controller::GROUP;
+use crate::cores::Core;
+use crate::partition::{Moment, Partition};
+use crate::peer::PeerState;
+
+/// Messages of groups that this core is about to create: the image with them comes a moment later than their first votes.
+#[derive(Default)]
+pub struct EarlyMessages {
+    by_group: HashMap<GroupId, Vec<PeerMessage>>,
+    count: usize,
+}
+
+/// Kept of one group: the first votes and appends of each of its members.
+const EARLY_PER_GROUP_MAX: usize = 16;
+
+impl EarlyMessages {
+    pub fn keep(&mut self, group: GroupId, message: PeerMessage) {
+        if message.entries.iter().map(|entry| entry.data.len()).sum::<usize>() > EARLY_MESSAGE_MAX_BYTES {
+            return;
+        }
+        if self.count >= EARLY_MESSAGES_MAX {
+            // They were for groups that never came; what is needed is sent again.
+            self.by_group.clear();
+            self.count = 0;
+        }
+        let kept = self.by_group.entry(group).or_default();
+        if kept.len() < EARLY_PER_GROUP_MAX {
+            kept.push(message);
+            self.count += 1;
+        }
+    }
+
+    pub fn take(&mut self, group: GroupId) -> Vec<PeerMessage> {
+        let taken = self.by_group.remove(&group).unwrap_or_default();
+        self.count -= taken.len();
+        taken
+    }
+}
+
+/// A message of another node, if its group is to hear it now; that of a group which is about to come is kept. Before
+/// `votes_from` in the controller's log this node may have forgotten a vote, and gives none.
+pub fn admit(
+    raft: &MultiRaft,
+    early: &mut EarlyMessages,
+    votes_from: RaftIndex,
+    group: GroupId,
+    message: PeerMessage,
+) -> Result<Option<PeerMessage>, RaftError> {
+    let status = raft.status(group);
+    let asks_for_vote = matches!(message.kind, PeerMessageKind::Vote | PeerMessageKind::PreVote);
+    if group == GROUP && asks_for_vote && status.is_none_or(|status| status.applied < votes_from) {
+        return Ok(None);
+    }
+    if status.is_none() {
+        early.keep(group, message);
+        return Ok(None);
+    }
+    if super::snapshots::is_foreign(group, &message) {
+        let from = message.from;
+        return Err(RaftError::BadMessage { group, from, reason: "it offers what this version does not know" });
+    }
+    Ok(Some(message))
+}
+
+/// How far the log of each member is known to go, once its vote counts.
+pub fn copies(raft: &MultiRaft, group: GroupId) -> Vec<(u64, RaftIndex)> {
+    let members = raft.membership(group).unwrap_or_default();
+    let mut matched = raft.matched(group);
+    matched.retain(|(id, _)| members.voters.contains(id) || members.voters_outgoing.contains(id));
+    matched
+}
+
+/// Looks which followers of a partition are in sync; says whether that is news.
+pub fn look_at_followers(
+    partition: &mut Partition,
+    raft: &MultiRaft,
+    image: &ClusterImage,
+    moment: Moment<impl Fn(NodeId) -> bool>,
+) -> bool {
+    let info = image.partition_of_group(partition.group);
+    let matched = copies(raft, partition.group);
+    let Moment { now, lag_max, is_up } = moment;
+    // Not a replica that went with its directory, however far it once was.
+    let is_up = |node| is_up(node) && info.is_none_or(|info| !image.is_lost(info, node));
+    partition.look_at_followers(&matched, Moment { now, lag_max, is_up })
+}
+
+/// The groups of a core hear what became of another node.
+pub fn tell_groups(raft: &mut MultiRaft, node: NodeId, state: PeerState) {
+    let id = raft_id(node);
+    // A process that was started again leads nothing, and may have forgotten what its last one knew.
+    if !matches!(state, PeerState::Up(_)) {
+        raft.node_down(id);
+    }
+    if state != PeerState::Down {
+        raft.node_up(id);
+    }
+}
+
+impl Core {
+    /// A Raft message of another node, for a group of this core.
+    ///
+    /// # Errors
+    /// When no peer in order would send it.
+    pub fn receive_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
+        let votes_from = self.shared.generations.votes_from(self.shared.config.node_id);
+        let admitted = admit(&self.raft.borrow(), &mut self.early.borrow_mut(), votes_from, group, message)?;
+        let admitted = admitted.filter(|message| !lacks_room_for(&self.store, group, message));
+        let held = admitted.and_then(|message| self.hold_offer(group, message));
+        let Some(message) = held.and_then(|message| self.hold_append(group, message)) else { return Ok(()) };
+        let acknowledges = message.kind == PeerMessageKind::AppendResponse;
+        self.raft.borrow_mut().step(group, message)?;
+        self.turn.raise();
+        if acknowledges {
+            self.note_matched(group);
+        }
+        Ok(())
+    }
+
+    /// Where acks=all asks for more replicas than Raft does, how many have what.
+    pub(super) fn note_matched(&self, group: GroupId) {
+        let asks = self.with_partition(group, |partition| partition.leads() && partition.asks_for_more_than_majority());
+        if asks == Some(true) {
+            let matched = copies(&self.raft.borrow(), group);
+            self.with_partition(group, |partition| partition.note_matched(&matched));
+        }
+    }
+
+    /// Reads entries for a follower that is behind what is in memory.
+    pub(super) fn read_for_follower(self: &Rc<Self>, group: GroupId, low: RaftIndex, high: RaftIndex) {
+        let Some(log) = self.store.log(group) else { return };
+        let core = Rc::clone(self);
+        thalweg_reactor::spawn(async move {
+            let read = thalweg_storage::log::read_entries(&log, low, high, FOLLOWER_READ_BYTES).await;
+            let entries = read.unwrap_or_else(|error| {
+                tracing::error!(%group, %error, "entries for a follower cannot be read");
+                Vec::new()
+            });
+            if core.is_recovering(group, low) {
+                core.pace_giving(group, entries.iter().map(|entry| entry.data.len()).sum()).await;
+            }
+            let first = log.borrow().first_index();
+            let mut raft = core.raft.borrow_mut();
+            if low < first {
+                // Retention or compaction took them: only a snapshot helps.
+                raft.compact(group, first.previous());
+            }
+            raft.entries_read(group, low, entries);
+            drop(raft);
+            core.turn.raise();
+        })
+        .detach();
+    }
+
+    /// The messages that came before the group did.
+    pub(super) fn deliver_early(self: &Rc<Self>, group: GroupId) {
+        let early = self.early.borrow_mut().take(group);
+        for message in early {
+            if let Err(error) = self.receive_message(group, message) {
+                tracing::warn!(%group, %error, "an early message makes no sense");
+            }
+        }
+    }
+
+    /// What a partition's leader deleted is deleted here too, as soon as it is known to be committed.
+    pub fn follow_log_start(&self, group: GroupId, log_start: KafkaOffset) {
+        self.with_partition(group, |partition| partition.want_log_start(log_start));
+        self.advance_log_start(group);
+    }
+
+    pub(super) fn advance_log_start(&self, group: GroupId) {
+        if let Some(log_start) = self.with_partition(group, |partition| partition.log_start_to_follow()).flatten() {
+            // It is at or before the high watermark.
+            let _ = self.store.persist_log_start(group, log_start);
+        }
+    }
+
+    /// What follows from a group's election, beside what its partition does.
+    pub(super) fn follow_role(self: &Rc<Self>, group: GroupId, role: &RoleChange) {
+        if role.is_leader() {
+            self.relief.raise();
+        }
+        if group == GROUP {
+            self.balancer.wake.raise();
+            if !role.is_leader()
+                && let Some(controller) = &self.controller
+            {
+                controller.leadership_lost();
+            }
+            return;
+        }
+        if role.is_leader() {
+            self.refresh_in_sync(group);
+            self.leader_changed(group);
+            self.note_members(group);
+        } else {
+            self.drop_shards(group);
+        }
+    }
+
+    /// Looks anew which followers of a partition that this core leads are in sync.
+    pub fn refresh_in_sync(&self, group: GroupId) {
+        let Some(partition) = self.partition(group).filter(|partition| partition.borrow().leads()) else { return };
+        let moment = Moment {
+            now: Instant::now(),
+            lag_max: self.shared.config.replica_lag_time_max,
+            is_up: |node| self.is_up(node),
+        };
+        let news = look_at_followers(&mut partition.borrow_mut(), &self.raft.borrow(), &self.image(), moment);
+        if news {
+            self.leader_changed(group);
+        }
+    }
+
+    /// The same for all partitions that this core leads.
+    pub(crate) fn refresh_all_in_sync(&self) {
+        let led: Vec<GroupId> = {
+            let partitions = self.partitions.borrow();
+            let shared = partitions.iter().filter(|(_, partition)| {
+                let partition = partition.borrow();
+                partition.leads() && partition.replicas().len() > 1
+            });
+            shared.map(|(group, _)| *group).collect()
+        };
+        led.into_iter().for_each(|group| self.refresh_in_sync(group));
+    }
+
+    pub(crate) fn count_led(&self) -> Led {
+        let partitions = self.partitions.borrow();
+        let mut led = Led::default();
+        for partition in partitions.values().map(|partition| partition.borrow()).filter(|partition| partition.leads()) {
+            led.partitions += 1;
+            // The controller's group takes no records from clients.
+            if partition.group == GROUP {
+                continue;
+            }
+            led.refusing += u64::from(partition.refusal(self).is_some());
+            led.under_replicated += u64::from(partition.is_under_replicated());
+            led.under_min_isr += u64::from(partition.in_sync().len() < partition.config.min_insync_replicas);
+        }
+        led
+    }
+
+    /// Partitions that this core leads, and that refuse records with acks=all.
+    pub(crate) fn refusing_partitions(&self) -> Vec<RefusingPartition> {
+        let (image, partitions) = (self.image(), self.partitions.borrow());
+        let refusing = partitions.iter().filter_map(|(group, partition)| {
+            let reason = partition.borrow().refusal(self)?;
+            let (topic, index) = image.groups.get(group)?;
+            Some(RefusingPartition { topic: topic.to_string(), partition: index.0, reason })
+        });
+        refusing.collect()
+    }
+
+    /// Partitions of the cluster that nobody leads, among those that fall to this core. Who led one without the others may not know yet that
+    /// it does so no more, and this node knows of itself.
+    pub(crate) fn count_leaderless(&self) -> u64 {
+        let (image, here) = (self.image(), self.shared.config.node_id);
+        let all = image.topics.values().flat_map(|topic| topic.partitions.iter());
+        let is_leaderless = |info: &&PartitionInfo| match self.leader_of(info).node {
+            Some(node) if node == here => self.with_partition(info.group, |partition| partition.leads()) != Some(true),
+            leader => leader.is_none(),
+        };
+        all.filter(|info| self.owner(info.group) == self.id).filter(is_leaderless).count() as u64
+    }
+}
+
+/// What a core leads, and how much of that is not as it should be.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Led {
+    pub(crate) partitions: u64,
+    /// Not all replicas are in sync.
+    pub(crate) under_replicated: u64,
+    /// Too few are for records that wait for all.
+    pub(crate) under_min_isr: u64,
+    /// Such records are refused, for whatever reason.
+    pub(crate) refusing: u64,
+}
+
+impl Core {
+    /// Whether a node is up, as this core was told; this node always is.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        self.peers.is_up(node)
+    }
+
+    /// A connection over which a node sends Raft messages ended: some may not have arrived, and groups that rest rely on hearing all.
+    pub fn peer_missed(&self, node: NodeId) {
+        self.raft.borrow_mut().missed(raft_id(node));
+        self.turn.raise();
+    }
+
+    /// Another node came, went, or came back as another process.
+    pub fn peer_changed(self: &Rc<Self>, node: NodeId, state: PeerState) {
+        match state {
+            PeerState::Up(_) | PeerState::Restarted(_) => self.tell_all_leaders(node),
+            PeerState::Down => {}
+        }
+        if !matches!(state, PeerState::Up(_)) {
+            self.shipments.node_is_gone(node);
+        }
+        tell_groups(&mut self.raft.borrow_mut(), node, state);
+        self.turn.raise();
+        self.refresh_all_in_sync();
+    }
+}

@@ -1,0 +1,75 @@
+//! A drive is back that this node did without: replicas that were on it, and that no other node has, go on as they were.
+
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use thalweg_raft_types::GroupId;
+use thalweg_storage::StorageError;
+use thalweg_storage::io::direct_disk;
+use thalweg_storage::store::{forget_returned, want_returned, with_returned};
+
+use crate::cores::Core;
+
+/// Between two looks. A partition that nobody leads at two of them has nobody who could.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Core {
+    /// On the first core, from when the node serves.
+    pub(crate) async fn run_returned(self: Rc<Self>) {
+        if let Err(error) = self.look_after_returned().await {
+            tracing::error!(%error, "what a drive that is back had cannot be used");
+        }
+    }
+
+    async fn look_after_returned(self: &Rc<Self>) -> Result<(), StorageError> {
+        let dirs = with_returned(direct_disk(), &self.shared.config.log_dirs).await?;
+        let mut before = Vec::new();
+        while !dirs.is_empty() {
+            thalweg_reactor::sleep(LOOK_INTERVAL).await;
+            let lost = self.lost_here();
+            if lost.is_empty() {
+                // Other nodes had everything.
+                return forget_returned(direct_disk(), &dirs).await;
+            }
+            let stuck = self.without_leader_or_log(lost).await;
+            let wanted: Vec<GroupId> = stuck.iter().filter(|group| before.contains(*group)).copied().collect();
+            if !wanted.is_empty() {
+                tracing::warn!(
+                    partitions = wanted.len(),
+                    "a drive is back, and has replicas that no other node has: starting anew with them"
+                );
+                want_returned(direct_disk(), &dirs, &wanted).await?;
+                self.shared.starts_anew.store(true, Ordering::Release);
+                self.shared.ask_to_stop();
+                return Ok(());
+            }
+            before = stuck;
+        }
+        Ok(())
+    }
+
+    /// Groups of replicas that this node had when it lost a write-ahead log, and has not been given anew.
+    fn lost_here(&self) -> Vec<GroupId> {
+        let (image, me) = (self.image(), self.shared.config.node_id);
+        let all = image.topics.values().flat_map(|topic| &topic.partitions);
+        all.filter(|info| image.is_lost(info, me)).map(|info| info.group).collect()
+    }
+
+    async fn without_leader_or_log(self: &Rc<Self>, groups: Vec<GroupId>) -> Vec<GroupId> {
+        let image = self.image();
+        let has_none =
+            |group: &GroupId| image.partition_of_group(*group).is_some_and(|info| self.leader_of(info).node.is_none());
+        let looks = groups.into_iter().filter(has_none).map(|group| {
+            let here = self.on(self.owner(group), move |core| std::future::ready(core.partition(group).is_some()));
+            async move { (group, here.await) }
+        });
+        join_all(looks)
+            .await
+            .into_iter()
+            .filter(|(_, here)| matches!(here, Ok(false)))
+            .map(|(group, _)| group)
+            .collect()
+    }
+}

@@ -1,0 +1,191 @@
+//! Replicas that are behind what their leader's log still has for Raft: they begin again further on.
+//!
+//! Where everything before that place is gone everywhere, by retention or DeleteRecords, there is nothing to ship but where it is
+//! and who belonged to the group there. Where compaction left records that are still read, the offer names a shipment, which the
+//! replica takes in before its Raft hears of it (`deliveries`). What comes behind the place the replica is sent as any other that
+//! lags.
+
+use std::rc::Rc;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_model::limits::SNAPSHOT_ANSWER_TIME_MAX;
+use thalweg_protocol::KafkaOffset;
+use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, node_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_storage::log::LogPoint;
+
+use crate::controller::GROUP;
+use crate::cores::Core;
+use crate::errors::fatal;
+
+/// What an offer says beside Raft's own.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Offer {
+    /// The offset of the first record behind the place: there is nothing before it.
+    Beginning(KafkaOffset),
+    /// Records before the place are in a shipment.
+    Shipment(ShipmentOffer),
+}
+
+/// Which shipment, and how long its contents are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShipmentOffer {
+    pub(super) id: u64,
+    pub(super) contents_bytes: u64,
+}
+
+const BEGINNING: u8 = 1;
+const SHIPMENT: u8 = 2;
+
+impl Offer {
+    pub fn encode(self) -> Bytes {
+        let mut out = BytesMut::with_capacity(17);
+        match self {
+            Self::Beginning(next_offset) => {
+                out.put_u8(BEGINNING);
+                out.put_i64_le(next_offset.0);
+            }
+            Self::Shipment(ShipmentOffer { id, contents_bytes }) => {
+                out.put_u8(SHIPMENT);
+                out.put_u64_le(id);
+                out.put_u64_le(contents_bytes);
+            }
+        }
+        out.freeze()
+    }
+
+    pub fn decode(mut data: Bytes) -> Option<Self> {
+        match (data.first()?, data.len()) {
+            (&BEGINNING, 9) => {
+                data.advance(1);
+                Some(KafkaOffset(data.get_i64_le())).filter(|offset| *offset >= KafkaOffset::ZERO).map(Self::Beginning)
+            }
+            (&SHIPMENT, 17) => {
+                data.advance(1);
+                Some(Self::Shipment(ShipmentOffer { id: data.get_u64_le(), contents_bytes: data.get_u64_le() }))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Whether a message of another node offers something that this version cannot install. What stands for the controller's log is
+/// checked before it comes here.
+pub(super) fn is_foreign(group: GroupId, message: &PeerMessage) -> bool {
+    message.snapshot.as_ref().is_some_and(|snapshot| group == GROUP || Offer::decode(snapshot.data.clone()).is_none())
+}
+
+impl Core {
+    /// A follower asks for what this leader's log does not have any more.
+    pub(super) fn offer_snapshot(self: &Rc<Self>, group: GroupId, follower: u64) {
+        if group == GROUP {
+            let core = Rc::clone(self);
+            thalweg_reactor::spawn(async move { core.offer_metadata(follower).await }).detach();
+            return;
+        }
+        let Some(log) = self.store.log(group) else { return };
+        let Some((start, members)) = log.borrow().beginning() else { return self.offer_shipment(group) };
+        self.raft.borrow_mut().compact(group, start.index);
+        if self.offer(group, start, members, Offer::Beginning(start.next_offset)) {
+            tracing::info!(%group, node = node_id(follower).map_or(-1, |node| node.0), index = %start.index, offset = %start.next_offset,
+                "a follower is behind what there still is, and begins again there");
+        } else {
+            // Raft's view begins further on than the segments: they came from another replica themselves.
+            self.offer_shipment(group);
+        }
+    }
+
+    /// Has Raft offer this place to whoever is behind it. False when it is none that can be offered.
+    pub(super) fn offer(
+        &self,
+        group: GroupId,
+        place: LogPoint,
+        members: Option<(RaftIndex, Bytes)>,
+        offer: Offer,
+    ) -> bool {
+        let members = match members.map(|(_, bytes)| Membership::decode(&bytes)) {
+            Some(Ok(members)) => members,
+            Some(Err(error)) => fatal(&format!("the members of group {group}: {error}")),
+            None => {
+                let voters = self.store.log(group).map(|log| log.borrow().descriptor().voters.clone());
+                Membership { voters: voters.unwrap_or_default(), ..Membership::default() }
+            }
+        };
+        let offered = self.raft.borrow_mut().snapshot_of_beginning(group, place.index, members, offer.encode());
+        if let Err(error) = &offered {
+            tracing::debug!(%group, %error, "no snapshot");
+        }
+        self.turn.raise();
+        offered.is_ok()
+    }
+
+    /// An offer or its answer may be lost: Raft sends nothing else until it hears what became of it.
+    pub(super) fn await_snapshot(self: &Rc<Self>, group: GroupId, follower: u64) {
+        let core = Rc::clone(self);
+        thalweg_reactor::spawn(async move {
+            loop {
+                thalweg_reactor::sleep(SNAPSHOT_ANSWER_TIME_MAX).await;
+                if !node_id(follower).is_some_and(|node| core.shipments.is_taken_by(group, node)) {
+                    break;
+                }
+            }
+            // Of no effect when the follower answered.
+            core.raft.borrow_mut().snapshot_sent(group, follower, false);
+            core.turn.raise();
+        })
+        .detach();
+    }
+
+    /// The leader's beginning, or what it shipped, takes the place of this replica's log. Its record goes into the same write as
+    /// what follows.
+    pub(super) fn install_snapshot(&self, group: GroupId, snapshot: &GroupSnapshot) {
+        let members = snapshot.membership.encode();
+        let offer = match group {
+            GROUP => Some(Offer::Beginning(self.adopt_metadata(snapshot))),
+            _ => Offer::decode(snapshot.data.clone()),
+        };
+        let log = match offer {
+            Some(Offer::Beginning(next_offset)) => {
+                let start = LogPoint { index: snapshot.index, term: snapshot.term, next_offset };
+                tracing::info!(%group, index = %start.index, offset = %start.next_offset, "this replica begins again where its leader's log does");
+                self.store.install_snapshot(group, start, members)
+            }
+            Some(Offer::Shipment(_)) => {
+                let Some(delivery) = self.deliveries.take(group) else {
+                    fatal(&format!("group {group} was offered segments that it does not have"));
+                };
+                tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "this replica goes on behind the segments that were shipped to it");
+                self.store.install(group, delivery, members)
+            }
+            // Whatever cannot be read was refused before Raft saw it.
+            None => return,
+        };
+        self.with_partition(group, |partition| {
+            partition.set_members(&snapshot.membership);
+            partition.begin_again(log);
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offer_is_read_as_it_was_written_and_nothing_else_is() {
+        let shipment = Offer::Shipment(ShipmentOffer { id: 7, contents_bytes: 300 });
+        for offer in [Offer::Beginning(KafkaOffset(77)), shipment] {
+            assert_eq!(Offer::decode(offer.encode()), Some(offer));
+        }
+        for bad in [
+            &b""[..],
+            b"\x01",
+            b"\x02\0\0\0\0\0\0\0\0",
+            b"\x03\0\0\0\0\0\0\0\0",
+            b"\x01\xff\xff\xff\xff\xff\xff\xff\xff",
+            b"\x01\0\0\0\0\0\0\0\0\0",
+        ] {
+            assert_eq!(Offer::decode(Bytes::copy_from_slice(bad)), None, "{bad:?}");
+        }
+    }
+}

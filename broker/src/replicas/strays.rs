@@ -1,0 +1,41 @@
+//! Replicas that the cluster's metadata do not have because those of another node went on: nobody decided that their records are to go.
+
+use std::rc::Rc;
+
+use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
+use thalweg_model::metadata::ClusterImage;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
+
+use crate::controller::GROUP;
+use crate::cores::Core;
+
+impl Core {
+    /// On the first image of a generation: keeps the files of such replicas out of the way, before others may be made in their places.
+    pub(super) async fn set_strays_aside(self: &Rc<Self>, image: &ClusterImage) {
+        let me = self.shared.config.node_id.0;
+        let is_stray = |group: &GroupId| *group != GROUP && image.may_be_lost_history(*group, me);
+        let strays: Vec<GroupId> = self.partitions.borrow().keys().copied().filter(is_stray).collect();
+        for group in strays {
+            self.close_group(group);
+            while let Err(error) = self.set_aside(group).await
+                && !self.shared.is_stopping()
+            {
+                tracing::error!(%group, %error, "a replica that the cluster does not know any more is in the way of others");
+                sleep(REMOVAL_RETRY_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn set_aside(&self, group: GroupId) -> Result<(), thalweg_storage::StorageError> {
+        let Some(log) = self.store.log(group) else { return Ok(()) };
+        let descriptor = Rc::clone(log.borrow().descriptor());
+        if let Some(dir) = self.store.set_aside(group).await? {
+            tracing::warn!(
+                topic = %descriptor.topic, partition = descriptor.partition.0, dir = %dir.display(),
+                "the metadata that went on know nothing of this replica: its records are kept aside, see `thalweg log dump`"
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,176 @@
+//! A turn: everything the Raft groups of this core want done, taken up at once, so that all of it shares one WAL write.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use thalweg_raft::{GroupSnapshot, MultiRaft, PeerMessage, ReadyNumber, RoleChange};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
+use thalweg_storage::store::Store;
+use thalweg_storage::types::WalSequence;
+
+use crate::cores::Core;
+use crate::partition::{Driver, PartitionRef, act};
+
+impl Core {
+    /// Proposes a stamped batch to a group and asks for a turn.
+    pub fn propose(
+        &self,
+        group: GroupId,
+        batch: bytes::Bytes,
+    ) -> Result<(thalweg_raft_types::RaftIndex, thalweg_raft_types::Term), thalweg_raft::ProposeError> {
+        let proposed = self.raft.borrow_mut().propose(group, batch)?;
+        self.turn.raise();
+        Ok(proposed)
+    }
+
+    /// Takes turns whenever somebody asked for one. Whatever is ready to run goes first: that is how batches gather.
+    pub(crate) async fn run_turns(self: Rc<Self>) {
+        let mut seen = 0;
+        loop {
+            seen = self.turn.wait(seen).await;
+            thalweg_reactor::yield_now().await;
+            self.take_turn();
+        }
+    }
+
+    /// Acts on what the groups have ready until they have nothing more, then lets the WAL write.
+    pub(crate) fn take_turn(self: &Rc<Self>) {
+        self.note_unreachable();
+        loop {
+            self.note_persisted();
+            let readies = self.raft.borrow_mut().take_ready();
+            if readies.is_empty() {
+                break;
+            }
+            for ready in readies {
+                act(self, ready);
+            }
+        }
+        self.store.wal().flush();
+        // The leader's own write and the followers' overlap.
+        self.peers.flush();
+    }
+
+    /// Raft sends to whom a message was lost one at a time, until it answers.
+    fn note_unreachable(&self) {
+        let unreachable = self.peers.take_unreachable(|| self.raft.borrow().groups().collect());
+        for (group, peer) in unreachable {
+            self.raft.borrow_mut().unreachable(group, peer);
+        }
+    }
+
+    /// Tells the groups what has reached the device, in order. That may be what a turn has just heard of: a batch is written from when
+    /// it was proposed.
+    fn note_persisted(&self) {
+        let durable = self.store.wal().durable();
+        loop {
+            let next = match self.unpersisted.borrow().front() {
+                Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
+                _ => break,
+            };
+            self.unpersisted.borrow_mut().pop_front();
+            self.raft.borrow_mut().persisted(next.0, next.1);
+            // The leader's own copy may be the last that was waited for.
+            self.note_matched(next.0);
+            self.with_partition(next.0, |partition| partition.note_written(durable));
+        }
+    }
+
+    /// Takes a turn whenever the device has written something.
+    pub(crate) async fn run_persisted(self: Rc<Self>) {
+        let mut seen = self.store.wal().durable();
+        loop {
+            seen = match self.store.wal().wait_durable(seen).await {
+                Ok(durable) => durable,
+                Err(_) if self.shared.is_stopping() => return,
+                Err(error) => self.storage_failed(&error),
+            };
+            self.note_persisted();
+            if self.has_room() {
+                self.room.raise();
+            }
+            // What segments hold and no cache wants is not kept by the groups either.
+            for (group, up_to) in self.store.take_evictable() {
+                self.raft.borrow_mut().evict(group, up_to);
+            }
+            self.take_turn();
+        }
+    }
+
+    /// Raft's clock.
+    pub(crate) async fn run_ticks(self: Rc<Self>) {
+        loop {
+            thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
+            if self.raft.borrow_mut().tick() {
+                self.turn.raise();
+            }
+        }
+    }
+}
+
+impl Driver for Rc<Core> {
+    fn raft(&self) -> &RefCell<MultiRaft> {
+        &self.raft
+    }
+
+    fn store(&self) -> &Store {
+        &self.store
+    }
+
+    fn replica(&self, group: GroupId) -> Option<PartitionRef> {
+        self.partition(group)
+    }
+
+    fn send(&self, group: GroupId, message: PeerMessage) {
+        if message.snapshot.is_some() {
+            self.await_snapshot(group, message.to);
+        }
+        self.peers.send(group, message);
+    }
+
+    fn install_snapshot(&self, group: GroupId, snapshot: &GroupSnapshot) {
+        Core::install_snapshot(self, group, snapshot);
+    }
+
+    fn resigned(&self, group: GroupId) {
+        if group != crate::controller::GROUP {
+            self.leader_changed(group);
+        }
+    }
+
+    fn role_changed(&self, group: GroupId, role: &RoleChange) {
+        self.follow_role(group, role);
+        self.progress.raise();
+    }
+
+    fn await_persisted(&self, sequence: WalSequence, group: GroupId, number: ReadyNumber) {
+        self.unpersisted.borrow_mut().push_back((sequence, group, number));
+    }
+
+    fn applied(&self, group: GroupId, committed: &[LogEntry], began_to_serve: bool) {
+        self.progress.raise();
+        self.advance_log_start(group);
+        if began_to_serve {
+            self.host_transactions_of(group);
+        }
+        if self.partition(group).is_some()
+            && let Some(controller) = self.controller.as_ref().filter(|_| group == crate::controller::GROUP)
+        {
+            controller.apply(committed);
+        }
+    }
+
+    fn members_changed(&self, group: GroupId) {
+        self.note_members(group);
+        self.refresh_in_sync(group);
+        self.progress.raise();
+    }
+
+    fn read_for_follower(&self, group: GroupId, low: RaftIndex, high: RaftIndex) {
+        Core::read_for_follower(self, group, low, high);
+    }
+
+    fn offer_snapshot(&self, group: GroupId, follower: u64) {
+        Core::offer_snapshot(self, group, follower);
+    }
+}

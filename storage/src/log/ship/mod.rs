@@ -1,0 +1,178 @@
+//! A log is shipped: its segments as files, for a replica that lacks what compaction made unreadable for Raft.
+//!
+//! The leader's side holds the files open, so that retention, compaction, a move or a removal takes nothing from under a
+//! transfer. Compaction leaves the log alone meanwhile: what a replica still has to read behind the shipment stays readable
+//! for Raft.
+//!
+//! | the replica crashes | and finds at its next start |
+//! |---|---|
+//! | while files arrive | its old log; the files have the names of a pass of compaction that nobody knows, and go |
+//! | once the record that installs them is on the device | the new log, whose files are found under those names |
+//! | after the next checkpoint | the same, with some or all files under their own names ([`super::compact`]) |
+
+use std::io;
+use std::rc::Rc;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use super::flush::{roll, write_committed};
+use super::index::rebuild::rebuild_sealed_indexes;
+use super::state::STATE_VERSION;
+use super::transactions::lookup::rebuild_transaction_index;
+use super::{FileKind, LogPoint, LogRef, PartitionLog, Segment, file_name, file_path, parse_file_name};
+use crate::codec::WriteExt as _;
+use crate::error::StorageError;
+use crate::io::{DiskFile, OpenMode};
+use crate::types::RaftIndex;
+
+mod contents;
+mod delivery;
+
+pub use self::contents::ShippedFile;
+use self::contents::encode_contents;
+pub(crate) use self::delivery::encode_installed;
+pub use self::delivery::{Delivery, Unloading};
+
+/// A log's segments as of one moment, readable for as long as this is there.
+pub struct Shipment {
+    /// The last entry that is in it, and where the next record goes.
+    pub end: LogPoint,
+    /// Who belonged to the group at its end, and the entry that made them; `None` where nobody noted any yet.
+    pub members: Option<(RaftIndex, Bytes)>,
+    /// What a replica must know before it asks for files: [`Delivery`] understands it.
+    pub contents: Bytes,
+    files: Vec<(ShippedFile, Rc<dyn DiskFile>)>,
+    _hold: Rc<()>,
+}
+
+impl Shipment {
+    pub fn size_bytes(&self) -> u64 {
+        self.files.iter().map(|(file, _)| file.size_bytes).sum()
+    }
+
+    /// A part of one of its files; `None` when it is none of its files, or ends before that part does.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn read(&self, name: &str, position: u64, len: usize) -> Result<Option<Bytes>, StorageError> {
+        let Some(wanted) = parse_file_name(name.as_ref()) else { return Ok(None) };
+        let found = self.files.binary_search_by_key(&wanted, |(file, _)| (file.base_offset, file.kind));
+        let Some((shipped, file)) = found.ok().and_then(|at| self.files.get(at)) else { return Ok(None) };
+        let is_within = position.checked_add(len as u64).is_some_and(|end| end <= shipped.size_bytes);
+        if !is_within {
+            return Ok(None);
+        }
+        let read = file.read_at(position, len).await.map_err(StorageError::io("read", name.as_ref()))?;
+        Ok((read.len() == len).then_some(read))
+    }
+}
+
+/// Packs all that is committed; the active segment is sealed for it. `None` while a change of members is being taken up or
+/// direct appends are uncommitted, and when the replica is removed.
+///
+/// # Errors
+/// When the disk fails, is full, or has lost a segment.
+pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+    let gate = log.borrow().writing.clone();
+    let _passage = gate.pass().await;
+    write_committed(log).await?;
+    if !log.borrow().may_seal() {
+        return Ok(None);
+    }
+    // Nothing was waited for since: all that is committed is in segments. Later this is true no more.
+    let (producers, is_active) = {
+        let log = log.borrow();
+        (log.committed_producers(), log.segments.back().is_some_and(|segment| segment.active.is_some()))
+    };
+    if is_active {
+        roll(log).await?;
+    }
+    let hold = Rc::clone(&log.borrow().shipped);
+    let files = open_files(log).await?;
+    let log = log.borrow();
+    let members = log.members_at(log.flushed.index);
+    let noted = members.as_ref().map_or(RaftIndex::ZERO, |(from, _)| *from);
+    if log.disk_state.removed || log.membership_changes(noted, log.flushed.index).next().is_some() {
+        return Ok(None);
+    }
+    let mut state = BytesMut::new();
+    state.put_u16_le(STATE_VERSION);
+    log.encode_without_tail(&producers, log.flushed.index, &mut state);
+    state.put_count(0);
+    let contents = encode_contents(files.iter().map(|(file, _)| file), &state);
+    Ok(Some(Shipment { end: log.flushed, members, contents, files, _hold: hold }))
+}
+
+/// The caller is through the log's gate, and all segments are sealed.
+async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>, StorageError> {
+    let segments: Vec<Segment> = log.borrow().segments.iter().cloned().collect();
+    let mut files = Vec::with_capacity(segments.len() * 3);
+    for segment in &segments {
+        for kind in FileKind::ALL {
+            if kind == FileKind::TransactionIndex && segment.content.aborted == 0 {
+                continue;
+            }
+            let (base_offset, file) = (segment.base_offset, open_file(log, segment, kind).await?);
+            let size_bytes = file
+                .len()
+                .await
+                .map_err(StorageError::io("inspect", file_name(base_offset, kind.suffix()).as_ref()))?;
+            if kind == FileKind::Log && size_bytes != segment.content.size_bytes {
+                let file = file_path(&log.borrow().descriptor.dir, base_offset, kind);
+                let problem = format!("the file ends here, {} bytes were written", segment.content.size_bytes);
+                return Err(StorageError::SegmentDamaged { file, position: size_bytes, problem });
+            }
+            files.push((ShippedFile { base_offset, kind, size_bytes }, file));
+        }
+    }
+    Ok(files)
+}
+
+/// An index that is missing is made anew first.
+async fn open_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
+    if let Some(file) = find_file(log, segment, kind).await? {
+        return Ok(file);
+    }
+    match kind {
+        FileKind::Log => {}
+        FileKind::OffsetIndex | FileKind::TimeIndex => {
+            rebuild_sealed_indexes(log, segment.base_offset).await?;
+        }
+        FileKind::TransactionIndex => {
+            rebuild_transaction_index(log, segment.base_offset).await?;
+        }
+    }
+    let missing = || {
+        let file = file_path(&log.borrow().descriptor.dir, segment.base_offset, kind);
+        StorageError::SegmentDamaged { file, position: 0, problem: "the file is missing".to_owned() }
+    };
+    find_file(log, segment, kind).await?.ok_or_else(missing)
+}
+
+async fn find_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
+    let (shared, place) = {
+        let log = log.borrow();
+        (Rc::clone(&log.shared), segment.place(&log.descriptor.dir, kind))
+    };
+    for path in place.candidates() {
+        match shared.disk.open(path, OpenMode::default()).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            opened => return opened.map(Some).map_err(StorageError::io("open", path)),
+        }
+    }
+    Ok(None)
+}
+
+impl ShippedFile {
+    /// What the file is called where it comes from.
+    pub fn name(&self) -> String {
+        file_name(self.base_offset, self.kind.suffix())
+    }
+}
+
+impl PartitionLog {
+    /// Whether somebody has this log's segments shipped to a replica.
+    pub(super) fn is_being_shipped(&self) -> bool {
+        Rc::strong_count(&self.shipped) > 1
+    }
+}
