@@ -10,7 +10,7 @@ use thalweg_coordinator::own;
 use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::ApiKey;
-use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, StrBytes, VersionRange, admin};
+use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, Request, StrBytes, VersionRange, admin, messages};
 
 use crate::cores::Core;
 use crate::handlers;
@@ -80,120 +80,135 @@ pub struct Api {
     in_order: bool,
 }
 
-/// An API whose handler is one async function from request to response.
+/// The oldest unstable version of InitProducerId (KIP-939).
+const TWO_PHASE_COMMIT_VERSION: i16 = 6;
+
+impl Api {
+    /// Runs at compile time: a schema with another version does not build until its handler serves that version.
+    const fn new<R: Request>(key: ApiKey, versions: VersionRange, start: Start) -> Self {
+        let newest = if matches!(key, ApiKey::InitProducerId) { TWO_PHASE_COMMIT_VERSION - 1 } else { R::VERSIONS.max };
+        assert!(R::KEY == key as i16, "the request type belongs to another API");
+        assert!(
+            versions.min >= R::VERSIONS.min && versions.max == newest,
+            "the handler's VERSIONS differ from the schema"
+        );
+        Self { key, versions, start, in_order: true }
+    }
+}
+
+/// An API whose file has `VERSIONS`, and `handle`: an async function from request to response.
 macro_rules! api {
-    ($key:ident, $min:literal..=$max:literal, $handle:path) => {
-        Api {
-            key: ApiKey::$key,
-            versions: VersionRange { min: $min, max: $max },
-            start: |context, body| Starting::Ordered(answer(context, body, $handle).boxed_local()),
-            in_order: true,
-        }
+    ($key:ident, $request:ident, $area:ident::$file:ident) => {
+        api!($key, $request, $area::$file, |context, body| {
+            Starting::Ordered(answer(context, body, handlers::$area::$file::handle).boxed_local())
+        })
+    };
+    ($key:ident, $request:ident, $area:ident::$file:ident, $start:expr) => {
+        Api::new::<messages::$request>(ApiKey::$key, handlers::$area::$file::VERSIONS, $start)
     };
 }
 
-/// An API whose handler lays out its own answer.
+/// An API whose file has `start` instead, which encodes its own response.
 macro_rules! raw_api {
-    ($key:ident, $min:literal..=$max:literal, $start:path) => {
-        Api {
-            key: ApiKey::$key,
-            versions: VersionRange { min: $min, max: $max },
-            start: |context, body| Starting::Ordered($start(context, body)),
-            in_order: true,
-        }
+    ($key:ident, $request:ident, $area:ident::$file:ident) => {
+        api!($key, $request, $area::$file, |context, body| {
+            Starting::Ordered(handlers::$area::$file::start(context, body))
+        })
     };
 }
 
 /// Every API served, by key. The versions reach down to the oldest that Kafka 4 accepts (KIP-896).
 pub static APIS: &[Api] = &[
     Api {
-        key: ApiKey::Produce,
-        versions: VersionRange { min: 3, max: 13 },
-        start: handlers::produce::k00_produce::start,
         in_order: false,
+        ..api!(Produce, ProduceRequest, produce::k00_produce, handlers::produce::k00_produce::start)
     },
-    raw_api!(Fetch, 4..=18, handlers::fetch::k01_fetch::start),
-    api!(ListOffsets, 1..=11, handlers::fetch::k02_list_offsets::handle),
-    api!(Metadata, 0..=13, handlers::topics::k03_metadata::handle),
-    api!(OffsetCommit, 2..=10, handlers::groups::k08_offset_commit::handle),
-    api!(OffsetFetch, 1..=10, handlers::groups::k09_offset_fetch::handle),
-    api!(FindCoordinator, 0..=6, handlers::groups::k10_find_coordinator::handle),
-    api!(JoinGroup, 0..=9, handlers::groups::k11_join_group::handle),
-    api!(Heartbeat, 0..=4, handlers::groups::k12_heartbeat::handle),
-    api!(LeaveGroup, 0..=5, handlers::groups::k13_leave_group::handle),
-    api!(SyncGroup, 0..=5, handlers::groups::k14_sync_group::handle),
-    api!(DescribeGroups, 0..=6, handlers::groups::k15_describe_groups::handle),
-    api!(ListGroups, 0..=5, handlers::groups::k16_list_groups::handle),
-    raw_api!(SaslHandshake, 0..=1, handlers::security::k17_sasl_handshake::start),
-    raw_api!(ApiVersions, 0..=5, handlers::clients::k18_api_versions::start),
-    api!(CreateTopics, 2..=7, handlers::topics::k19_create_topics::handle),
-    api!(DeleteTopics, 1..=6, handlers::topics::k20_delete_topics::handle),
-    api!(DeleteRecords, 0..=2, handlers::topics::k21_delete_records::handle),
-    api!(InitProducerId, 0..=5, handlers::transactions::k22_init_producer_id::handle),
-    api!(OffsetForLeaderEpoch, 2..=4, handlers::fetch::k23_offset_for_leader_epoch::handle),
-    api!(AddPartitionsToTxn, 0..=5, handlers::transactions::k24_add_partitions_to_txn::handle),
-    api!(AddOffsetsToTxn, 0..=4, handlers::transactions::k25_add_offsets_to_txn::handle),
-    api!(EndTxn, 0..=5, handlers::transactions::k26_end_txn::handle),
-    api!(WriteTxnMarkers, 1..=2, handlers::transactions::k27_write_txn_markers::handle),
-    api!(TxnOffsetCommit, 0..=6, handlers::transactions::k28_txn_offset_commit::handle),
-    api!(DescribeAcls, 1..=3, handlers::security::k29_describe_acls::handle),
-    api!(CreateAcls, 1..=3, handlers::security::k30_create_acls::handle),
-    api!(DeleteAcls, 1..=3, handlers::security::k31_delete_acls::handle),
-    api!(DescribeConfigs, 1..=4, handlers::configs::k32_describe_configs::handle),
-    api!(AlterConfigs, 0..=2, handlers::configs::k33_alter_configs::handle),
-    api!(AlterReplicaLogDirs, 1..=2, handlers::cluster::k34_alter_replica_log_dirs::handle),
-    api!(DescribeLogDirs, 1..=5, handlers::cluster::k35_describe_log_dirs::handle),
-    raw_api!(SaslAuthenticate, 0..=2, handlers::security::k36_sasl_authenticate::start),
-    api!(CreatePartitions, 0..=3, handlers::topics::k37_create_partitions::handle),
-    api!(CreateDelegationToken, 1..=3, handlers::security::k38_create_delegation_token::handle),
-    api!(RenewDelegationToken, 1..=2, handlers::security::k39_renew_delegation_token::handle),
-    api!(ExpireDelegationToken, 1..=2, handlers::security::k40_expire_delegation_token::handle),
-    api!(DescribeDelegationToken, 1..=3, handlers::security::k41_describe_delegation_token::handle),
-    api!(DeleteGroups, 0..=3, handlers::groups::k42_delete_groups::handle),
-    api!(ElectLeaders, 0..=2, handlers::cluster::k43_elect_leaders::handle),
-    api!(IncrementalAlterConfigs, 0..=1, handlers::configs::k44_incremental_alter_configs::handle),
-    api!(AlterPartitionReassignments, 0..=1, handlers::cluster::k45_alter_partition_reassignments::handle),
-    api!(ListPartitionReassignments, 0..=0, handlers::cluster::k46_list_partition_reassignments::handle),
-    api!(OffsetDelete, 0..=0, handlers::groups::k47_offset_delete::handle),
-    api!(DescribeClientQuotas, 0..=1, handlers::clients::k48_describe_client_quotas::handle),
-    api!(AlterClientQuotas, 0..=1, handlers::clients::k49_alter_client_quotas::handle),
-    api!(DescribeUserScramCredentials, 0..=0, handlers::security::k50_describe_user_scram_credentials::handle),
-    api!(AlterUserScramCredentials, 0..=0, handlers::security::k51_alter_user_scram_credentials::handle),
-    api!(DescribeQuorum, 0..=2, handlers::cluster::k55_describe_quorum::handle),
-    api!(UpdateFeatures, 0..=2, handlers::cluster::k57_update_features::handle),
-    api!(DescribeCluster, 0..=2, handlers::cluster::k60_describe_cluster::handle),
-    api!(DescribeProducers, 0..=0, handlers::transactions::k61_describe_producers::handle),
-    api!(UnregisterBroker, 0..=0, handlers::cluster::k64_unregister_broker::handle),
-    api!(DescribeTransactions, 0..=0, handlers::transactions::k65_describe_transactions::handle),
-    api!(ListTransactions, 0..=2, handlers::transactions::k66_list_transactions::handle),
-    api!(ConsumerGroupHeartbeat, 0..=1, handlers::groups::k68_consumer_group_heartbeat::handle),
-    api!(ConsumerGroupDescribe, 0..=1, handlers::groups::k69_consumer_group_describe::handle),
-    api!(GetTelemetrySubscriptions, 0..=0, handlers::clients::k71_get_telemetry_subscriptions::handle),
-    api!(PushTelemetry, 0..=0, handlers::clients::k72_push_telemetry::handle),
-    api!(ListConfigResources, 0..=1, handlers::configs::k74_list_config_resources::handle),
-    api!(DescribeTopicPartitions, 0..=0, handlers::topics::k75_describe_topic_partitions::handle),
-    api!(ShareGroupHeartbeat, 1..=1, handlers::share::k76_share_group_heartbeat::handle),
-    api!(ShareGroupDescribe, 1..=1, handlers::share::k77_share_group_describe::handle),
-    raw_api!(ShareFetch, 1..=2, handlers::share::k78_share_fetch::start),
-    api!(ShareAcknowledge, 1..=2, handlers::share::k79_share_acknowledge::handle),
-    api!(AddRaftVoter, 0..=1, handlers::cluster::k80_add_raft_voter::handle),
-    api!(RemoveRaftVoter, 0..=0, handlers::cluster::k81_remove_raft_voter::handle),
-    api!(InitializeShareGroupState, 0..=0, handlers::share::k83_initialize_share_group_state::handle),
-    api!(ReadShareGroupState, 0..=0, handlers::share::k84_read_share_group_state::handle),
-    api!(WriteShareGroupState, 0..=1, handlers::share::k85_write_share_group_state::handle),
-    api!(DeleteShareGroupState, 0..=0, handlers::share::k86_delete_share_group_state::handle),
-    api!(ReadShareGroupStateSummary, 0..=1, handlers::share::k87_read_share_group_state_summary::handle),
-    api!(StreamsGroupHeartbeat, 0..=1, handlers::streams::k88_streams_group_heartbeat::handle),
-    api!(StreamsGroupDescribe, 0..=1, handlers::streams::k89_streams_group_describe::handle),
-    api!(DescribeShareGroupOffsets, 0..=1, handlers::share::k90_describe_share_group_offsets::handle),
-    api!(AlterShareGroupOffsets, 0..=0, handlers::share::k91_alter_share_group_offsets::handle),
-    api!(DeleteShareGroupOffsets, 0..=0, handlers::share::k92_delete_share_group_offsets::handle),
+    raw_api!(Fetch, FetchRequest, fetch::k01_fetch),
+    api!(ListOffsets, ListOffsetsRequest, fetch::k02_list_offsets),
+    api!(Metadata, MetadataRequest, topics::k03_metadata),
+    api!(OffsetCommit, OffsetCommitRequest, groups::k08_offset_commit),
+    api!(OffsetFetch, OffsetFetchRequest, groups::k09_offset_fetch),
+    api!(FindCoordinator, FindCoordinatorRequest, groups::k10_find_coordinator),
+    api!(JoinGroup, JoinGroupRequest, groups::k11_join_group),
+    api!(Heartbeat, HeartbeatRequest, groups::k12_heartbeat),
+    api!(LeaveGroup, LeaveGroupRequest, groups::k13_leave_group),
+    api!(SyncGroup, SyncGroupRequest, groups::k14_sync_group),
+    api!(DescribeGroups, DescribeGroupsRequest, groups::k15_describe_groups),
+    api!(ListGroups, ListGroupsRequest, groups::k16_list_groups),
+    raw_api!(SaslHandshake, SaslHandshakeRequest, security::k17_sasl_handshake),
+    raw_api!(ApiVersions, ApiVersionsRequest, clients::k18_api_versions),
+    api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics),
+    api!(DeleteTopics, DeleteTopicsRequest, topics::k20_delete_topics),
+    api!(DeleteRecords, DeleteRecordsRequest, topics::k21_delete_records),
+    api!(InitProducerId, InitProducerIdRequest, transactions::k22_init_producer_id),
+    api!(OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, fetch::k23_offset_for_leader_epoch),
+    api!(AddPartitionsToTxn, AddPartitionsToTxnRequest, transactions::k24_add_partitions_to_txn),
+    api!(AddOffsetsToTxn, AddOffsetsToTxnRequest, transactions::k25_add_offsets_to_txn),
+    api!(EndTxn, EndTxnRequest, transactions::k26_end_txn),
+    api!(WriteTxnMarkers, WriteTxnMarkersRequest, transactions::k27_write_txn_markers),
+    api!(TxnOffsetCommit, TxnOffsetCommitRequest, transactions::k28_txn_offset_commit),
+    api!(DescribeAcls, DescribeAclsRequest, security::k29_describe_acls),
+    api!(CreateAcls, CreateAclsRequest, security::k30_create_acls),
+    api!(DeleteAcls, DeleteAclsRequest, security::k31_delete_acls),
+    api!(DescribeConfigs, DescribeConfigsRequest, configs::k32_describe_configs),
+    api!(AlterConfigs, AlterConfigsRequest, configs::k33_alter_configs),
+    api!(AlterReplicaLogDirs, AlterReplicaLogDirsRequest, cluster::k34_alter_replica_log_dirs),
+    api!(DescribeLogDirs, DescribeLogDirsRequest, cluster::k35_describe_log_dirs),
+    raw_api!(SaslAuthenticate, SaslAuthenticateRequest, security::k36_sasl_authenticate),
+    api!(CreatePartitions, CreatePartitionsRequest, topics::k37_create_partitions),
+    api!(CreateDelegationToken, CreateDelegationTokenRequest, security::k38_create_delegation_token),
+    api!(RenewDelegationToken, RenewDelegationTokenRequest, security::k39_renew_delegation_token),
+    api!(ExpireDelegationToken, ExpireDelegationTokenRequest, security::k40_expire_delegation_token),
+    api!(DescribeDelegationToken, DescribeDelegationTokenRequest, security::k41_describe_delegation_token),
+    api!(DeleteGroups, DeleteGroupsRequest, groups::k42_delete_groups),
+    api!(ElectLeaders, ElectLeadersRequest, cluster::k43_elect_leaders),
+    api!(IncrementalAlterConfigs, IncrementalAlterConfigsRequest, configs::k44_incremental_alter_configs),
+    api!(AlterPartitionReassignments, AlterPartitionReassignmentsRequest, cluster::k45_alter_partition_reassignments),
+    api!(ListPartitionReassignments, ListPartitionReassignmentsRequest, cluster::k46_list_partition_reassignments),
+    api!(OffsetDelete, OffsetDeleteRequest, groups::k47_offset_delete),
+    api!(DescribeClientQuotas, DescribeClientQuotasRequest, clients::k48_describe_client_quotas),
+    api!(AlterClientQuotas, AlterClientQuotasRequest, clients::k49_alter_client_quotas),
+    api!(
+        DescribeUserScramCredentials,
+        DescribeUserScramCredentialsRequest,
+        security::k50_describe_user_scram_credentials
+    ),
+    api!(AlterUserScramCredentials, AlterUserScramCredentialsRequest, security::k51_alter_user_scram_credentials),
+    api!(DescribeQuorum, DescribeQuorumRequest, cluster::k55_describe_quorum),
+    api!(UpdateFeatures, UpdateFeaturesRequest, cluster::k57_update_features),
+    api!(DescribeCluster, DescribeClusterRequest, cluster::k60_describe_cluster),
+    api!(DescribeProducers, DescribeProducersRequest, transactions::k61_describe_producers),
+    api!(UnregisterBroker, UnregisterBrokerRequest, cluster::k64_unregister_broker),
+    api!(DescribeTransactions, DescribeTransactionsRequest, transactions::k65_describe_transactions),
+    api!(ListTransactions, ListTransactionsRequest, transactions::k66_list_transactions),
+    api!(ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest, groups::k68_consumer_group_heartbeat),
+    api!(ConsumerGroupDescribe, ConsumerGroupDescribeRequest, groups::k69_consumer_group_describe),
+    api!(GetTelemetrySubscriptions, GetTelemetrySubscriptionsRequest, clients::k71_get_telemetry_subscriptions),
+    api!(PushTelemetry, PushTelemetryRequest, clients::k72_push_telemetry),
+    api!(ListConfigResources, ListConfigResourcesRequest, configs::k74_list_config_resources),
+    api!(DescribeTopicPartitions, DescribeTopicPartitionsRequest, topics::k75_describe_topic_partitions),
+    api!(ShareGroupHeartbeat, ShareGroupHeartbeatRequest, share::k76_share_group_heartbeat),
+    api!(ShareGroupDescribe, ShareGroupDescribeRequest, share::k77_share_group_describe),
+    raw_api!(ShareFetch, ShareFetchRequest, share::k78_share_fetch),
+    api!(ShareAcknowledge, ShareAcknowledgeRequest, share::k79_share_acknowledge),
+    api!(AddRaftVoter, AddRaftVoterRequest, cluster::k80_add_raft_voter),
+    api!(RemoveRaftVoter, RemoveRaftVoterRequest, cluster::k81_remove_raft_voter),
+    api!(InitializeShareGroupState, InitializeShareGroupStateRequest, share::k83_initialize_share_group_state),
+    api!(ReadShareGroupState, ReadShareGroupStateRequest, share::k84_read_share_group_state),
+    api!(WriteShareGroupState, WriteShareGroupStateRequest, share::k85_write_share_group_state),
+    api!(DeleteShareGroupState, DeleteShareGroupStateRequest, share::k86_delete_share_group_state),
+    api!(ReadShareGroupStateSummary, ReadShareGroupStateSummaryRequest, share::k87_read_share_group_state_summary),
+    api!(StreamsGroupHeartbeat, StreamsGroupHeartbeatRequest, streams::k88_streams_group_heartbeat),
+    api!(StreamsGroupDescribe, StreamsGroupDescribeRequest, streams::k89_streams_group_describe),
+    api!(DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, share::k90_describe_share_group_offsets),
+    api!(AlterShareGroupOffsets, AlterShareGroupOffsetsRequest, share::k91_alter_share_group_offsets),
+    api!(DeleteShareGroupOffsets, DeleteShareGroupOffsetsRequest, share::k92_delete_share_group_offsets),
     api!(
         StreamsGroupTopologyDescriptionUpdate,
-        0..=0,
-        handlers::streams::k93_streams_group_topology_description_update::handle
+        StreamsGroupTopologyDescriptionUpdateRequest,
+        streams::k93_streams_group_topology_description_update
     ),
-    api!(UnregisterController, 0..=0, handlers::cluster::k94_unregister_controller::handle),
+    api!(UnregisterController, UnregisterControllerRequest, cluster::k94_unregister_controller),
 ];
 
 /// The API with this key, if it is served.
@@ -249,7 +264,7 @@ pub fn start(
         let (key, range) = (api.key, api.versions);
         return Err(format!("{key:?} request of version {api_version}; served are {}..={}", range.min, range.max));
     }
-    if core.quotas.in_use() {
+    if core.clients.quotas.in_use() {
         context.meter = Meter::start(&context, api.key, size_bytes);
     }
     let meter = context.meter.clone();
@@ -271,7 +286,7 @@ where
 {
     if body.len() > READ_BUFFER_BYTES {
         let elements = thalweg_protocol::request::count_elements(Request::KEY, context.version, &body);
-        context.memory.make_room(&context.core.decoded_memory, elements * ELEMENT_SIZE_BYTES).await;
+        context.memory.make_room(&context.core.budgets.decoded, elements * ELEMENT_SIZE_BYTES).await;
     }
     let request = match decode(&context, &mut body) {
         Ok(request) => request,

@@ -63,11 +63,11 @@ impl Core {
         if !self.may_take_over(group, to) {
             return ErrorCode::PreferredLeaderNotAvailable;
         }
-        if let Err(error) = self.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
+        if let Err(error) = self.replicas.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
             tracing::debug!(%group, %error, "leadership stays here");
             return ErrorCode::NotLeaderOrFollower;
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
         match within(ELECTION_TIME_MAX, self.await_leader(group, to)).await {
             Some(()) => ErrorCode::None,
             None => ErrorCode::PreferredLeaderNotAvailable,
@@ -75,16 +75,16 @@ impl Core {
     }
 
     pub(crate) async fn await_leader(&self, group: GroupId, to: NodeId) {
-        let mut seen = self.progress.count();
+        let mut seen = self.replicas.progress.count();
         while self.with_partition(group, |partition| partition.leader().node) != Some(Some(to)) {
-            seen = self.progress.wait(seen).await;
+            seen = self.replicas.progress.wait(seen).await;
         }
     }
 
     /// Whether a replica is another node's that is up and may lead, has what this leader has, and votes.
     pub(super) fn may_take_over(&self, group: GroupId, to: NodeId) -> bool {
         let votes = || {
-            let members = self.raft.borrow().membership(group).unwrap_or_default();
+            let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
             members.voters.contains(&raft_id(to))
         };
         let may_lead = to != self.shared.config.node_id && self.is_up(to) && self.image().may_lead(to);
@@ -96,7 +96,7 @@ impl Core {
             return self.with_partition(group, |partition| partition.in_sync().contains(&node.0)) == Some(true);
         }
         // Nobody reads from the controller's group, so nobody keeps who is in sync there.
-        let raft = self.raft.borrow();
+        let raft = self.replicas.raft.borrow();
         let committed = raft.status(group).map(|status| status.commit).unwrap_or_default();
         raft.matched(group).iter().any(|(id, matched)| *id == raft_id(node) && *matched >= committed)
     }
@@ -106,7 +106,7 @@ impl Core {
         let Some(interval) = self.shared.config.leader_rebalance_interval else { return };
         let mut seen = 0;
         loop {
-            seen = within(interval, self.preferred.wait(seen)).await.unwrap_or(seen);
+            seen = within(interval, self.leadership.preferred.wait(seen)).await.unwrap_or(seen);
             self.rebalance().await;
         }
     }
@@ -129,7 +129,7 @@ impl Core {
 
     /// What this core leads although its preferred replica could.
     fn led_for_others(&self) -> Vec<(GroupId, NodeId)> {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let preferred = partitions.iter().filter_map(|(group, partition)| {
             let partition = partition.borrow();
             let first = NodeId(*partition.replicas().first()?);

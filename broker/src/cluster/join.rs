@@ -65,7 +65,7 @@ impl Core {
     /// Where the log takes the node in.
     async fn add_learner(&self, node: NodeId) -> Result<RaftIndex, ProposeError> {
         let id = raft_id(node);
-        let members = || self.raft.borrow().membership(GROUP).unwrap_or_default();
+        let members = || self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
         if members().voters.contains(&id) || members().learners.contains(&id) {
             self.change_members(id, Member::Remove).await?;
         }
@@ -78,7 +78,7 @@ impl Core {
     pub(crate) async fn change_members(&self, id: u64, to: Member) -> Result<RaftIndex, ProposeError> {
         let change = MembershipChange { changes: vec![MemberChange { id, to }] };
         let index = loop {
-            let proposed = propose_members(&mut self.raft.borrow_mut(), &self.store, GROUP, &change);
+            let proposed = propose_members(&mut self.replicas.raft.borrow_mut(), &self.store, GROUP, &change);
             match proposed {
                 Ok(index) => break index,
                 // One at a time: the other ends by itself.
@@ -86,10 +86,10 @@ impl Core {
                 Err(error) => return Err(error),
             }
         };
-        self.turn.raise();
-        let mut seen = self.progress.count();
+        self.replicas.turn.raise();
+        let mut seen = self.replicas.progress.count();
         loop {
-            let status = self.raft.borrow().status(GROUP);
+            let status = self.replicas.raft.borrow().status(GROUP);
             let status = status.ok_or(ProposeError::UnknownGroup(GROUP))?;
             if status.leader != Some(raft_id(self.shared.config.node_id)) {
                 return Err(ProposeError::NotLeader { leader: status.leader, term: status.term });
@@ -97,7 +97,7 @@ impl Core {
             if status.applied >= index {
                 return Ok(index);
             }
-            seen = self.progress.wait(seen).await;
+            seen = self.replicas.progress.wait(seen).await;
         }
     }
 }

@@ -166,7 +166,7 @@ impl Core {
         });
         let mine: Vec<_> = mine.map(|(topic, (info, index))| (topic.id, index, info.clone())).collect();
         for (id, partition, info) in mine {
-            let members = self.raft.borrow().membership(info.group).unwrap_or_default();
+            let members = self.replicas.raft.borrow().membership(info.group).unwrap_or_default();
             if members.voters != [raft_id(NodeId(me))] {
                 // Beyond whatever others may have led in: clients and nodes believe the newest.
                 let led_in = Term(u64::from(info.leadership.epoch().0.max(0).cast_unsigned()));
@@ -188,7 +188,7 @@ impl Core {
 
     /// Leads without those that are gone, which it gives back: nothing in the log says so yet. `None` if it is to be tried again.
     pub(super) async fn lead_alone(&self, group: GroupId, led_in: Term) -> Option<Vec<u64>> {
-        let gone = match self.raft.borrow_mut().go_on_alone(group, led_in) {
+        let gone = match self.replicas.raft.borrow_mut().go_on_alone(group, led_in) {
             Ok(gone) => gone?,
             Err(error) => {
                 tracing::error!(%group, %error, "this replica is to go on alone, and cannot");
@@ -215,10 +215,10 @@ impl Core {
         let gone = gone.into_iter().map(|id| MemberChange { id, to: Member::Remove });
         let changes = std::iter::once(me).chain(gone).take(MEMBERS_MAX).collect();
         let change = MembershipChange { changes };
-        match propose_members(&mut self.raft.borrow_mut(), &self.store, group, &change) {
+        match propose_members(&mut self.replicas.raft.borrow_mut(), &self.store, group, &change) {
             Ok(index) => tracing::warn!(%group, %index, gone = ?nodes, "this replica goes on alone"),
             Err(error) => tracing::error!(%group, %error, "this replica is to go on alone, and cannot"),
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
     }
 }

@@ -52,15 +52,15 @@ impl Core {
     /// This core's replica began to lead, or its followers changed: everybody is to know.
     pub(crate) fn leader_changed(&self, group: GroupId) {
         for node in self.other_nodes() {
-            self.leader_news.add(node, [group]);
+            self.leadership.news.add(node, [group]);
         }
     }
 
     /// A node came (back): it is told of every partition that this core leads.
     pub(crate) fn tell_all_leaders(&self, node: NodeId) {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
-        self.leader_news.add(node, led.filter(|group| *group != crate::controller::GROUP));
+        self.leadership.news.add(node, led.filter(|group| *group != crate::controller::GROUP));
     }
 
     /// A process that was started again leads nothing before it says so, and may have lost what it led.
@@ -95,9 +95,9 @@ impl Core {
     pub(crate) async fn run_leader_news(self: Rc<Self>) {
         let mut seen = 0;
         loop {
-            seen = self.leader_news.raised.wait(seen).await;
+            seen = self.leadership.news.raised.wait(seen).await;
             thalweg_reactor::sleep(LEADER_NEWS_INTERVAL).await;
-            let told = self.leader_news.take().into_iter().map(|(node, groups)| {
+            let told = self.leadership.news.take().into_iter().map(|(node, groups)| {
                 let core = Rc::clone(&self);
                 async move { core.tell_leaders(node, groups).await }
             });
@@ -113,11 +113,11 @@ impl Core {
         match self.ask_question(node, Question::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Unknown(unknown)) if unknown.is_empty() => {}
             // Its image has not got that far.
-            Ok(Reply::Unknown(unknown)) => self.leader_news.add(node, unknown.into_iter().map(GroupId)),
+            Ok(Reply::Unknown(unknown)) => self.leadership.news.add(node, unknown.into_iter().map(GroupId)),
             // It may not have heard, and as it is up nobody else tells it: not even that it is in sync again.
             Err(_) if self.is_up(node) => {
                 thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
-                self.leader_news.add(node, groups);
+                self.leadership.news.add(node, groups);
             }
             // When it can be reached again it is told everything.
             Ok(_) | Err(_) => {}

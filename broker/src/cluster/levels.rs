@@ -82,7 +82,7 @@ impl Core {
     fn level_to_raise(&self) -> Option<ClusterLevel> {
         self.with_partition(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
         let image = self.controller.as_ref()?.image();
-        let members = self.raft.borrow().membership(GROUP)?;
+        let members = self.replicas.raft.borrow().membership(GROUP)?;
         let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
         let nodes: BTreeSet<i32> =
             in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).collect();

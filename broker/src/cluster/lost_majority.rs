@@ -98,7 +98,7 @@ impl Core {
     /// On the first core.
     pub(super) async fn metadata_here(self: &Rc<Self>) -> MetadataHere {
         let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-        let members = self.raft.borrow().membership(GROUP).unwrap_or_default();
+        let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
         let nodes = |ids: &[u64]| ids.iter().filter_map(|id| Some(node_id(*id)?.0)).collect::<Vec<i32>>();
         let (last, term) = self.store.log(GROUP).map_or((RaftIndex::ZERO, Term::ZERO), |log| {
             let log = log.borrow();
@@ -279,7 +279,7 @@ impl Core {
     /// One try.
     pub(super) async fn go_on_with_metadata(self: &Rc<Self>) {
         let (generation, me) = (self.shared.generations.own(), self.shared.config.node_id);
-        let members = self.raft.borrow().membership(GROUP).unwrap_or_default();
+        let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
         if let Some(gone) = self.lead_alone(GROUP, Term::ZERO).await {
             let voted = [members.voters, members.voters_outgoing].concat().into_iter().filter_map(node_id);
             let voted: BTreeSet<i32> = voted.filter(|node| *node != me).map(|node| node.0).collect();

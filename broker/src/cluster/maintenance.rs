@@ -18,18 +18,18 @@ impl Core {
         let mut seen = 0;
         loop {
             if self.image().may_lead(self.shared.config.node_id) {
-                seen = self.relief.wait(seen).await;
+                seen = self.leadership.relief.wait(seen).await;
                 continue;
             }
             self.give_all(self.led_for_now()).await;
             // Whoever could not take over may be in sync by then.
-            seen = within(RELIEF_INTERVAL, self.relief.wait(seen)).await.unwrap_or(seen);
+            seen = within(RELIEF_INTERVAL, self.leadership.relief.wait(seen)).await.unwrap_or(seen);
         }
     }
 
     /// What this core leads and others could, the controller's group included.
     fn led_for_now(&self) -> Vec<(GroupId, NodeId)> {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().serves()).map(|(group, _)| *group);
         let led: Vec<GroupId> = led.collect();
         drop(partitions);
@@ -38,7 +38,7 @@ impl Core {
 
     /// One of those that may take over; another for each group, so that no single node gets all.
     fn heir(&self, group: GroupId) -> Option<NodeId> {
-        let members = self.raft.borrow().membership(group)?;
+        let members = self.replicas.raft.borrow().membership(group)?;
         let voters = members.voters.iter().filter_map(|id| thalweg_raft::node_id(*id));
         let heirs: Vec<NodeId> = voters.filter(|node| self.may_take_over(group, *node)).collect();
         let turn = usize::try_from(group.0).unwrap_or(0).checked_rem(heirs.len())?;

@@ -33,6 +33,7 @@ pub mod repair;
 mod room;
 mod seen;
 pub mod share;
+mod state;
 pub mod transactions;
 mod voters;
 
@@ -43,3 +44,5 @@ pub(crate) use leaders::LeaderNews;
 pub use room::lacks_room_for;
 pub(crate) use seen::Seen;
 pub use voters::{Placing, Standing};
+
+pub(crate) use self::state::LeadershipWork;

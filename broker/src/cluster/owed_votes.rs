@@ -20,7 +20,12 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 impl Core {
     /// On the controller's leader, before a voter without its data is taken in again.
     pub(super) async fn owe_vote(self: &Rc<Self>, node: NodeId) {
-        let votes = self.raft.borrow().membership(GROUP).is_some_and(|members| members.voters.contains(&raft_id(node)));
+        let votes = self
+            .replicas
+            .raft
+            .borrow()
+            .membership(GROUP)
+            .is_some_and(|members| members.voters.contains(&raft_id(node)));
         let is_known = self.image().brokers.contains_key(&node.0);
         if votes && is_known && self.image().level >= ClusterLevel::FULL_NODES {
             self.note_owed(node.0, true).await;

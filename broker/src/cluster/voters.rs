@@ -98,7 +98,7 @@ impl Core {
         if self.with_partition(GROUP, |partition| partition.serves()) != Some(true) {
             return ErrorCode::NotController;
         }
-        let members = self.raft.borrow().membership(GROUP).unwrap_or_default();
+        let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
         let (votes, reads) = (members.voters.contains(&id), members.learners.contains(&id));
         let image = self.image();
         let directory = image.brokers.get(&placing.node).map(|broker| broker.directory_id);
@@ -158,18 +158,18 @@ impl Core {
     async fn leave_office(&self, voters: &[u64]) {
         let me = raft_id(self.shared.config.node_id);
         let successor = {
-            let raft = self.raft.borrow();
+            let raft = self.replicas.raft.borrow();
             let others = raft.matched(GROUP).into_iter().filter(|(id, _)| *id != me && voters.contains(id));
             others.max_by_key(|(_, matched)| *matched)
         };
         if let Some((successor, _)) = successor {
             // Whoever asked asks again, and meets the new leader.
-            let _ = self.raft.borrow_mut().transfer_leader(GROUP, successor);
-            self.turn.raise();
-            let mut seen = self.progress.count();
+            let _ = self.replicas.raft.borrow_mut().transfer_leader(GROUP, successor);
+            self.replicas.turn.raise();
+            let mut seen = self.replicas.progress.count();
             let gone = async {
                 while self.with_partition(GROUP, |partition| partition.leads()) == Some(true) {
-                    seen = self.progress.wait(seen).await;
+                    seen = self.replicas.progress.wait(seen).await;
                 }
             };
             let _ = within(ELECTION_TIME_MAX, gone).await;

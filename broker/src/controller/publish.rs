@@ -51,7 +51,7 @@ impl Core {
     pub(crate) fn look_at_quorum(&self) -> Option<QuorumState> {
         let controller = self.controller.as_ref()?;
         let epoch = self.with_partition(GROUP, |partition| partition.leads().then(|| partition.leader_epoch().0))??;
-        let raft = self.raft.borrow();
+        let raft = self.replicas.raft.borrow();
         let status = raft.status(GROUP)?;
         let (members, matched) = (raft.membership(GROUP)?, raft.matched(GROUP));
         let look = Look {

@@ -135,7 +135,7 @@ impl Core {
         let copied = self.copies_dead_letters(&hosted.key.group).then_some(letters.next()).flatten();
         let read_bytes = copied.map_or(0, |_| DEAD_LETTERS_READ_BYTES.max(self.batch_size_max_bytes(hosted.group)));
         let written_bytes = if copied.is_some() { size_max_bytes } else { size_max_bytes.min(letters.size_bytes()) };
-        let _memory = self.shares.letters_memory.take(read_bytes + written_bytes).await;
+        let _memory = self.coordination.shares.letters_memory.take(read_bytes + written_bytes).await;
         let chunks = match copied {
             Some(next) => self.read_given_up(hosted, next).await,
             None => None,

@@ -20,7 +20,7 @@ use crate::shards::{Coordinators, Hosted};
 
 impl Kind for GroupShard {
     fn of(core: &Core) -> &Coordinators<Self> {
-        &core.groups
+        &core.coordination.groups
     }
 
     fn open(core: &Core, group: GroupId) -> Self {
@@ -51,7 +51,7 @@ impl Kind for GroupShard {
 impl Core {
     /// Periodic: the host's clock may have been set.
     pub(crate) fn tell_groups_the_date(&self) {
-        for hosted in self.groups.all() {
+        for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_date_ahead(self.date_ahead_ms());
         }
     }
@@ -62,14 +62,14 @@ impl Core {
 
     /// Settings of this broker were changed.
     pub(crate) fn take_group_settings(&self) {
-        for hosted in self.groups.all() {
+        for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_config(self.group_config(hosted.group));
         }
     }
 
     /// The groups learn what the cluster is now.
     pub(crate) fn show_image_to_groups(&self, image: &Arc<ClusterImage>) {
-        for hosted in self.groups.all() {
+        for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_image(Arc::clone(image));
         }
     }

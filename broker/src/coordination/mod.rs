@@ -6,8 +6,10 @@ pub(super) mod markers;
 pub(super) mod producer_ids;
 pub(super) mod shards;
 pub(super) mod share;
+mod state;
 pub(super) mod transactions;
 
 pub use self::markers::TxnMarker;
 pub use self::shards::Kind;
 pub use self::share::ShareGroupSettings;
+pub(crate) use self::state::Coordination;

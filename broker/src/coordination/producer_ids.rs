@@ -19,9 +19,9 @@ pub(crate) struct IdBlock {
 impl Core {
     /// The next id of this core's block; a new block when that is used up.
     pub async fn next_producer_id(self: &Rc<Self>) -> Result<ProducerId, ControllerError> {
-        let ids = self.producer_ids.get();
+        let ids = self.coordination.producer_ids.get();
         if ids.start < ids.end {
-            self.producer_ids.set(IdBlock { start: ids.start + 1, end: ids.end });
+            self.coordination.producer_ids.set(IdBlock { start: ids.start + 1, end: ids.end });
             return Ok(ProducerId(ids.start));
         }
         let node_id = self.shared.config.node_id.0;
@@ -30,7 +30,7 @@ impl Core {
         let (outcomes, _) = self.command(vec![allocate]).await?;
         match outcomes.into_iter().next().ok_or(ControllerError::NotController)?? {
             Outcome::ProducerIds(first) => {
-                self.producer_ids.set(IdBlock { start: first + 1, end: first + PRODUCER_ID_BLOCK_SIZE });
+                self.coordination.producer_ids.set(IdBlock { start: first + 1, end: first + PRODUCER_ID_BLOCK_SIZE });
                 Ok(ProducerId(first))
             }
             Outcome::Done => Err(ControllerError::Unwritable("the controller handed out no producer ids".to_owned())),

@@ -28,7 +28,7 @@ use crate::shards::{Coordinators, Hosted as HostedShard};
 
 impl Kind for ShareStateShard {
     fn of(core: &Core) -> &Coordinators<Self> {
-        &core.share_states
+        &core.coordination.share_states
     }
 
     fn open(core: &Core, group: GroupId) -> Self {
@@ -85,11 +85,11 @@ impl Core {
     /// A share-partition of this core, loaded.
     pub async fn share_partition(self: &Rc<Self>, group: GroupId, key: &StateKey) -> Result<Rc<Hosted>, ErrorCode> {
         self.partition_here(group)?.borrow().check_leader(EpochCheck(LeaderEpoch::NONE))?;
-        let hosted = match self.shares.get(group, &key.group) {
+        let hosted = match self.coordination.shares.get(group, &key.group) {
             Some(hosted) => hosted,
             None => {
                 self.make_room_for_share()?;
-                let hosted = self.shares.host(group, key.clone());
+                let hosted = self.coordination.shares.host(group, key.clone());
                 let (core, loading) = (Rc::clone(self), Rc::clone(&hosted));
                 thalweg_reactor::spawn(async move { core.load_share(&loading).await }).detach();
                 hosted
@@ -107,13 +107,13 @@ impl Core {
     fn make_room_for_share(&self) -> Result<(), ErrorCode> {
         let memory = &self.shared.state_memory;
         let has_room = || {
-            self.shares.count() < SHARE_PARTITIONS_PER_CORE_MAX
+            self.coordination.shares.count() < SHARE_PARTITIONS_PER_CORE_MAX
                 && memory.has_room(MemoryKind::ShareGroups, SHARE_PARTITION_BYTES)
         };
         if has_room() {
             return Ok(());
         }
-        self.shares.remove(ErrorCode::NotLeaderOrFollower, Hosted::is_idle);
+        self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, Hosted::is_idle);
         self.count_state();
         if has_room() {
             return Ok(());
@@ -231,24 +231,24 @@ impl Core {
     }
 
     fn forget_share(&self, hosted: &Rc<Hosted>, code: ErrorCode) {
-        self.shares.remove(code, |other| std::ptr::eq(other, &raw const **hosted));
+        self.coordination.shares.remove(code, |other| std::ptr::eq(other, &raw const **hosted));
     }
 
     /// Ends holds whose time is over, as soon as it is.
     pub(super) async fn run_holds(self: Rc<Self>) {
         loop {
-            self.shares.alarm.wait(|| self.now()).await;
+            self.coordination.shares.alarm.wait(|| self.now()).await;
             self.end_holds();
             sleep(DEADLINE_INTERVAL_MIN).await;
-            for hosted in self.shares.all() {
-                self.shares.alarm.set(hosted.next_deadline());
+            for hosted in self.coordination.shares.all() {
+                self.coordination.shares.alarm.set(hosted.next_deadline());
             }
         }
     }
 
     fn end_holds(self: &Rc<Self>) {
         let now = self.now();
-        for hosted in self.shares.all() {
+        for hosted in self.coordination.shares.all() {
             if hosted.next_deadline().is_none_or(|deadline| deadline > now) {
                 continue;
             }
@@ -273,26 +273,26 @@ impl Core {
             return;
         }
         self.tell(member.home(self.shared.cores), move |core| {
-            let partitions = core.share_sessions.borrow_mut().disconnected(&member, connection);
+            let partitions = core.clients.share_sessions.borrow_mut().disconnected(&member, connection);
             thalweg_reactor::spawn(async move { share::release(&core, &member, partitions).await }).detach();
         });
     }
 
     /// The partition leaves this core.
     pub(super) fn drop_shares(&self, group: GroupId) {
-        self.shares.remove(self.why_missing(group), |hosted| hosted.group == group);
+        self.coordination.shares.remove(self.why_missing(group), |hosted| hosted.group == group);
     }
 
     /// What is kept of these share-partitions is another thing now: they are read again when somebody asks.
     pub fn reload_shares(&self, share_group: &StrBytes, topic: Option<Uuid>) {
         let wanted =
             |hosted: &Hosted| hosted.key.group == *share_group && topic.is_none_or(|id| hosted.key.topic == id);
-        self.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
+        self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
     }
 
     /// A topic is gone: so is what share groups have done with it.
     pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
-        for hosted in self.share_states.all().into_iter().filter(|hosted| hosted.loaded.get()) {
+        for hosted in self.coordination.share_states.all().into_iter().filter(|hosted| hosted.loaded.get()) {
             let effects = hosted.shard.borrow_mut().delete(|key| key.topic == topic, None, self.now());
             self.act_on(&hosted, effects);
         }

@@ -27,7 +27,7 @@ impl Kind for TransactionShard {
     const ACTS_BY_ITSELF: bool = true;
 
     fn of(core: &Core) -> &Coordinators<Self> {
-        &core.transactions
+        &core.coordination.transactions
     }
 
     fn open(core: &Core, group: GroupId) -> Self {
@@ -185,7 +185,7 @@ impl Core {
     /// The level of `transaction.version` may be another now.
     pub(crate) fn set_transaction_version(&self, image: &ClusterImage) {
         let version = TransactionVersion::from_level(image.feature(features::TRANSACTION_VERSION));
-        for hosted in self.transactions.all() {
+        for hosted in self.coordination.transactions.all() {
             hosted.shard.borrow_mut().set_version(version);
         }
     }
@@ -196,7 +196,7 @@ impl Core {
             let shard = hosted.shard.borrow();
             shard.wants_producer_id() && shard.transactions_count() > 0
         };
-        for hosted in self.transactions.all().into_iter().filter(short) {
+        for hosted in self.coordination.transactions.all().into_iter().filter(short) {
             let core = Rc::clone(self);
             thalweg_reactor::spawn(async move {
                 // Said in the log where it fails; the next round tries again.

@@ -1,13 +1,16 @@
 //! The cores of a node: their state, their start and stop, and the mesh between them.
 
+mod budgets;
+mod clients;
 mod clock;
 mod core;
 mod housekeeping;
 mod mesh;
 mod shared;
 mod start;
-mod state;
+mod state_memory;
 mod stop;
+mod view;
 mod waiting;
 
 pub use self::core::Core;
@@ -16,4 +19,4 @@ pub use self::shared::{Admission, Shared};
 #[doc(hidden)]
 pub use self::start::start_with;
 pub use self::start::{Listeners, Node, check_cpus, rehome, run_alone, start};
-pub(crate) use self::state::{PRODUCER_BYTES, SHARE_PARTITION_BYTES};
+pub(crate) use self::state_memory::{PRODUCER_BYTES, SHARE_PARTITION_BYTES};

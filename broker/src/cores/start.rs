@@ -1,32 +1,26 @@
 //! From nothing to serving: opening each core's storage, electing, reading the controller's log, registering the node.
 
-use std::cell::{Cell, RefCell};
 use std::net::TcpListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use futures::future::LocalBoxFuture;
 use rustix::thread::{CpuSet, sched_getaffinity};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::limits::{
-    CONTROLLER_SEARCH_INTERVAL, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
-};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
+use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::PartitionIndex;
-use thalweg_raft::MultiRaft;
-use thalweg_reactor::{Budget, Signal, Thread, sleep, spawn, spawn_thread, within};
+use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
 use thalweg_storage::log::{LogDescriptor, LogPoint};
 use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
 
-use super::clock::{SteadyClock, wall_clock};
 use super::mesh::{Ends, Mesh, connect};
 use super::{Core, Shared, stop};
-use crate::controller::{Controller, ControllerError, GROUP, LOG_TOPIC};
+use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
-use crate::{drives, net, peer, settings};
+use crate::{drives, peer, settings};
 
 /// The running reactors.
 pub struct Node {
@@ -121,7 +115,7 @@ where
 async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Listeners, Guest)>) {
     let (store, recovered) = open_store(&shared, id).await;
     let (mesh, receivers) = Mesh::new(id, ends);
-    let core = Rc::new(make_core(id, Arc::clone(&shared), store, mesh));
+    let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh));
     // Before anything else runs: an image that came first would find no replicas and make them anew. A task that is
     // spawned here runs at once, not at the next await.
     core.open_groups(recovered);
@@ -143,78 +137,6 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGr
             let way_on = drives::way_on_without(&shared.config, id.0, &error);
             fatal(&format!("core {} cannot open its storage: {error}{way_on}", id.0))
         }
-    }
-}
-
-fn make_core(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Core {
-    let config = &shared.config;
-    let raft = MultiRaft::new(settings::raft_config(config, id.0));
-    Core {
-        id,
-        migrations: crate::replicas::migration::Migrations::new(store.owners_at_start().clone()),
-        store,
-        image: RefCell::new(Arc::new(ClusterImage::default())),
-        live_config: RefCell::new(Arc::new(config.clone())),
-        connections: net::Connections::default(),
-        quotas: crate::quota::Quotas::new(config.quota_windows),
-        fetch_sessions: RefCell::new(crate::handlers::fetch::session::FetchSessions::new(
-            id,
-            shared.cores,
-            config.fetch_session_slots / shared.cores,
-            Arc::clone(&shared.state_memory),
-        )),
-        groups: crate::shards::Coordinators::default(),
-        transactions: crate::shards::Coordinators::default(),
-        share_states: crate::shards::Coordinators::default(),
-        shares: crate::shards::share_partitions::SharePartitions::default(),
-        share_sessions: RefCell::new(crate::handlers::share::session::ShareSessions::new(
-            config.share.max_share_sessions.div_ceil(shared.cores),
-            Arc::clone(&shared.state_memory),
-        )),
-        peers: peer::Peers::new(id, Arc::clone(&shared)),
-        shipments: crate::replicas::shipments::Shipments::default(),
-        deliveries: crate::replicas::deliveries::Deliveries::default(),
-        held_appends: crate::replicas::recovery::HeldAppends::default(),
-        early: RefCell::default(),
-        leader_news: crate::cluster::LeaderNews::default(),
-        member_work: crate::replicas::members::MemberWork::default(),
-        balancer: crate::cluster::balance::Balancer::default(),
-        relief: Signal::default(),
-        preferred: Signal::default(),
-        controller: (id == CoreId::FIRST).then(|| Controller::new(config.node_id, shared.known_levels)),
-        request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) * 5 / 8),
-        small_request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 8),
-        waiting_memory: Budget::new(config.waiting_memory_bytes_per_core(shared.cores)),
-        counted: RefCell::default(),
-        strangers_memory: Budget::new(STRANGERS_MEMORY_BYTES),
-        recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
-        handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
-        fetch_memory: crate::handlers::fetch::memory::FetchMemory::new(
-            config.fetch_memory_bytes_per_core(shared.cores),
-        ),
-        large_request_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 4),
-        decoded_memory: Budget::new(config.request_memory_bytes_per_core(shared.cores) / 4),
-        mesh,
-        background: RefCell::default(),
-        log_io: Cell::default(),
-        raft: RefCell::new(raft),
-        partitions: RefCell::default(),
-        turn: Signal::default(),
-        unpersisted: RefCell::default(),
-        room: Signal::default(),
-        progress: Signal::default(),
-        adopted: Signal::default(),
-        without_room: RefCell::default(),
-        settled_version: Cell::new(0),
-        settled: Signal::default(),
-        dropped_version: Cell::new(0),
-        dropped: Signal::default(),
-        settled_everywhere: Cell::new(0),
-        watches: RefCell::default(),
-        next_watch: Cell::new(0),
-        clock: Cell::new(SteadyClock::new(wall_clock(), Instant::now())),
-        producer_ids: Cell::default(),
-        shared,
     }
 }
 

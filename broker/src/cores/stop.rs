@@ -21,7 +21,7 @@ impl Core {
     /// Answers what is under way, closes the connections, and brings the log to a clean end.
     pub(super) async fn stop(self: &Rc<Self>) {
         let began = Instant::now();
-        while self.connections.requests_in_flight() > 0 && began.elapsed() < DRAIN_TIME_MAX {
+        while self.clients.connections.requests_in_flight() > 0 && began.elapsed() < DRAIN_TIME_MAX {
             self.wake_all_watches();
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
@@ -32,7 +32,7 @@ impl Core {
         {
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
-        self.connections.close_all();
+        self.clients.connections.close_all();
         self.take_turn();
         self.peers.stop();
         // Nobody appends any more.

@@ -43,7 +43,7 @@ impl Core {
         let image = controller.image();
         for core in self.cores() {
             let image = Arc::clone(&image);
-            self.tell(core, move |core| drop(core.image.replace(image)));
+            self.tell(core, move |core| drop(core.view.image.replace(image)));
         }
         tracing::warn!(
             "nobody leads the cluster's metadata: clients have to wait, and operators can see what is left of them"

@@ -101,12 +101,12 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     let secured = transport.secured().map(Rc::clone);
     let (abort, registration) = futures::future::AbortHandle::new_pair();
     let placement = Placement::new(core.id, moves);
-    let client = core.connections.open(address, listener, placement, luggage, abort);
+    let client = core.clients.connections.open(address, listener, placement, luggage, abort);
     let metrics = &core.shared.metrics;
     if moves == 0 { &metrics.connections_opened } else { &metrics.connections_moved }.add(1);
     let both = run(Rc::clone(&core), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);
     let ended = futures::future::Abortable::new(both, registration).await;
-    core.connections.close(client.id);
+    core.clients.connections.close(client.id);
     match ended {
         Ok(Ok(Left::Moves { to, stream, session, received })) => {
             core.shared.admission.move_to(core.id.0, to.0);
@@ -161,7 +161,7 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
 async fn greet(core: &Core, client: &Client, secured: &Secured) -> Result<(), Ended> {
     let Some(tls) = core.shared.tls.of(client.listener) else { return Err(Ended::ByClient) };
     let time_max = core.shared.config.request_receive_max;
-    match within(time_max, secured.accept(&tls.server, &core.handshakes)).await {
+    match within(time_max, secured.accept(&tls.server, &core.budgets.handshakes)).await {
         Some(Ok(true)) => {}
         Some(Ok(false)) => return Err(Ended::ByClient),
         Some(Err(error)) => return Err(Ended::Tls(format!("the handshake failed: {error}"))),
@@ -258,13 +258,13 @@ async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
     let began = client.frame_began.take();
     let budget = if length > READ_BUFFER_BYTES && client.is_stranger() {
         // Nobody else waits for one who may never say who it is.
-        &core.strangers_memory
+        &core.budgets.unauthenticated
     } else if length > LARGE_FRAME_BYTES {
-        &core.large_request_memory
+        &core.budgets.large_requests
     } else if length > READ_BUFFER_BYTES {
-        &core.request_memory
+        &core.budgets.requests
     } else {
-        &core.small_request_memory
+        &core.budgets.small_requests
     };
     let permit = budget.take(length).await;
     core.wait_for_room().await;

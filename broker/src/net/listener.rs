@@ -61,7 +61,7 @@ async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
     };
     let (now, per_second) = (core.shared.quotas.now(), core.config().max_connection_creation_rate);
     let quotas = &core.image().security.quotas;
-    let verdict = core.quotas.connections.borrow_mut().judge(now, address.ip(), per_second, quotas);
+    let verdict = core.clients.quotas.connections.borrow_mut().judge(now, address.ip(), per_second, quotas);
     match verdict {
         Verdict::After(wait) => {
             if !wait.is_zero() {
@@ -78,7 +78,7 @@ async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
 
 /// A client that is turned away at once would be back at once.
 fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
-    let connections = &core.quotas.connections;
+    let connections = &core.clients.quotas.connections;
     if connections.borrow().held >= QUOTA_CONNECTIONS_HELD_MAX {
         return;
     }
@@ -87,7 +87,7 @@ fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
     let held = async move {
         sleep(wait).await;
         drop(accepted);
-        core.quotas.connections.borrow_mut().held -= 1;
+        core.clients.quotas.connections.borrow_mut().held -= 1;
     };
     spawn(held).detach();
 }

@@ -234,7 +234,7 @@ impl Client {
 
     /// The quotas that count for the client, if any do.
     pub fn quotas(&self, core: &Core, client_id: Option<&StrBytes>) -> Option<Rc<ClientQuotas>> {
-        let (principal, generation) = (self.principal(), core.quotas.generation());
+        let (principal, generation) = (self.principal(), core.clients.quotas.generation());
         let mut known = self.quotas.borrow_mut();
         if !known.as_ref().is_some_and(|known| known.is_for(generation, &principal, client_id)) {
             let table = &core.image().security.quotas;

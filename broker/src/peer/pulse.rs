@@ -115,7 +115,7 @@ impl Core {
                 }
             }
             // A turn tells the groups what did not arrive.
-            self.turn.raise();
+            self.replicas.turn.raise();
         }
     }
 }

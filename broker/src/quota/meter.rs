@@ -9,7 +9,7 @@ use std::task::{Context as TaskContext, Poll};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
-use thalweg_model::quota::{ClientQuotas, Kind, Quota};
+use thalweg_model::quota::{ClientQuotas, Kind, Quota, Unit, Usage};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::set_throttle_time;
@@ -69,10 +69,8 @@ impl Meter {
             is_timed: Cell::default(),
             throttled: Cell::default(),
         };
-        if api == ApiKey::Produce {
-            meter.count(Kind::Produce, size_bytes as u64);
-            meter.pause();
-        }
+        meter.count(Usage::Received { api, bytes: size_bytes });
+        meter.pause();
         Some(Rc::new(meter))
     }
 
@@ -123,45 +121,54 @@ impl Meter {
     /// Counts what was read for a fetch. `false` if the client is not to have it now; then it does not count.
     pub fn may_fetch(&self, bytes: usize) -> bool {
         self.count_time();
-        self.count(Kind::Fetch, bytes as u64);
+        self.count(Usage::Fetched { bytes });
         let throttled = self.throttled.get().is_some();
-        if throttled && let Some(quota) = self.quotas.of(Kind::Fetch) {
-            quota.account.rate.take_back(bytes as u64);
+        if throttled {
+            for (_, quota, cost) in self.quotas.charged_for(Usage::Fetched { bytes }) {
+                quota.account.rate.take_back(cost);
+            }
         }
         !throttled
     }
 
     /// Counts what a share group's member has got.
     pub fn has_fetched(&self, bytes: usize) {
-        self.count(Kind::Fetch, bytes as u64);
+        self.count(Usage::Fetched { bytes });
     }
 
     /// Counts partitions that are made or deleted. Where the client knows of the error, it is refused what is beyond its quota.
-    fn change_partitions(&self, count: usize, strict: bool) -> Result<(), Refused> {
-        let Some(Quota { per_second, account }) = self.quotas.of(Kind::ControllerMutation) else { return Ok(()) };
+    fn change_partitions(&self, partitions: usize, strict: bool) -> Result<(), Refused> {
         let accounts = &self.core.shared.quotas;
-        let taken = account.tokens.take(accounts.now(), count, *per_second, accounts.burst, strict);
-        let (Ok(time) | Err(time)) = taken;
-        self.throttle(Kind::ControllerMutation, time);
-        let message = "The throttling quota has been exceeded.";
-        taken.map(drop).map_err(|_| Refused::new(ErrorCode::ThrottlingQuotaExceeded, message))
+        for (kind, Quota { per_second, account }, cost) in self.quotas.charged_for(Usage::Mutated { partitions }) {
+            let taken = account.tokens.take(accounts.now(), cost as usize, *per_second, accounts.burst, strict);
+            let (Ok(time) | Err(time)) = taken;
+            self.throttle(kind, time);
+            let message = "The throttling quota has been exceeded.";
+            taken.map_err(|_| Refused::new(ErrorCode::ThrottlingQuotaExceeded, message))?;
+        }
+        Ok(())
     }
 
-    fn count(&self, kind: Kind, used: u64) {
-        if let Some(quota) = self.quotas.of(kind) {
-            self.throttle(kind, quota.account.rate.record(self.core.shared.quotas.now(), used, quota.per_second));
+    fn count(&self, usage: Usage) {
+        let accounts = &self.core.shared.quotas;
+        for (kind, Quota { per_second, account }, cost) in self.quotas.charged_for(usage) {
+            let time = match kind.unit() {
+                Unit::Bytes | Unit::Events => account.rate.record(accounts.now(), cost, *per_second),
+                // One per cent is 1e7 ns per second. Kafka throttles for one window at most.
+                Unit::CorePercent => {
+                    account.rate.record(accounts.now(), cost, per_second * 1e7).min(accounts.windows.size())
+                }
+            };
+            self.throttle(kind, time);
         }
     }
 
-    /// The time so far, once. A client is throttled for at most a window because of it.
+    /// Counts the request's time so far, once.
     fn count_time(&self) {
-        let Some(quota) = self.quotas.of(Kind::Request).filter(|_| !self.is_timed.replace(true)) else { return };
-        let busy = self.busy.get() + self.turn_began.get().map(|began| began.elapsed()).unwrap_or_default();
-        let nanoseconds = u64::try_from(busy.as_nanos()).unwrap_or(u64::MAX);
-        let accounts = &self.core.shared.quotas;
-        // A percentage of one core.
-        let time = quota.account.rate.record(accounts.now(), nanoseconds, quota.per_second * 1e7);
-        self.throttle(Kind::Request, time.min(accounts.windows.size()));
+        if !self.is_timed.replace(true) {
+            let turn = self.turn_began.get().map(|began| began.elapsed()).unwrap_or_default();
+            self.count(Usage::Busy(self.busy.get() + turn));
+        }
     }
 
     fn throttle(&self, kind: Kind, time: Duration) {

@@ -65,7 +65,7 @@ pub struct Pause {
 impl Context {
     /// Nothing more is read from the client for this time.
     pub fn pause(&self, time: Duration) {
-        self.client.pause(Pause { until: Instant::now() + time, generation: self.core.quotas.generation() });
+        self.client.pause(Pause { until: Instant::now() + time, generation: self.core.clients.quotas.generation() });
     }
 }
 
@@ -75,7 +75,7 @@ impl Core {
         while let Some(pause) = client.take_pause() {
             let left = pause.until.saturating_duration_since(Instant::now());
             if left > Duration::ZERO {
-                within(left, self.quotas.changed.wait(pause.generation)).await;
+                within(left, self.clients.quotas.changed.wait(pause.generation)).await;
             }
         }
     }

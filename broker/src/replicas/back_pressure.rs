@@ -6,9 +6,9 @@ impl Core {
     /// Waits while this core's WAL holds more than its share of memory. What other cores hold for this one's connections
     /// is in the budget of requests, which are not answered before it is written.
     pub(crate) async fn wait_for_room(&self) {
-        let mut seen = self.room.count();
+        let mut seen = self.replicas.written.count();
         while !self.has_room() {
-            seen = self.room.wait(seen).await;
+            seen = self.replicas.written.wait(seen).await;
         }
     }
 

@@ -65,22 +65,22 @@ impl Core {
     pub(super) fn hold_offer(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let Some(snapshot) = &message.snapshot else { return Some(message) };
         let Some(Offer::Shipment(offer)) = Offer::decode(snapshot.data.clone()) else { return Some(message) };
-        let is_news = self.raft.borrow().status(group).is_some_and(|status| status.commit < snapshot.index);
+        let is_news = self.replicas.raft.borrow().status(group).is_some_and(|status| status.commit < snapshot.index);
         if !is_news {
             // Raft answers how far this replica is.
             return Some(message);
         }
-        let is_full = self.deliveries.coming.borrow().len() >= DELIVERIES_PER_CORE_MAX;
+        let is_full = self.replicas.deliveries.coming.borrow().len() >= DELIVERIES_PER_CORE_MAX;
         let node = node_id(message.from)?;
         // What is not taken up now is offered again.
-        if !is_full && self.deliveries.coming.borrow_mut().insert(group) {
+        if !is_full && self.replicas.deliveries.coming.borrow_mut().insert(group) {
             let core = Rc::clone(self);
             thalweg_reactor::spawn(async move {
                 let source = Source { group, node, shipment: offer.id };
                 if let Err(error) = core.take_delivery(source, offer, message).await {
                     tracing::warn!(%group, node = node.0, %error, "segments did not come; they will be offered again");
                 }
-                core.deliveries.coming.borrow_mut().remove(&group);
+                core.replicas.deliveries.coming.borrow_mut().remove(&group);
             })
             .detach();
         }
@@ -185,13 +185,13 @@ impl Core {
             return Err(error);
         };
         (message.from, message.term) = (leader, term);
-        self.deliveries.arrived.borrow_mut().insert(group, delivery);
+        self.replicas.deliveries.arrived.borrow_mut().insert(group, delivery);
         // With nothing waited for in between, so that it is installed or of no use.
-        if let Err(error) = self.raft.borrow_mut().step(group, message) {
+        if let Err(error) = self.replicas.raft.borrow_mut().step(group, message) {
             tracing::warn!(%group, %error, "segments that were shipped are of no use");
         }
         self.take_turn();
-        match self.deliveries.take(group) {
+        match self.replicas.deliveries.take(group) {
             Some(unused) => Ok(unused.abandon().await?),
             None => Ok(()),
         }
@@ -201,7 +201,7 @@ impl Core {
     async fn raft_leader_of(&self, group: GroupId) -> Option<(u64, thalweg_raft_types::Term)> {
         let me = raft_id(self.shared.config.node_id);
         loop {
-            let status = self.raft.borrow().status(group)?;
+            let status = self.replicas.raft.borrow().status(group)?;
             if let Some(leader) = status.leader.filter(|leader| *leader != me) {
                 return Some((leader, status.term));
             }

@@ -52,17 +52,17 @@ impl Core {
 
     /// Groups that this core leads, and who shall lead them instead.
     fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
         led.filter_map(|group| Some((group, self.successor(group)?))).collect()
     }
 
     pub(super) async fn hand_over_group(self: &Rc<Self>, group: GroupId, to: NodeId) {
-        if let Err(error) = self.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
+        if let Err(error) = self.replicas.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
             tracing::debug!(%group, %error, "leadership stays here");
             return;
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
         // If it came to nothing, the next look finds it here.
         let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, self.await_leader(group, to)).await;
     }
@@ -70,7 +70,7 @@ impl Core {
     /// The voter whose log goes farthest, of those that are up, this node left out. Of those that have all that is committed, one that
     /// may lead.
     pub(super) fn successor(&self, group: GroupId) -> Option<NodeId> {
-        let raft = self.raft.borrow();
+        let raft = self.replicas.raft.borrow();
         let (voters, committed) = (raft.membership(group)?.voters, raft.status(group)?.commit);
         let (me, image) = (self.shared.config.node_id, self.image());
         let others = raft.matched(group).into_iter().filter(|(id, _)| voters.contains(id));

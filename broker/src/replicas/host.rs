@@ -19,7 +19,7 @@ impl Host for Core {
     }
 
     fn verifies_transactions(&self) -> bool {
-        self.live_config.borrow().transaction_partition_verification_enable
+        self.view.config.borrow().transaction_partition_verification_enable
     }
 
     fn note_produced(&self, bytes: u64) {

@@ -35,19 +35,19 @@ impl Core {
     /// A group's members, its leader or its target are others now.
     pub(super) fn note_members(&self, group: GroupId) {
         if group != GROUP && self.with_partition(group, |partition| partition.leads()) == Some(true) {
-            self.member_work.note(group);
+            self.replicas.member_work.note(group);
         }
     }
 
     /// The same for all groups that this core leads.
     pub(super) fn note_all_members(&self) {
-        let groups: Vec<GroupId> = self.partitions.borrow().keys().copied().collect();
+        let groups: Vec<GroupId> = self.replicas.partitions.borrow().keys().copied().collect();
         groups.into_iter().for_each(|group| self.note_members(group));
     }
 
     /// Takes step after step wherever there is one to take. Who waits for others is looked at less and less often.
     pub(crate) async fn run_member_changes(self: Rc<Self>) {
-        let work = &self.member_work;
+        let work = &self.replicas.member_work;
         let (mut seen, mut pause) = (0, MEMBER_LOOK_INTERVAL_MIN);
         loop {
             if work.groups.borrow().is_empty() {
@@ -63,23 +63,24 @@ impl Core {
     async fn pause_members(&self, seen: &mut u64, pause: Duration) {
         thalweg_reactor::sleep(MEMBER_LOOK_INTERVAL_MIN).await;
         let rest = pause.saturating_sub(MEMBER_LOOK_INTERVAL_MIN);
-        if let Some(news) = thalweg_reactor::within(rest, self.member_work.raised.wait(*seen)).await {
+        if let Some(news) = thalweg_reactor::within(rest, self.replicas.member_work.raised.wait(*seen)).await {
             *seen = news;
         }
     }
 
     /// One step of each group; whether there was any.
     async fn advance_members(self: &Rc<Self>) -> bool {
-        let looked_at: Vec<_> = self.member_work.groups.borrow().iter().map(|(group, goal)| (*group, *goal)).collect();
+        let looked_at: Vec<_> =
+            self.replicas.member_work.groups.borrow().iter().map(|(group, goal)| (*group, *goal)).collect();
         let image = self.image();
         let (mut moved, mut commands) = (false, Vec::new());
         for (group, goal) in looked_at {
             let step = self.next_member_step(&image, group, goal);
-            let committed = self.raft.borrow().status(group).map(|status| status.commit).unwrap_or_default();
+            let committed = self.replicas.raft.borrow().status(group).map(|status| status.commit).unwrap_or_default();
             match step {
-                None | Some(Step::Agreed) => drop(self.member_work.groups.borrow_mut().remove(&group)),
+                None | Some(Step::Agreed) => drop(self.replicas.member_work.groups.borrow_mut().remove(&group)),
                 Some(step) => {
-                    self.member_work.groups.borrow_mut().insert(group, committed);
+                    self.replicas.member_work.groups.borrow_mut().insert(group, committed);
                     moved |= step != Step::Wait;
                     commands
                         .extend(self.carry_out(&image, group, step).filter(|_| commands.len() < MEMBER_COMMANDS_MAX));
@@ -96,13 +97,13 @@ impl Core {
     fn next_member_step(&self, image: &ClusterImage, group: GroupId, goal: RaftIndex) -> Option<Step> {
         let partition = self.partition(group)?;
         let me = self.shared.config.node_id.0;
-        next_step(&partition.borrow(), &self.raft.borrow(), image, me, goal, |node| self.is_up(node))
+        next_step(&partition.borrow(), &self.replicas.raft.borrow(), image, me, goal, |node| self.is_up(node))
     }
 
     /// What the controller is to be told, if that is the step.
     fn carry_out(&self, image: &ClusterImage, group: GroupId, step: Step) -> Option<Command> {
-        let command = step.carry_out(&mut self.raft.borrow_mut(), &self.store, image, group);
-        self.turn.raise();
+        let command = step.carry_out(&mut self.replicas.raft.borrow_mut(), &self.store, image, group);
+        self.replicas.turn.raise();
         command
     }
 

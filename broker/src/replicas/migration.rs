@@ -114,7 +114,7 @@ impl Core {
         let mut owners = self.owners_without_deleted().await?;
         owners.migrated.insert(group, from.0);
         let listed = owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await;
-        self.migrations.owners.replace(owners.clone());
+        self.replicas.migrations.owners.replace(owners.clone());
         if let Err(error) = listed {
             tracing::warn!(%group, %error, "a replica stays on its core");
             return Ok(());
@@ -148,7 +148,7 @@ impl Core {
 
     /// A deleted group is struck off once no core's checkpoint has it any more.
     async fn owners_without_deleted(self: &Rc<Self>) -> Result<Owners, Stopping> {
-        let (mut owners, image) = (self.migrations.owners.borrow().clone(), self.image());
+        let (mut owners, image) = (self.replicas.migrations.owners.borrow().clone(), self.image());
         if owners.migrated.keys().all(|group| image.groups.contains_key(group)) {
             return Ok(owners);
         }
@@ -166,9 +166,9 @@ impl Core {
 impl Core {
     fn take_load(&self) -> CoreLoad {
         let now = (Instant::now(), cpu_time());
-        let (began, cpu_before) = self.migrations.measured.replace(now);
+        let (began, cpu_before) = self.replicas.migrations.measured.replace(now);
         let busy_percent = ((now.1 - cpu_before).div_duration_f64(now.0 - began) * 100.0) as u64;
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let mut movable: Vec<_> = partitions.iter().map(|(group, it)| (*group, it.borrow_mut().take_work())).collect();
         let work = movable.iter().map(|(_, work)| work).sum();
         movable.retain(|(group, share)| plan::may_relieve(*share, work) && self.may_migrate(*group));
@@ -187,17 +187,17 @@ impl Core {
         let is_settled = info.adding.is_empty() && info.removing.is_empty();
         let is_in_sync = info.leadership.in_sync(&info.replicas).len() == info.replicas.len();
         let leads_others = partition.borrow().leads() && info.replicas.len() > 1;
-        let has_leader = self.raft.borrow().status(group).is_some_and(|status| status.leader.is_some());
-        let has_state = topic.internal || self.shares.all().iter().any(|share| share.group == group);
+        let has_leader = self.replicas.raft.borrow().status(group).is_some_and(|status| status.leader.is_some());
+        let has_state = topic.internal || self.coordination.shares.all().iter().any(|share| share.group == group);
         is_settled && is_in_sync && has_leader && !leads_others && !has_state && self.store.may_park(group)
     }
 
     /// Stops reconciling, and producing to the group. Gives the version of this core's replicas, or `None` while that changes.
     async fn hold(self: Rc<Self>, Migration { group, from, .. }: Migration) -> Option<u64> {
-        let (image, version) = (self.image(), self.settled_version.get());
-        let turn = self.migrations.turn.try_take(1).filter(|_| image.version == version)?;
-        self.migrations.hold.replace(Some(Hold { group, image }));
-        self.migrations.turn_taken.replace(Some(turn));
+        let (image, version) = (self.image(), self.view.settled_version.get());
+        let turn = self.replicas.migrations.turn.try_take(1).filter(|_| image.version == version)?;
+        self.replicas.migrations.hold.replace(Some(Hold { group, image }));
+        self.replicas.migrations.turn_taken.replace(Some(turn));
         // Batches that are on their way arrive before this does.
         self.on(from, async |_| ()).await.ok().map(|()| version)
     }
@@ -217,7 +217,9 @@ impl Core {
     }
 
     async fn resume_replica(self: Rc<Self>, group: GroupId) {
-        let Some(image) = self.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image)) else { return };
+        let Some(image) = self.replicas.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image)) else {
+            return;
+        };
         if self.partition(group).is_some() || self.shared.is_stopping() {
             return;
         }
@@ -235,17 +237,17 @@ impl Core {
     }
 
     fn release(&self, group: GroupId, owners: Owners) {
-        self.migrations.owners.replace(owners);
+        self.replicas.migrations.owners.replace(owners);
         if self.owner(group) != self.id {
             self.store.forget_parked(group);
         }
-        self.early.borrow_mut().take(group);
-        self.migrations.hold.take();
+        self.replicas.early.borrow_mut().take(group);
+        self.replicas.migrations.hold.take();
         // A node that stops may have left the replica parked, and reconciles no more.
         if !self.shared.is_stopping() {
-            self.migrations.turn_taken.take();
+            self.replicas.migrations.turn_taken.take();
         }
-        self.migrations.ended.raise();
+        self.replicas.migrations.ended.raise();
     }
 
     fn or_fail<T>(&self, result: Result<T, StorageError>) -> T {

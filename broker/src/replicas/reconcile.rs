@@ -22,10 +22,10 @@ use crate::settings;
 impl Core {
     /// Takes a newer image; the partitions follow in the background.
     pub fn adopt(&self, image: Arc<ClusterImage>) {
-        if image.version >= self.image.borrow().version {
-            let old = self.image.replace(Arc::clone(&image));
-            self.quotas.adopt(&old.security.quotas, &image.security.quotas);
-            self.adopted.raise();
+        if image.version >= self.view.image.borrow().version {
+            let old = self.view.image.replace(Arc::clone(&image));
+            self.clients.quotas.adopt(&old.security.quotas, &image.security.quotas);
+            self.view.adopted.raise();
         }
     }
 
@@ -33,9 +33,9 @@ impl Core {
     pub async fn settle(self: &Rc<Self>, version: u64) -> Result<(), Stopping> {
         let waits = self.cores().map(|target| {
             self.on(target, move |core| async move {
-                let mut seen = core.settled.count();
-                while core.settled_version.get() < version {
-                    seen = core.settled.wait(seen).await;
+                let mut seen = core.view.settled.count();
+                while core.view.settled_version.get() < version {
+                    seen = core.view.settled.wait(seen).await;
                 }
             })
         });
@@ -44,9 +44,9 @@ impl Core {
 
     /// Waits until every core has an image of at least this version, which another node or core had: `false` if that takes too long.
     pub async fn catch_up(self: &Rc<Self>, version: u64) -> bool {
-        if self.settled_everywhere.get() < version {
+        if self.view.settled_everywhere.get() < version {
             match within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await {
-                Some(Ok(())) => self.settled_everywhere.set(version.max(self.settled_everywhere.get())),
+                Some(Ok(())) => self.view.settled_everywhere.set(version.max(self.view.settled_everywhere.get())),
                 _ => return false,
             }
         }
@@ -58,12 +58,12 @@ impl Core {
         let mut done = Arc::new(ClusterImage::default());
         let mut seen = 0;
         loop {
-            seen = self.adopted.wait(seen).await;
-            let _turn = self.migrations.turn.take(1).await;
+            seen = self.view.adopted.wait(seen).await;
+            let _turn = self.replicas.migrations.turn.take(1).await;
             let image = self.image();
             self.reconcile(&done, &image).await;
-            self.settled_version.set(image.version);
-            self.settled.raise();
+            self.view.settled_version.set(image.version);
+            self.view.settled.raise();
             done = image;
         }
     }
@@ -94,18 +94,18 @@ impl Core {
             // Who alone votes in a group leads it before this node knows of any other, and has told nobody.
             let strangers = self.other_nodes().into_iter().filter(|node| !before.brokers.contains_key(&node.0));
             strangers.for_each(|node| self.tell_all_leaders(node));
-            self.relief.raise();
-            self.balancer.wake.raise();
+            self.leadership.relief.raise();
+            self.leadership.balancer.wake.raise();
         }
         if before.brokers.keys().any(|node| !before.may_lead(NodeId(*node)) && image.may_lead(NodeId(*node))) {
-            self.preferred.raise();
+            self.leadership.preferred.raise();
         }
         self.show_image_to_groups(image);
         if before.version == 0 {
             self.drop_strays(image);
         }
-        self.dropped_version.set(image.version);
-        self.dropped.raise();
+        self.view.dropped_version.set(image.version);
+        self.view.dropped.raise();
         new.extend(self.replicas_without_room(image));
         if !new.is_empty() {
             self.make_way(image.version).await;
@@ -124,9 +124,9 @@ impl Core {
     async fn make_way(self: &Rc<Self>, version: u64) {
         let others = self.cores().filter(|other| *other != self.id).map(|other| {
             self.on(other, move |core| async move {
-                let mut seen = core.dropped.count();
-                while core.dropped_version.get() < version {
-                    seen = core.dropped.wait(seen).await;
+                let mut seen = core.view.dropped.count();
+                while core.view.dropped_version.get() < version {
+                    seen = core.view.dropped.wait(seen).await;
                 }
                 while let Err(error) = core.store.finish_removals().await
                     && !core.shared.is_stopping()
@@ -145,7 +145,7 @@ impl Core {
         let node_id = self.shared.config.node_id.0;
         let set = |resource: Option<i32>| image.broker_configs.get(&resource).cloned().unwrap_or_default();
         match self.shared.config.with_dynamic(set(Some(node_id)), set(None)) {
-            Ok(config) => drop(self.live_config.replace(Arc::new(config))),
+            Ok(config) => drop(self.view.config.replace(Arc::new(config))),
             Err(error) => return tracing::error!(%error, "a broker setting cannot be taken over"),
         }
         self.store.set_producer_id_expiration(self.config().producer_id_expiration_ms());
@@ -223,42 +223,42 @@ impl Core {
             Err(error) => fatal(&format!("the members of {}-{}: {error}", descriptor.topic, descriptor.partition)),
         };
         let partition = Partition::open(group, log, &self.config());
-        if let Err(error) = self.raft.borrow_mut().open(group, restore) {
+        if let Err(error) = self.replicas.raft.borrow_mut().open(group, restore) {
             fatal(&format!("the Raft group of {}-{} cannot start: {error}", descriptor.topic, descriptor.partition));
         }
-        if let Some(members) = self.raft.borrow().membership(group) {
+        if let Some(members) = self.replicas.raft.borrow().membership(group) {
             partition.borrow_mut().set_members(&members);
         }
-        self.partitions.borrow_mut().insert(group, partition);
+        self.replicas.partitions.borrow_mut().insert(group, partition);
         if self.votes_alone(group) {
             self.campaign(group);
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
     }
 
     /// Whether nobody else votes in a group.
     fn votes_alone(&self, group: GroupId) -> bool {
-        let members = self.raft.borrow().membership(group).unwrap_or_default();
+        let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
         members.voters == [raft_id(self.shared.config.node_id)] && members.voters_outgoing.is_empty()
     }
 
     /// Has a group's replica on this core stand for election now. One that cannot waits for its clock.
     pub fn campaign(&self, group: GroupId) {
-        if let Err(error) = self.raft.borrow_mut().campaign(group) {
+        if let Err(error) = self.replicas.raft.borrow_mut().campaign(group) {
             tracing::debug!(%group, %error, "no election");
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
     }
 
     /// Waits until the groups lead and have applied an entry of their own term.
     pub async fn await_leaders(&self, mut groups: Vec<GroupId>) {
-        let mut seen = self.progress.count();
+        let mut seen = self.replicas.progress.count();
         loop {
             groups.retain(|group| self.with_partition(*group, |partition| !partition.serves()).unwrap_or(false));
             if groups.is_empty() {
                 return;
             }
-            seen = self.progress.wait(seen).await;
+            seen = self.replicas.progress.wait(seen).await;
         }
     }
 
@@ -292,7 +292,7 @@ impl Core {
             .values()
             .flat_map(|topic| topic.partitions.iter().filter(listed).map(|info| info.group))
             .collect();
-        let here: Vec<GroupId> = self.partitions.borrow().keys().copied().collect();
+        let here: Vec<GroupId> = self.replicas.partitions.borrow().keys().copied().collect();
         for group in here.into_iter().filter(|group| *group != crate::controller::GROUP && !known.contains(group)) {
             tracing::info!(%group, "removing a replica that is not wanted here any more");
             self.drop_group(group);
@@ -308,12 +308,12 @@ impl Core {
     pub(crate) fn close_group(self: &Rc<Self>, group: GroupId) {
         self.drop_shards(group);
         self.peers.forget_group(group);
-        self.raft.borrow_mut().close(group);
+        self.replicas.raft.borrow_mut().close(group);
         // Its number counts anew if it is opened again.
-        self.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);
+        self.replicas.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);
         // Its last words leave with it.
-        self.turn.raise();
-        if let Some(partition) = self.partitions.borrow_mut().remove(&group) {
+        self.replicas.turn.raise();
+        if let Some(partition) = self.replicas.partitions.borrow_mut().remove(&group) {
             partition.borrow_mut().close();
         }
     }

@@ -92,14 +92,14 @@ impl Core {
             let is_out = |node: NodeId| node != me && !in_sync.contains(&node.0);
             *matched < low && node_id(*id).is_some_and(is_out)
         };
-        self.raft.borrow().matched(group).iter().any(is_behind)
+        self.replicas.raft.borrow().matched(group).iter().any(is_behind)
     }
 
     /// Keeps an append back while this follower is throttled. Gives back whatever Raft is to see now.
     pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
         let Some(last) = last else { return Some(message) };
-        if let Some(held) = self.held_appends.by_group.borrow_mut().get_mut(&group) {
+        if let Some(held) = self.replicas.held_appends.by_group.borrow_mut().get_mut(&group) {
             let bytes = data_bytes(&message);
             // Sent again because it was not answered; or too much, which Raft sends again.
             if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
@@ -118,7 +118,7 @@ impl Core {
             return Some(message);
         }
         let held = Held { waiting: VecDeque::new(), bytes: 0, last };
-        self.held_appends.by_group.borrow_mut().insert(group, held);
+        self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
         let core = Rc::clone(self);
         thalweg_reactor::spawn(async move { core.hand_on(group, message, wait).await }).detach();
         None
@@ -130,12 +130,12 @@ impl Core {
             if self.shared.is_stopping() {
                 return;
             }
-            if let Err(error) = self.raft.borrow_mut().step(group, message) {
+            if let Err(error) = self.replicas.raft.borrow_mut().step(group, message) {
                 tracing::debug!(%group, %error, "an append that was held back is of no use");
             }
-            self.turn.raise();
+            self.replicas.turn.raise();
             let next = {
-                let mut by_group = self.held_appends.by_group.borrow_mut();
+                let mut by_group = self.replicas.held_appends.by_group.borrow_mut();
                 let next = by_group.get_mut(&group).and_then(|held| {
                     let next = held.waiting.pop_front()?;
                     held.bytes -= data_bytes(&next);

@@ -91,8 +91,8 @@ impl Core {
     async fn repair(self: &Rc<Self>, group: GroupId, tails: &mut UncommittedTails) -> bool {
         let image = self.image();
         let Some(info) = image.partition_of_group(group) else { return false };
-        let Some(status) = self.raft.borrow().status(group) else { return false };
-        let members = self.raft.borrow().membership(group).unwrap_or_default();
+        let Some(status) = self.replicas.raft.borrow().status(group) else { return false };
+        let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
         let stuck_at = self.store.log(group).and_then(|log| {
             let log = log.borrow();
             log.is_unwritable().then(|| log.commit_index())

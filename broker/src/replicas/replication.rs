@@ -118,13 +118,14 @@ impl Core {
     /// When no peer in order would send it.
     pub fn receive_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         let votes_from = self.shared.generations.votes_from(self.shared.config.node_id);
-        let admitted = admit(&self.raft.borrow(), &mut self.early.borrow_mut(), votes_from, group, message)?;
+        let admitted =
+            admit(&self.replicas.raft.borrow(), &mut self.replicas.early.borrow_mut(), votes_from, group, message)?;
         let admitted = admitted.filter(|message| !lacks_room_for(&self.store, group, message));
         let held = admitted.and_then(|message| self.hold_offer(group, message));
         let Some(message) = held.and_then(|message| self.hold_append(group, message)) else { return Ok(()) };
         let acknowledges = message.kind == PeerMessageKind::AppendResponse;
-        self.raft.borrow_mut().step(group, message)?;
-        self.turn.raise();
+        self.replicas.raft.borrow_mut().step(group, message)?;
+        self.replicas.turn.raise();
         if acknowledges {
             self.note_matched(group);
         }
@@ -135,7 +136,7 @@ impl Core {
     pub(super) fn note_matched(&self, group: GroupId) {
         let asks = self.with_partition(group, |partition| partition.leads() && partition.asks_for_more_than_majority());
         if asks == Some(true) {
-            let matched = copies(&self.raft.borrow(), group);
+            let matched = copies(&self.replicas.raft.borrow(), group);
             self.with_partition(group, |partition| partition.note_matched(&matched));
         }
     }
@@ -154,21 +155,21 @@ impl Core {
                 core.pace_giving(group, entries.iter().map(|entry| entry.data.len()).sum()).await;
             }
             let first = log.borrow().first_index();
-            let mut raft = core.raft.borrow_mut();
+            let mut raft = core.replicas.raft.borrow_mut();
             if low < first {
                 // Retention or compaction took them: only a snapshot helps.
                 raft.compact(group, first.previous());
             }
             raft.entries_read(group, low, entries);
             drop(raft);
-            core.turn.raise();
+            core.replicas.turn.raise();
         })
         .detach();
     }
 
     /// The messages that came before the group did.
     pub(super) fn deliver_early(self: &Rc<Self>, group: GroupId) {
-        let early = self.early.borrow_mut().take(group);
+        let early = self.replicas.early.borrow_mut().take(group);
         for message in early {
             if let Err(error) = self.receive_message(group, message) {
                 tracing::warn!(%group, %error, "an early message makes no sense");
@@ -192,10 +193,10 @@ impl Core {
     /// What follows from a group's election, beside what its partition does.
     pub(super) fn follow_role(self: &Rc<Self>, group: GroupId, role: &RoleChange) {
         if role.is_leader() {
-            self.relief.raise();
+            self.leadership.relief.raise();
         }
         if group == GROUP {
-            self.balancer.wake.raise();
+            self.leadership.balancer.wake.raise();
             if !role.is_leader()
                 && let Some(controller) = &self.controller
             {
@@ -220,7 +221,7 @@ impl Core {
             lag_max: self.shared.config.replica_lag_time_max,
             is_up: |node| self.is_up(node),
         };
-        let news = look_at_followers(&mut partition.borrow_mut(), &self.raft.borrow(), &self.image(), moment);
+        let news = look_at_followers(&mut partition.borrow_mut(), &self.replicas.raft.borrow(), &self.image(), moment);
         if news {
             self.leader_changed(group);
         }
@@ -229,7 +230,7 @@ impl Core {
     /// The same for all partitions that this core leads.
     pub(crate) fn refresh_all_in_sync(&self) {
         let led: Vec<GroupId> = {
-            let partitions = self.partitions.borrow();
+            let partitions = self.replicas.partitions.borrow();
             let shared = partitions.iter().filter(|(_, partition)| {
                 let partition = partition.borrow();
                 partition.leads() && partition.replicas().len() > 1
@@ -240,7 +241,7 @@ impl Core {
     }
 
     pub(crate) fn count_led(&self) -> Led {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let mut led = Led::default();
         for partition in partitions.values().map(|partition| partition.borrow()).filter(|partition| partition.leads()) {
             led.partitions += 1;
@@ -257,7 +258,7 @@ impl Core {
 
     /// Partitions that this core leads, and that refuse records with acks=all.
     pub(crate) fn refusing_partitions(&self) -> Vec<RefusingPartition> {
-        let (image, partitions) = (self.image(), self.partitions.borrow());
+        let (image, partitions) = (self.image(), self.replicas.partitions.borrow());
         let refusing = partitions.iter().filter_map(|(group, partition)| {
             let reason = partition.borrow().refusal(self)?;
             let (topic, index) = image.groups.get(group)?;
@@ -299,8 +300,8 @@ impl Core {
 
     /// A connection over which a node sends Raft messages ended: some may not have arrived, and groups that rest rely on hearing all.
     pub fn peer_missed(&self, node: NodeId) {
-        self.raft.borrow_mut().missed(raft_id(node));
-        self.turn.raise();
+        self.replicas.raft.borrow_mut().missed(raft_id(node));
+        self.replicas.turn.raise();
     }
 
     /// Another node came, went, or came back as another process.
@@ -310,10 +311,10 @@ impl Core {
             PeerState::Down => {}
         }
         if !matches!(state, PeerState::Up(_)) {
-            self.shipments.node_is_gone(node);
+            self.replicas.shipments.node_is_gone(node);
         }
-        tell_groups(&mut self.raft.borrow_mut(), node, state);
-        self.turn.raise();
+        tell_groups(&mut self.replicas.raft.borrow_mut(), node, state);
+        self.replicas.turn.raise();
         self.refresh_all_in_sync();
     }
 }

@@ -108,16 +108,19 @@ impl Shipments {
 impl Core {
     /// Offers a group's segments; they are packed first if they are not.
     pub(super) fn offer_shipment(self: &Rc<Self>, group: GroupId) {
-        if let Some((id, ready)) = self.shipments.find(group) {
+        if let Some((id, ready)) = self.replicas.shipments.find(group) {
             if !self.offer_ready(group, id, &ready) {
                 // Retention went on behind its end.
-                self.shipments.ready.borrow_mut().remove(&id);
+                self.replicas.shipments.ready.borrow_mut().remove(&id);
             }
             return;
         }
         // Raft asks again with the follower's next sign of life.
-        let is_full = self.shipments.ready.borrow().len() >= SHIPMENTS_PER_CORE_MAX;
-        if is_full || self.shipments.is_declined(group) || !self.shipments.packing.borrow_mut().insert(group) {
+        let is_full = self.replicas.shipments.ready.borrow().len() >= SHIPMENTS_PER_CORE_MAX;
+        if is_full
+            || self.replicas.shipments.is_declined(group)
+            || !self.replicas.shipments.packing.borrow_mut().insert(group)
+        {
             return;
         }
         let core = Rc::clone(self);
@@ -131,7 +134,7 @@ impl Core {
                     thalweg_reactor::sleep(SHIPMENT_IDLE_TIME_MAX).await;
                 }
             }
-            core.shipments.packing.borrow_mut().remove(&group);
+            core.replicas.shipments.packing.borrow_mut().remove(&group);
         })
         .detach();
     }
@@ -149,7 +152,7 @@ impl Core {
         };
         let ready = Rc::new(ready);
         if self.offer_ready(group, id, &ready) {
-            self.shipments.ready.borrow_mut().insert(id, ready);
+            self.replicas.shipments.ready.borrow_mut().insert(id, ready);
         }
     }
 
@@ -161,8 +164,8 @@ impl Core {
 
     /// Periodic: shipments that nobody takes any more.
     pub(crate) fn drop_idle_shipments(&self) {
-        for group in self.shipments.drop_idle() {
-            self.raft.borrow_mut().forget_snapshot(group);
+        for group in self.replicas.shipments.drop_idle() {
+            self.replicas.raft.borrow_mut().forget_snapshot(group);
         }
     }
 
@@ -174,7 +177,7 @@ impl Core {
     }
 
     async fn read_piece(&self, asker: NodeId, piece: PieceRequest) -> PeerResponse {
-        let ready = self.shipments.ready.borrow().get(&piece.shipment).cloned();
+        let ready = self.replicas.shipments.ready.borrow().get(&piece.shipment).cloned();
         let Some(ready) = ready.filter(|ready| ready.group == piece.group) else {
             return PeerResponse::Refused("this shipment is over".to_owned());
         };

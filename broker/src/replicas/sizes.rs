@@ -29,7 +29,7 @@ pub struct FutureSize {
 impl Core {
     /// Sizes of the logs of this core's partitions, the controller's left out.
     pub fn log_sizes(&self) -> Vec<LogSize> {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let logs = partitions.iter().filter(|(group, _)| **group != crate::controller::GROUP);
         logs.map(|(_, partition)| {
             let partition = partition.borrow();

@@ -85,7 +85,7 @@ impl Core {
         }
         let Some(log) = self.store.log(group) else { return };
         let Some((start, members)) = log.borrow().beginning() else { return self.offer_shipment(group) };
-        self.raft.borrow_mut().compact(group, start.index);
+        self.replicas.raft.borrow_mut().compact(group, start.index);
         if self.offer(group, start, members, Offer::Beginning(start.next_offset)) {
             tracing::info!(%group, node = node_id(follower).map_or(-1, |node| node.0), index = %start.index, offset = %start.next_offset,
                 "a follower is behind what there still is, and begins again there");
@@ -111,11 +111,12 @@ impl Core {
                 Membership { voters: voters.unwrap_or_default(), ..Membership::default() }
             }
         };
-        let offered = self.raft.borrow_mut().snapshot_of_beginning(group, place.index, members, offer.encode());
+        let offered =
+            self.replicas.raft.borrow_mut().snapshot_of_beginning(group, place.index, members, offer.encode());
         if let Err(error) = &offered {
             tracing::debug!(%group, %error, "no snapshot");
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
         offered.is_ok()
     }
 
@@ -125,13 +126,13 @@ impl Core {
         thalweg_reactor::spawn(async move {
             loop {
                 thalweg_reactor::sleep(SNAPSHOT_ANSWER_TIME_MAX).await;
-                if !node_id(follower).is_some_and(|node| core.shipments.is_taken_by(group, node)) {
+                if !node_id(follower).is_some_and(|node| core.replicas.shipments.is_taken_by(group, node)) {
                     break;
                 }
             }
             // Of no effect when the follower answered.
-            core.raft.borrow_mut().snapshot_sent(group, follower, false);
-            core.turn.raise();
+            core.replicas.raft.borrow_mut().snapshot_sent(group, follower, false);
+            core.replicas.turn.raise();
         })
         .detach();
     }
@@ -151,7 +152,7 @@ impl Core {
                 self.store.install_snapshot(group, start, members)
             }
             Some(Offer::Shipment(_)) => {
-                let Some(delivery) = self.deliveries.take(group) else {
+                let Some(delivery) = self.replicas.deliveries.take(group) else {
                     fatal(&format!("group {group} was offered segments that it does not have"));
                 };
                 tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "this replica goes on behind the segments that were shipped to it");

@@ -15,7 +15,7 @@ impl Core {
     pub(super) async fn set_strays_aside(self: &Rc<Self>, image: &ClusterImage) {
         let me = self.shared.config.node_id.0;
         let is_stray = |group: &GroupId| *group != GROUP && image.may_be_lost_history(*group, me);
-        let strays: Vec<GroupId> = self.partitions.borrow().keys().copied().filter(is_stray).collect();
+        let strays: Vec<GroupId> = self.replicas.partitions.borrow().keys().copied().filter(is_stray).collect();
         for group in strays {
             self.close_group(group);
             while let Err(error) = self.set_aside(group).await

@@ -18,8 +18,8 @@ impl Core {
         group: GroupId,
         batch: bytes::Bytes,
     ) -> Result<(thalweg_raft_types::RaftIndex, thalweg_raft_types::Term), thalweg_raft::ProposeError> {
-        let proposed = self.raft.borrow_mut().propose(group, batch)?;
-        self.turn.raise();
+        let proposed = self.replicas.raft.borrow_mut().propose(group, batch)?;
+        self.replicas.turn.raise();
         Ok(proposed)
     }
 
@@ -27,7 +27,7 @@ impl Core {
     pub(crate) async fn run_turns(self: Rc<Self>) {
         let mut seen = 0;
         loop {
-            seen = self.turn.wait(seen).await;
+            seen = self.replicas.turn.wait(seen).await;
             thalweg_reactor::yield_now().await;
             self.take_turn();
         }
@@ -38,7 +38,7 @@ impl Core {
         self.note_unreachable();
         loop {
             self.note_persisted();
-            let readies = self.raft.borrow_mut().take_ready();
+            let readies = self.replicas.raft.borrow_mut().take_ready();
             if readies.is_empty() {
                 break;
             }
@@ -53,9 +53,9 @@ impl Core {
 
     /// Raft sends to whom a message was lost one at a time, until it answers.
     fn note_unreachable(&self) {
-        let unreachable = self.peers.take_unreachable(|| self.raft.borrow().groups().collect());
+        let unreachable = self.peers.take_unreachable(|| self.replicas.raft.borrow().groups().collect());
         for (group, peer) in unreachable {
-            self.raft.borrow_mut().unreachable(group, peer);
+            self.replicas.raft.borrow_mut().unreachable(group, peer);
         }
     }
 
@@ -64,12 +64,12 @@ impl Core {
     fn note_persisted(&self) {
         let durable = self.store.wal().durable();
         loop {
-            let next = match self.unpersisted.borrow().front() {
+            let next = match self.replicas.unpersisted.borrow().front() {
                 Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
                 _ => break,
             };
-            self.unpersisted.borrow_mut().pop_front();
-            self.raft.borrow_mut().persisted(next.0, next.1);
+            self.replicas.unpersisted.borrow_mut().pop_front();
+            self.replicas.raft.borrow_mut().persisted(next.0, next.1);
             // The leader's own copy may be the last that was waited for.
             self.note_matched(next.0);
             self.with_partition(next.0, |partition| partition.note_written(durable));
@@ -87,11 +87,11 @@ impl Core {
             };
             self.note_persisted();
             if self.has_room() {
-                self.room.raise();
+                self.replicas.written.raise();
             }
             // What segments hold and no cache wants is not kept by the groups either.
             for (group, up_to) in self.store.take_evictable() {
-                self.raft.borrow_mut().evict(group, up_to);
+                self.replicas.raft.borrow_mut().evict(group, up_to);
             }
             self.take_turn();
         }
@@ -101,8 +101,8 @@ impl Core {
     pub(crate) async fn run_ticks(self: Rc<Self>) {
         loop {
             thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
-            if self.raft.borrow_mut().tick() {
-                self.turn.raise();
+            if self.replicas.raft.borrow_mut().tick() {
+                self.replicas.turn.raise();
             }
         }
     }
@@ -110,7 +110,7 @@ impl Core {
 
 impl Driver for Rc<Core> {
     fn raft(&self) -> &RefCell<MultiRaft> {
-        &self.raft
+        &self.replicas.raft
     }
 
     fn store(&self) -> &Store {
@@ -140,15 +140,15 @@ impl Driver for Rc<Core> {
 
     fn role_changed(&self, group: GroupId, role: &RoleChange) {
         self.follow_role(group, role);
-        self.progress.raise();
+        self.replicas.progress.raise();
     }
 
     fn await_persisted(&self, sequence: WalSequence, group: GroupId, number: ReadyNumber) {
-        self.unpersisted.borrow_mut().push_back((sequence, group, number));
+        self.replicas.unpersisted.borrow_mut().push_back((sequence, group, number));
     }
 
     fn applied(&self, group: GroupId, committed: &[LogEntry], began_to_serve: bool) {
-        self.progress.raise();
+        self.replicas.progress.raise();
         self.advance_log_start(group);
         if began_to_serve {
             self.host_transactions_of(group);
@@ -163,7 +163,7 @@ impl Driver for Rc<Core> {
     fn members_changed(&self, group: GroupId) {
         self.note_members(group);
         self.refresh_in_sync(group);
-        self.progress.raise();
+        self.replicas.progress.raise();
     }
 
     fn read_for_follower(&self, group: GroupId, low: RaftIndex, high: RaftIndex) {

@@ -15,7 +15,7 @@ pub(crate) type WithoutRoom = (Arc<str>, Uuid, PartitionIndex);
 impl Core {
     /// A full disk ends nothing: other partitions go on, and whoever deletes topics to make room is served.
     pub(super) fn note_without_room(&self, topic: &Topic, index: PartitionIndex, error: &StorageError) {
-        let mut all = self.without_room.borrow_mut();
+        let mut all = self.replicas.without_room.borrow_mut();
         // The first one is told: where a thousand follow, their lines would take the room that is left.
         if all.is_empty() {
             tracing::error!(
@@ -28,7 +28,7 @@ impl Core {
 
     /// Those to try again: what is not to be on this core any more is forgotten, and so is what has been made.
     pub(super) fn replicas_without_room(&self, image: &ClusterImage) -> Vec<(Arc<Topic>, PartitionIndex)> {
-        let mut all = self.without_room.borrow_mut();
+        let mut all = self.replicas.without_room.borrow_mut();
         let mut again = Vec::new();
         all.retain(|(name, id, index)| {
             let topic = image.topics.get(name).filter(|topic| topic.id == *id);
@@ -42,8 +42,8 @@ impl Core {
 
     /// Has the newest image carried out once more while something is to be tried again.
     pub(crate) fn try_for_room(&self) {
-        if !self.without_room.borrow().is_empty() {
-            self.adopted.raise();
+        if !self.replicas.without_room.borrow().is_empty() {
+            self.view.adopted.raise();
         }
     }
 }

@@ -8,9 +8,8 @@ use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
 use super::schema::{Check, ConfigKey, UpdateMode, Use};
 use super::scope::{self, Scope};
-use super::tables;
-use super::topic::TopicConfig;
 use super::value::split_list;
+use super::{TopicConfig, tables};
 
 /// What to do with one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use thalweg_protocol::NodeId;
 
+use super::TopicConfig;
 use super::balance::BalanceSettings;
 use super::group::GroupBounds;
 use super::group::share::ShareSettings;
@@ -16,7 +17,6 @@ use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, Listener};
 use super::machine::Machine;
-use super::topic::TopicConfig;
 use super::transactions::TransactionSettings;
 use crate::limits::PEER_FRAME_EXTRA_BYTES;
 use crate::security::acl::Authorizer;

@@ -11,6 +11,7 @@ pub mod broker;
 mod build;
 pub mod client_metrics;
 pub mod describe;
+mod field;
 pub mod group;
 pub mod layers;
 pub mod listeners;
@@ -34,7 +35,8 @@ pub use layers::{BrokerLayers, Overrides, Source};
 pub use listeners::{HostPort, Listener};
 pub use load::{ConfigError, Loaded, Mistake, Warning};
 pub use machine::Machine;
-pub use topic::{CompressionType, TopicConfig};
+pub use tables::TopicConfig;
+pub use topic::CompressionType;
 pub use transactions::TransactionSettings;
 pub use value::InvalidValue;
 

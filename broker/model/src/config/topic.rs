@@ -2,9 +2,10 @@
 
 use thalweg_protocol::records::{BatchRules, Codec, Compression, TimestampType, TopicCompression};
 
+use super::field::Field;
 use super::layers::{BrokerLayers, Overrides};
-use super::tables;
 use super::value::{InvalidValue, Value};
+use super::{TopicConfig, tables};
 
 /// `compression.type`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,50 +24,38 @@ pub enum CompressionType {
     Zstd,
 }
 
-/// What a topic's settings come to: its own where it has any, else this broker's. Each field is the key of the same
-/// name; sizes are in bytes.
-#[derive(Clone, PartialEq, Debug)]
-pub struct TopicConfig {
-    pub compression_type: CompressionType,
-    /// Level of `compression_type`'s codec; -1 for gzip is its own default.
-    pub compression_level: Option<i32>,
-    /// `message.timestamp.type` is LogAppendTime.
-    pub timestamp_of_append: bool,
-    pub timestamp_before_max_ms: i64,
-    pub timestamp_after_max_ms: i64,
-    pub max_message_bytes: usize,
-    pub max_decompressed_message_bytes: usize,
-    pub min_insync_replicas: usize,
-    /// `unclean.leader.election.enable`
-    pub unclean_elections: bool,
+impl Field<String> for CompressionType {
+    fn new(text: String) -> Self {
+        match text.as_str() {
+            "producer" => Self::Producer,
+            "uncompressed" => Self::Uncompressed,
+            "gzip" => Self::Gzip,
+            "snappy" => Self::Snappy,
+            "lz4" => Self::Lz4,
+            "zstd" => Self::Zstd,
+            other => panic!("the table lets compression.type be {other}"),
+        }
+    }
+}
 
-    /// `cleanup.policy` has `compact`.
-    pub compacted: bool,
-    /// `cleanup.policy` has `delete`.
-    pub deleted: bool,
-    /// -1 is no limit.
-    pub retention_ms: i64,
-    /// -1 is no limit.
-    pub retention_bytes: i64,
-    pub delete_retention_ms: i64,
-    pub min_compaction_lag_ms: i64,
-    pub max_compaction_lag_ms: i64,
-    pub min_cleanable_dirty_ratio: f64,
+impl Field<String> for TimestampType {
+    fn new(text: String) -> Self {
+        if text == "LogAppendTime" { Self::LogAppendTime } else { Self::CreateTime }
+    }
+}
 
-    pub segment_bytes: u64,
-    pub segment_ms: i64,
-    pub segment_jitter_ms: i64,
-    pub segment_index_bytes: usize,
-    pub index_interval_bytes: usize,
-    pub file_delete_delay_ms: i64,
-    pub flush_messages: i64,
-    pub flush_ms: i64,
-    /// `leader.replication.throttled.replicas`
-    pub leader_throttled: ThrottledReplicas,
-    /// `follower.replication.throttled.replicas`
-    pub follower_throttled: ThrottledReplicas,
-    /// `errors.deadletterqueue.group.enable`
-    pub takes_dead_letters: bool,
+/// `cleanup.policy`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CleanupPolicy {
+    pub compact: bool,
+    pub delete: bool,
+}
+
+impl Field<Vec<String>> for CleanupPolicy {
+    fn new(list: Vec<String>) -> Self {
+        let has = |name| list.iter().any(|policy| policy == name);
+        Self { compact: has("compact"), delete: has("delete") }
+    }
 }
 
 /// Replicas of one topic.
@@ -77,9 +66,9 @@ pub enum ThrottledReplicas {
     Listed(Vec<(i32, i32)>),
 }
 
-impl ThrottledReplicas {
+impl Field<Vec<String>> for ThrottledReplicas {
     /// Of a list whose form was checked. Numbers that no replica has are left out.
-    fn of(list: &[String]) -> Self {
+    fn new(list: Vec<String>) -> Self {
         if list.iter().any(|entry| entry == "*") {
             return Self::All;
         }
@@ -89,7 +78,9 @@ impl ThrottledReplicas {
         };
         Self::Listed(list.iter().filter_map(pair).collect())
     }
+}
 
+impl ThrottledReplicas {
     /// Whether the replica of this partition on this broker is one of them.
     pub fn has(&self, partition: i32, broker: i32) -> bool {
         match self {
@@ -114,19 +105,36 @@ impl TopicConfig {
         built.unwrap_or_else(|error| panic!("a broker setting was not checked: {error}"))
     }
 
+    fn build(from: &Lookup<'_>) -> Result<Self, InvalidValue> {
+        let mut config = Self::read(from)?;
+        // Every negative size means "no limit".
+        config.retention_bytes = config.retention_bytes.max(-1);
+        // As in Kafka's `LogConfig`, whose tests create tiny segments with it.
+        if let Some(Value::Integer(bytes)) = from.value("internal.segment.bytes")? {
+            config.segment_bytes = Field::new(bytes);
+        }
+        Ok(config)
+    }
+
+    /// The level of `compression_type`'s codec; -1 is gzip's own default.
+    pub fn compression_level(&self) -> Option<i32> {
+        match self.compression_type {
+            CompressionType::Gzip => Some(self.gzip_level),
+            CompressionType::Lz4 => Some(self.lz4_level),
+            CompressionType::Zstd => Some(self.zstd_level),
+            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => None,
+        }
+    }
+
     pub fn batch_rules(&self) -> BatchRules {
         BatchRules {
             compression: self.compression(),
-            timestamp_type: if self.timestamp_of_append {
-                TimestampType::LogAppendTime
-            } else {
-                TimestampType::CreateTime
-            },
+            timestamp_type: self.timestamp_type,
             timestamp_before_max_ms: self.timestamp_before_max_ms,
             timestamp_after_max_ms: self.timestamp_after_max_ms,
             message_size_max_bytes: self.max_message_bytes,
             record_size_max_bytes: self.max_decompressed_message_bytes,
-            compacted: self.compacted,
+            compacted: self.cleanup_policy.compact,
         }
     }
 
@@ -139,46 +147,11 @@ impl TopicConfig {
             CompressionType::Lz4 => Compression::Lz4,
             CompressionType::Zstd => Compression::Zstd,
         };
-        TopicCompression::Fixed(Codec { compression, level: self.compression_level })
-    }
-
-    fn build(from: &Lookup<'_>) -> Result<Self, InvalidValue> {
-        let policies = from.list("cleanup.policy")?;
-        let compression_type = from.compression_type()?;
-        Ok(Self {
-            compression_type,
-            compression_level: from.compression_level(compression_type)?,
-            timestamp_of_append: from.text("message.timestamp.type")? == "LogAppendTime",
-            timestamp_before_max_ms: from.integer("message.timestamp.before.max.ms")?,
-            timestamp_after_max_ms: from.integer("message.timestamp.after.max.ms")?,
-            max_message_bytes: from.size("max.message.bytes")?,
-            max_decompressed_message_bytes: from.size("max.decompressed.message.bytes")?,
-            min_insync_replicas: from.size("min.insync.replicas")?,
-            unclean_elections: from.boolean("unclean.leader.election.enable")?,
-            compacted: policies.iter().any(|policy| policy == "compact"),
-            deleted: policies.iter().any(|policy| policy == "delete"),
-            retention_ms: from.integer("retention.ms")?.max(-1),
-            retention_bytes: from.integer("retention.bytes")?.max(-1),
-            delete_retention_ms: from.integer("delete.retention.ms")?,
-            min_compaction_lag_ms: from.integer("min.compaction.lag.ms")?,
-            max_compaction_lag_ms: from.integer("max.compaction.lag.ms")?,
-            min_cleanable_dirty_ratio: from.double("min.cleanable.dirty.ratio")?,
-            segment_bytes: from.segment_bytes()?,
-            segment_ms: from.integer("segment.ms")?,
-            segment_jitter_ms: from.integer("segment.jitter.ms")?,
-            segment_index_bytes: from.size("segment.index.bytes")?,
-            index_interval_bytes: from.size("index.interval.bytes")?,
-            file_delete_delay_ms: from.integer("file.delete.delay.ms")?,
-            flush_messages: from.integer("flush.messages")?,
-            flush_ms: from.integer("flush.ms")?,
-            leader_throttled: ThrottledReplicas::of(&from.list("leader.replication.throttled.replicas")?),
-            follower_throttled: ThrottledReplicas::of(&from.list("follower.replication.throttled.replicas")?),
-            takes_dead_letters: from.boolean("errors.deadletterqueue.group.enable")?,
-        })
+        TopicCompression::Fixed(Codec { compression, level: self.compression_level() })
     }
 }
 
-struct Lookup<'a> {
+pub(super) struct Lookup<'a> {
     overrides: &'a Overrides,
     layers: &'a BrokerLayers,
     lenient: bool,
@@ -203,77 +176,11 @@ impl Lookup<'_> {
         }
     }
 
-    fn integer(&self, name: &str) -> Result<i64, InvalidValue> {
-        match self.value(name)? {
-            Some(Value::Integer(number)) => Ok(number),
-            other => panic!("{name} is not a number in the table: {other:?}"),
-        }
-    }
-
-    /// For rows whose least value is not negative.
-    fn size(&self, name: &str) -> Result<usize, InvalidValue> {
-        self.integer(name).map(|number| usize::try_from(number).unwrap_or(0))
-    }
-
-    fn double(&self, name: &str) -> Result<f64, InvalidValue> {
-        match self.value(name)? {
-            Some(Value::Double(number)) => Ok(number),
-            other => panic!("{name} is not a fraction in the table: {other:?}"),
-        }
-    }
-
-    fn boolean(&self, name: &str) -> Result<bool, InvalidValue> {
-        match self.value(name)? {
-            Some(Value::Boolean(value)) => Ok(value),
-            other => panic!("{name} is no boolean: {other:?}"),
-        }
-    }
-
-    fn text(&self, name: &str) -> Result<String, InvalidValue> {
-        match self.value(name)? {
-            Some(Value::Text(text)) => Ok(text),
-            other => panic!("{name} is not text in the table: {other:?}"),
-        }
-    }
-
-    fn list(&self, name: &str) -> Result<Vec<String>, InvalidValue> {
-        match self.value(name)? {
-            Some(Value::List(list)) => Ok(list),
-            other => panic!("{name} is not a list in the table: {other:?}"),
-        }
-    }
-
-    fn compression_type(&self) -> Result<CompressionType, InvalidValue> {
-        let text = self.text("compression.type")?;
-        Ok(match text.as_str() {
-            "producer" => CompressionType::Producer,
-            "uncompressed" => CompressionType::Uncompressed,
-            "gzip" => CompressionType::Gzip,
-            "snappy" => CompressionType::Snappy,
-            "lz4" => CompressionType::Lz4,
-            "zstd" => CompressionType::Zstd,
-            other => panic!("the table lets compression.type be {other}"),
-        })
-    }
-
-    fn compression_level(&self, compression_type: CompressionType) -> Result<Option<i32>, InvalidValue> {
-        let name = match compression_type {
-            CompressionType::Gzip => "compression.gzip.level",
-            CompressionType::Lz4 => "compression.lz4.level",
-            CompressionType::Zstd => "compression.zstd.level",
-            CompressionType::Producer | CompressionType::Uncompressed | CompressionType::Snappy => {
-                return Ok(None);
-            }
-        };
-        Ok(i32::try_from(self.integer(name)?).ok())
-    }
-
-    /// `internal.segment.bytes` counts more, as in Kafka's `LogConfig`, whose tests make tiny segments with it.
-    fn segment_bytes(&self) -> Result<u64, InvalidValue> {
-        let bytes = match self.value("internal.segment.bytes")? {
-            Some(Value::Integer(bytes)) => bytes,
-            _ => self.integer("segment.bytes")?,
-        };
-        Ok(u64::try_from(bytes).unwrap_or(0))
+    /// The value of a row that has a default.
+    pub(super) fn get<Kind>(&self, name: &str) -> Result<Kind, InvalidValue>
+    where
+        Option<Kind>: From<Value>,
+    {
+        Ok(self.value(name)?.and_then(Into::into).unwrap_or_else(|| panic!("{name} has no default in the table")))
     }
 }

@@ -15,7 +15,7 @@ use thalweg_protocol::StrBytes;
 
 use self::accounts::{Account, Accounts};
 use self::find::QuotaTable;
-pub use self::kind::Kind;
+pub use self::kind::{Kind, Unit, Usage};
 use crate::security::Principal;
 
 /// One quota and what was used of it.
@@ -30,7 +30,7 @@ pub struct ClientQuotas {
     principal: Arc<Principal>,
     client_id: Option<StrBytes>,
     /// By kind, in the order of [`Kind::ALL`].
-    quotas: [Option<Quota>; 4],
+    quotas: [Option<Quota>; Kind::COUNT],
 }
 
 impl ClientQuotas {
@@ -57,6 +57,11 @@ impl ClientQuotas {
 
     pub fn of(&self, kind: Kind) -> Option<&Quota> {
         self.quotas.get(kind as usize)?.as_ref()
+    }
+
+    /// The quotas that `usage` counts against, each with its cost.
+    pub fn charged_for(&self, usage: Usage) -> impl Iterator<Item = (Kind, &Quota, u64)> {
+        Kind::ALL.into_iter().filter_map(move |kind| Some((kind, self.of(kind)?, kind.cost(usage)?)))
     }
 
     /// Whether any counts.

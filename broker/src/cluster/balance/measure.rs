@@ -20,7 +20,7 @@ impl Core {
 
     /// Those that are empty and never asked for anything are left out.
     fn measure_partitions(&self) -> Vec<PartitionLoad> {
-        let partitions = self.partitions.borrow();
+        let partitions = self.replicas.partitions.borrow();
         let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {
             let partition = partition.borrow();
             let (bytes, requests) = partition.traffic();

@@ -108,13 +108,15 @@ impl Core {
             if is_busy {
                 thalweg_reactor::sleep(BALANCE_STEP_INTERVAL).await;
             } else {
-                seen = within(self.config().balance.interval, self.balancer.wake.wait(seen)).await.unwrap_or(seen);
+                seen = within(self.config().balance.interval, self.leadership.balancer.wake.wait(seen))
+                    .await
+                    .unwrap_or(seen);
             }
             is_busy = match self.with_partition(GROUP, |partition| (partition.leads(), partition.serves())) {
                 Some((true, true)) => self.balance().await,
                 Some((true, false)) => true,
                 _ => {
-                    self.balancer.forget();
+                    self.leadership.balancer.forget();
                     false
                 }
             };
@@ -124,23 +126,23 @@ impl Core {
     /// One step. Whether there may soon be another.
     async fn balance(self: &Rc<Self>) -> bool {
         let settings = self.config().balance;
-        if self.balancer.is_due(settings.interval, self.are_loads_known(&self.image())) {
+        if self.leadership.balancer.is_due(settings.interval, self.are_loads_known(&self.image())) {
             self.look_at_loads().await;
         }
         let image = self.image();
-        self.balancer.note_down(image.brokers.keys().copied().filter(|node| !self.is_up(NodeId(*node))));
+        self.leadership.balancer.note_down(image.brokers.keys().copied().filter(|node| !self.is_up(NodeId(*node))));
         let situation = self.situation(&image);
         let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
         let leaves =
             |node: &i32| image.brokers.get(node).is_some_and(|broker| broker.state == NodeState::Decommissioning);
         let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
         let are_known = self.are_loads_known(&image);
-        let spreads = are_known && (settings.enable || self.balancer.asked.get());
+        let spreads = are_known && (settings.enable || self.leadership.balancer.asked.get());
         let moves = plan(situation, self.aims(spreads, settings.moves_max.saturating_sub(under_way)));
         if moves.is_empty() && under_way == 0 && are_known {
-            self.balancer.asked.set(false);
+            self.leadership.balancer.asked.set(false);
         }
-        let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || self.balancer.asked.get();
+        let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || self.leadership.balancer.asked.get();
         if !moves.is_empty() {
             self.carry_out_moves(&image, moves).await;
         }
@@ -149,7 +151,7 @@ impl Core {
 
     /// Of everybody who is up: a node that was not heard would look empty, and be given what others have.
     fn are_loads_known(&self, image: &ClusterImage) -> bool {
-        let loads = self.balancer.loads.borrow();
+        let loads = self.leadership.balancer.loads.borrow();
         loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !self.is_up(NodeId(*node)))
     }
 
@@ -180,7 +182,7 @@ impl Core {
         });
         match self.change_all(commands.collect()).await {
             Ok(_) => {
-                self.balancer.note_moved(&moves);
+                self.leadership.balancer.note_moved(&moves);
                 self.elect_preferred(&moves).await;
             }
             Err(error) => tracing::info!(%error, "nothing was balanced"),
@@ -202,8 +204,8 @@ impl Core {
 
     /// Asks every node what it has and does, and tells all how much room the others have.
     async fn look_at_loads(self: &Rc<Self>) {
-        self.balancer.looked.set(Some(Instant::now()));
-        let spaces = self.balancer.loads.borrow().spaces();
+        self.leadership.balancer.looked.set(Some(Instant::now()));
+        let spaces = self.leadership.balancer.loads.borrow().spaces();
         self.shared.note_spaces(&spaces);
         let me = self.shared.config.node_id;
         let others = self.other_nodes().into_iter().filter(|node| self.is_up(*node));
@@ -217,7 +219,7 @@ impl Core {
             Ok(Reply::Load(load)) => Some((node.0, load)),
             _ => None,
         }));
-        self.balancer.loads.borrow_mut().note(reports, Instant::now());
+        self.leadership.balancer.loads.borrow_mut().note(reports, Instant::now());
     }
 
     fn cores_of(&self, node: NodeId) -> usize {
@@ -228,12 +230,14 @@ impl Core {
     /// Whether a node's replicas are to be made anew elsewhere. What is being looked after comes back.
     fn is_gone(&self, broker: &Broker) -> bool {
         let settings = self.config().balance;
-        let is_wanted = settings.enable || self.balancer.asked.get();
-        is_wanted && broker.state == NodeState::Active && self.balancer.is_down_for(broker.node_id, settings.down_max)
+        let is_wanted = settings.enable || self.leadership.balancer.asked.get();
+        is_wanted
+            && broker.state == NodeState::Active
+            && self.leadership.balancer.is_down_for(broker.node_id, settings.down_max)
     }
 
     fn situation(&self, image: &ClusterImage) -> Situation {
-        let loads = self.balancer.loads.borrow();
+        let loads = self.leadership.balancer.loads.borrow();
         let nodes = image.brokers.values().map(|broker| {
             let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
             let is_up = self.is_up(NodeId(broker.node_id));
@@ -273,8 +277,8 @@ impl Core {
             adding: info.adding.clone(),
             is_moving: info.is_reassigning(),
             is_stuck: self.leader_of(info).node.is_none(),
-            replicas_rest: self.balancer.rests(info.group, Kind::Replicas),
-            leader_rests: self.balancer.rests(info.group, Kind::Leader),
+            replicas_rest: self.leadership.balancer.rests(info.group, Kind::Replicas),
+            leader_rests: self.leadership.balancer.rests(info.group, Kind::Leader),
             size_bytes,
             work,
         }

@@ -51,8 +51,8 @@ impl Core {
             AdminRequest::Balance => Some(AdminReply::Balance(self.balance_report(&image))),
             AdminRequest::Plan { without } => Some(AdminReply::Plan(self.planned(&image, *without))),
             AdminRequest::Rebalance => {
-                self.balancer.asked.set(true);
-                self.balancer.wake.raise();
+                self.leadership.balancer.asked.set(true);
+                self.leadership.balancer.wake.raise();
                 Some(AdminReply::Done)
             }
             AdminRequest::Nodes
@@ -90,7 +90,7 @@ impl Core {
         let situation = self.situation(image);
         BalanceReport {
             enabled: settings.enable,
-            asked: self.balancer.asked.get(),
+            asked: self.leadership.balancer.asked.get(),
             moving: situation.partitions.iter().filter(|placed| placed.is_moving).count(),
             moving_max: settings.moves_max,
             nodes: image.brokers.keys().filter_map(|node| self.share(&situation, *node)).collect(),
@@ -99,7 +99,7 @@ impl Core {
 
     fn share(&self, situation: &Situation, node: i32) -> Option<NodeShare> {
         let host = situation.nodes.get(&node)?;
-        let loads = self.balancer.loads.borrow();
+        let loads = self.leadership.balancer.loads.borrow();
         let hosted = situation.partitions.iter().filter(|placed| placed.replicas.contains(&node));
         let preferred = hosted.clone().filter(|placed| placed.replicas.first() == Some(&node));
         let rates = preferred.clone().map(|placed| loads.of(placed.group).1);

@@ -30,12 +30,13 @@ impl Core {
             return tracing::error!(node, size, "the cluster's metadata are too much to be sent to a node");
         }
         let index = snapshot.point.index;
-        let offered = self.raft.borrow_mut().snapshot_of_beginning(GROUP, index, self.members_at(index), bytes);
+        let offered =
+            self.replicas.raft.borrow_mut().snapshot_of_beginning(GROUP, index, self.members_at(index), bytes);
         match offered {
             Ok(()) => tracing::info!(node, %index, "a node is given a snapshot of the cluster's metadata"),
             Err(error) => tracing::warn!(node, %error, "no snapshot of the cluster's metadata can be offered"),
         }
-        self.turn.raise();
+        self.replicas.turn.raise();
     }
 
     /// Who belonged to the controller's group behind this entry.
@@ -77,7 +78,7 @@ impl Core {
         }
         files.write(snapshot.point, offer.data).await.map_err(|error| error.to_string())?;
         controller.received.replace(Some(snapshot));
-        let stepped = self.raft.borrow_mut().step(GROUP, message);
+        let stepped = self.replicas.raft.borrow_mut().step(GROUP, message);
         // In the same step, so that what Raft installs is what was received last.
         self.take_turn();
         controller.received.take();

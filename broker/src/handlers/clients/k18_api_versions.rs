@@ -1,4 +1,4 @@
-//! ApiVersions: v0-5
+//! ApiVersions
 //!
 //! Behaviour: answers from the one table in `dispatch`, and names the one API of our own (`handlers/admin.rs`). Telemetry (KIP-714) is offered while
 //! somebody has subscribed to clients' metrics. A version we do not know is answered in v0 with
@@ -17,10 +17,12 @@ use thalweg_model::metadata::{ClusterImage, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
-use thalweg_protocol::{StrBytes, admin, announced_versions};
+use thalweg_protocol::{StrBytes, VersionRange, admin, announced_versions};
 
 use crate::dispatch::{APIS, Answer, Api, Context, decode, encode};
 use crate::net::Software;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
 /// As much as is kept of what a client calls itself, for as long as it is connected.
 const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
@@ -28,7 +30,7 @@ const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
 /// Of a client that does not say which node it means.
 const NO_NODE: i32 = -1;
 
-pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
     let answer = match decode::<ApiVersionsRequest>(&context, &mut body) {
         Err(close) => close,
         Ok(request) => {
@@ -53,7 +55,7 @@ pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answe
 }
 
 /// The answer to a version that is not ours.
-pub async fn unsupported(context: Context) -> Answer {
+pub(crate) async fn unsupported(context: Context) -> Answer {
     let ours = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions).map(described).collect();
     encode(context.correlation_id, 0, &refusal(ErrorCode::UnsupportedVersion).with_api_keys(ours))
 }

@@ -1,4 +1,4 @@
-//! DescribeClientQuotas: v0-1 (KIP-546)
+//! DescribeClientQuotas (KIP-546)
 //!
 //! Behaviour: the quotas whose entity has all that the filter names; a strict filter wants no more than that (`ClientQuotasImage`).
 
@@ -6,20 +6,22 @@ use std::collections::BTreeMap;
 
 use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_client_quotas_request::ComponentData;
 use thalweg_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use thalweg_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-pub async fn handle(context: Context, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+pub(crate) async fn handle(context: Context, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
     match describe(&context, &request) {
         Ok(entries) => DescribeClientQuotasResponse::default().with_entries(Some(entries)),
         Err(refused) => DescribeClientQuotasResponse::default()

@@ -1,4 +1,4 @@
-//! AlterClientQuotas: v0-1 (KIP-546)
+//! AlterClientQuotas (KIP-546)
 //!
 //! Behaviour: each entity is judged by itself, in the order and words of `ClientQuotaControlManager`; what is right is changed at once
 //! on every core. The answer has as many entries as there are entities.
@@ -9,19 +9,21 @@ use std::net::IpAddr;
 use thalweg_model::limits::{QUOTA_CHANGES_MAX, QUOTA_ENTITIES_MAX, QUOTA_NAME_MAX_BYTES};
 use thalweg_model::metadata::{SecurityChange, SecurityImage};
 use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
-use thalweg_model::quota::{Kind, connections};
+use thalweg_model::quota::{Kind, Unit, connections};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntryData, OpData};
 use thalweg_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
 };
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::handlers::topics::creation::Refused;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 /// What an entity's quotas become; without a value they are removed.
 type Changes = BTreeMap<String, Option<f64>>;
@@ -29,7 +31,7 @@ type Changes = BTreeMap<String, Option<f64>>;
 /// What becomes of each entity.
 type Results = BTreeMap<QuotaEntity, Option<Refused>>;
 
-pub async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let mut results = Results::new();
     let mut wanted = Vec::new();
     let refused = refuse_all(&context, &request).err();
@@ -126,7 +128,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<(), Refused> {
 fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
     let is_known = match key {
         connections::KEY => of_address,
-        key => !of_address && Kind::ALL.iter().any(|kind| kind.key() == key),
+        key => !of_address && Kind::parse(key).is_some(),
     };
     if !is_known {
         return Err(invalid(format!("Invalid configuration key {key}")));
@@ -136,7 +138,7 @@ fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
     }
     let (max, name) = match key {
         connections::KEY => (f64::from(i32::MAX), "an INT"),
-        "producer_byte_rate" | "consumer_byte_rate" => (i64::MAX as f64, "a LONG"),
+        key if Kind::parse(key).map(Kind::unit) == Some(Unit::Bytes) => (i64::MAX as f64, "a LONG"),
         _ => return Ok(()),
     };
     if value > max {

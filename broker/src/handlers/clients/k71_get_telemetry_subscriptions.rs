@@ -1,17 +1,22 @@
-//! GetTelemetrySubscriptions: v0 (KIP-714)
+//! GetTelemetrySubscriptions (KIP-714)
 //!
 //! Behaviour: which metrics are wanted of this client, from the CLIENT_METRICS resources that fit it, and how often it is
 //! to push them. A client without an id is given one. Kafka offers this only where a plugin takes the metrics; here
 //! `GET /metrics` always does.
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 use thalweg_protocol::records::Compression;
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::telemetry::About;
 
-pub async fn handle(context: Context, request: GetTelemetrySubscriptionsRequest) -> GetTelemetrySubscriptionsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: GetTelemetrySubscriptionsRequest,
+) -> GetTelemetrySubscriptionsResponse {
     let core = &context.core;
     let subscriptions = &core.image().client_metrics;
     let id = request.client_instance_id;
@@ -35,7 +40,7 @@ fn accepted() -> Vec<i8> {
 }
 
 /// Who asks, as far as the connection tells.
-pub fn about(context: &Context, id: uuid::Uuid) -> About {
+pub(crate) fn about(context: &Context, id: uuid::Uuid) -> About {
     let client = &context.client;
     let software = client.software();
     let client_id = context.client_id.as_ref().map_or("", |id| id.as_str());

@@ -1,16 +1,19 @@
-//! PushTelemetry: v0 (KIP-714)
+//! PushTelemetry (KIP-714)
 //!
 //! Behaviour: takes a client's metrics, compressed or not, as OpenTelemetry's protobuf. They are kept until the client has
 //! been silent for three intervals, and `GET /metrics` shows them. What is no such message is INVALID_RECORD, as from
 //! Kafka's plugin.
 
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
 use super::k71_get_telemetry_subscriptions::about;
 use crate::dispatch::Context;
 use crate::telemetry::Push;
 
-pub async fn handle(context: Context, request: PushTelemetryRequest) -> PushTelemetryResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> PushTelemetryResponse {
     let core = &context.core;
     let subscriptions = &core.image().client_metrics;
     let push = Push {

@@ -1,7 +1,7 @@
 //! API versions, client quotas and client telemetry.
 
-pub mod k18_api_versions;
-pub mod k48_describe_client_quotas;
-pub mod k49_alter_client_quotas;
-pub mod k71_get_telemetry_subscriptions;
-pub mod k72_push_telemetry;
+pub(crate) mod k18_api_versions;
+pub(crate) mod k48_describe_client_quotas;
+pub(crate) mod k49_alter_client_quotas;
+pub(crate) mod k71_get_telemetry_subscriptions;
+pub(crate) mod k72_push_telemetry;

@@ -62,7 +62,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Nodes => {
             let image = core.image();
             let me = core.shared.config.node_id.0;
-            let damaged: u64 = core.shared.metrics.per_core.iter().map(|core| core.damaged.get()).sum();
+            let damaged: u64 = core.shared.metrics.per_core.iter().map(|core| core.damaged_partitions.get()).sum();
             let dead_drives = core.shared.config.lost_dirs.len() as u64;
             let duty = |broker: &Arc<Broker>| NodeDuty {
                 node: broker.node_id,

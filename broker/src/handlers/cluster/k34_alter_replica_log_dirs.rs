@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs: v1-2 (KIP-113)
+//! AlterReplicaLogDirs (KIP-113)
 //!
 //! Behaviour: a partition's files are copied into another directory of `log.dirs` while it serves; DescribeLogDirs shows
 //! the copy until it takes over. Asked for another directory, the first move is called off. After a restart in the middle the
@@ -9,16 +9,18 @@ use std::path::{Path, PathBuf};
 use futures::future;
 use indexmap::IndexMap;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use thalweg_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, TopicName};
+use thalweg_protocol::{PartitionIndex, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use super::k35_describe_log_dirs::absolute;
 use crate::dispatch::Context;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
 /// What is added to a replica's name while it is copied: a point, 32 digits, `-future`.
 const FUTURE_NAME_LEN: usize = 1 + 32 + "-future".len();
@@ -28,7 +30,7 @@ const NAME_LEN_MAX: usize = 255;
 /// What became of a partition.
 type Outcome = (TopicName, PartitionIndex, ErrorCode);
 
-pub async fn handle(context: Context, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let topics = request.dirs.iter().flat_map(|dir| dir.topics.iter().map(move |topic| (dir, topic)));
     let partitions = topics.flat_map(|(dir, topic)| {
         topic

@@ -1,4 +1,4 @@
-//! DescribeLogDirs: v1-5
+//! DescribeLogDirs
 //!
 //! Behaviour: every directory of `log.dirs` with its partitions' sizes; null topics means all, an empty list none. A copy
 //! that AlterReplicaLogDirs makes is a future replica, with how many offsets it lacks.
@@ -12,21 +12,23 @@ use std::path::{Path, PathBuf};
 
 use futures::future;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 5 };
+
 /// Topic, then its partitions.
 type Replicas = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
-pub async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     if let Err(code) = context.check_cluster(Operation::Describe) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
     }
@@ -73,7 +75,7 @@ fn signed(bytes: u64) -> i64 {
 }
 
 /// As Kafka and its tools name directories.
-pub fn absolute(dir: &Path) -> PathBuf {
+pub(crate) fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }
 

@@ -1,4 +1,4 @@
-//! ElectLeaders: v0-2
+//! ElectLeaders
 //!
 //! Behaviour: leadership goes to the preferred replica, the first in the list, by Raft's transfer; the answer comes when it has,
 //! and when this node knows. When all partitions are asked about, those that need no election are left out, as Kafka's
@@ -18,7 +18,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
-use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
+use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use crate::cluster::Election;
@@ -26,6 +26,8 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::handlers::topics::creation::Refused;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 /// Kafka's `ElectionType`: the first replica in the list, or any at all.
 #[derive(Clone, Copy)]
@@ -47,7 +49,7 @@ impl Kind {
 /// What became of an election.
 type Elected = Result<(), Refused>;
 
-pub async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let checked = context.check_cluster(Operation::Alter).map_err(Refused::from);
     let kind = match checked.and_then(|()| Kind::from_wire(request.election_type)) {
         Ok(kind) => kind,

@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments: v0-1 (KIP-455)
+//! AlterPartitionReassignments (KIP-455)
 //!
 //! Behaviour: as Kafka's controller. What passes is in the controller's log when it is answered; the partition's leader then
 //! brings the group's members there, and ListPartitionReassignments shows it for as long as that takes. To cancel is to go
@@ -17,13 +17,15 @@ use thalweg_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId};
-use thalweg_protocol::{PartitionIndex, StrBytes};
+use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 
 use crate::controller::ControllerError;
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: v0 (KIP-455)
+//! ListPartitionReassignments (KIP-455)
 //!
 //! Behaviour: whatever is not being reassigned is left out, existing or not, as in Kafka.
 
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -14,7 +15,9 @@ use thalweg_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitio
 use crate::dispatch::Context;
 use crate::handlers::topics;
 
-pub async fn handle(
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {

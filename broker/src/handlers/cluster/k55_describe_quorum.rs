@@ -1,4 +1,4 @@
-//! DescribeQuorum: v0-2 (KIP-595)
+//! DescribeQuorum (KIP-595)
 //!
 //! Behaviour: the controller's group as its leader sees it, whichever node is asked. Its founders vote, other nodes observe, until
 //! AddRaftVoter and RemoveRaftVoter change that. Offsets count the entries of Raft's log.
@@ -9,15 +9,17 @@
 
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use thalweg_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::controller::{LOG_TOPIC, QuorumMember, QuorumState};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     if let Err(code) = context.check_cluster(Operation::Describe) {
         return DescribeQuorumResponse::default().with_error_code(code.code());
     }

@@ -1,4 +1,4 @@
-//! UpdateFeatures: v0-2 (KIP-584)
+//! UpdateFeatures (KIP-584)
 //!
 //! Behaviour: all updates are made, or none; the levels are kept in the controller's log. The checks and their words are
 //! those of Kafka's `FeatureControlManager`.
@@ -12,20 +12,22 @@ use std::collections::BTreeMap;
 use thalweg_model::metadata::features::{Feature, KRAFT_VERSION, METADATA_VERSION};
 use thalweg_model::metadata::{ClusterImage, Command, features};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
 use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult;
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-pub async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     if let Err(code) = context.check_cluster(Operation::Alter) {
         return UpdateFeaturesResponse::default().with_error_code(code.code());
     }

@@ -1,4 +1,4 @@
-//! DescribeCluster: v0-2
+//! DescribeCluster
 //!
 //! Behaviour: brokers as the client's listener shows them, those that are down only where they are asked for. There are no controllers apart from brokers, so a request
 //! for controller endpoints is answered with MISMATCHED_ENDPOINT_TYPE, as Kafka's brokers do (KIP-919).
@@ -6,21 +6,23 @@
 //! Version notes:
 //! - v2 fenced brokers (KIP-1073)
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::handlers::topics::k03_metadata::cluster_operations;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 /// The endpoint type of brokers.
 const BROKERS: i8 = 1;
 /// That of controllers.
 const CONTROLLERS: i8 = 2;
 
-pub async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {
+pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {
     if context.version >= 1 && request.endpoint_type != BROKERS {
         let (code, message) = if request.endpoint_type == CONTROLLERS {
             (ErrorCode::MismatchedEndpointType, "The request was sent to an endpoint of the wrong type.")

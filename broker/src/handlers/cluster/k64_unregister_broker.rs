@@ -1,4 +1,4 @@
-//! UnregisterBroker: v0 (KIP-631)
+//! UnregisterBroker (KIP-631)
 //!
 //! Behaviour: a broker that is down and has no replicas is forgotten, and leaves the controller's group. One that runs is refused,
 //! where Kafka would take the client's word for it and fence the node for good; so is one with replicas, which are to be moved
@@ -8,13 +8,15 @@ use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use thalweg_protocol::{NodeId, StrBytes};
+use thalweg_protocol::{NodeId, StrBytes, VersionRange};
 
 use crate::cluster::{Placing, Standing};
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     match unregister(&context, "Broker", ErrorCode::BrokerIdNotRegistered, request.broker_id.0).await {
         Ok(()) => UnregisterBrokerResponse::default(),
         Err(refused) => UnregisterBrokerResponse::default()

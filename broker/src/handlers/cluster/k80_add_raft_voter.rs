@@ -1,4 +1,4 @@
-//! AddRaftVoter: v0-1 (KIP-853)
+//! AddRaftVoter (KIP-853)
 //!
 //! Behaviour: a node that reads the controller's log votes from now on, once it has all that is committed. Every node of the
 //! cluster reads it; one that is not in the cluster, or has another data directory, is INVALID_REQUEST, and so
@@ -9,14 +9,16 @@
 //! - v1 may ask to be answered before the change is committed (KIP-1186). It is answered when it is, which promises more
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::cluster::{Placing, Standing};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let placing =
         Placing { node: request.voter_id, directory: Some(request.voter_directory_id), standing: Standing::Voter };
     let code = place(&context, request.cluster_id.as_ref(), placing).await;

@@ -1,17 +1,19 @@
-//! RemoveRaftVoter: v0 (KIP-853)
+//! RemoveRaftVoter (KIP-853)
 //!
 //! Behaviour: the node does not vote in the controller's group any more, and reads its log on. Refused
 //! (INVALID_REQUEST) is what would leave no majority of the voters up, the last voter above all. A leader that shall go hands over first.
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k80_add_raft_voter::place;
 use crate::cluster::{Placing, Standing};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
     let placing =
         Placing { node: request.voter_id, directory: Some(request.voter_directory_id), standing: Standing::Learner };
     let code = place(&context, request.cluster_id.as_ref(), placing).await;

@@ -1,15 +1,17 @@
-//! UnregisterController: v0 (KIP-1312)
+//! UnregisterController (KIP-1312)
 //!
 //! Behaviour: every node is a controller and a broker, with one registration: this is UnregisterBroker under another name.
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k64_unregister_broker::unregister;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
     let unregistered = unregister(&context, "Controller", ErrorCode::ControllerIdNotRegistered, request.controller_id);
     match unregistered.await {
         Ok(()) => UnregisterControllerResponse::default().with_error_message(None),

@@ -1,4 +1,4 @@
-//! DescribeConfigs: v1-4
+//! DescribeConfigs
 //!
 //! Version notes:
 //! - v1 synonyms (KIP-226), v3 types and documentation (KIP-569)
@@ -6,20 +6,22 @@
 use thalweg_model::config::describe::{Described, Wanted};
 use thalweg_model::limits::SETTINGS_PER_ANSWER_MAX;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use thalweg_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::yield_now;
 
 use crate::dispatch::Context;
 use crate::handlers::configs;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
+
+pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (mut results, mut count) = (Vec::with_capacity(request.resources.len()), 0);
     for resource in &request.resources {
         if count > SETTINGS_PER_ANSWER_MAX {

@@ -1,17 +1,19 @@
-//! AlterConfigs: v0-2
+//! AlterConfigs
 //!
 //! Behaviour: what is named is all that is set from then on (the incremental API replaced this one, KIP-339).
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Wish;
 use crate::dispatch::Context;
 use crate::handlers::configs;
 use crate::handlers::twins::Altered;
 
-pub async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in &request.resources {
         let entries = resource

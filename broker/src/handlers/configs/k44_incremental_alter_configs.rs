@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs: v0-1 (KIP-339)
+//! IncrementalAlterConfigs (KIP-339)
 //!
 //! Behaviour: sets, deletes, appends to and subtracts from single settings; all of a resource or nothing of it.
 
@@ -6,10 +6,10 @@ use std::collections::HashMap;
 
 use thalweg_model::config::alter::{AlterOp, Alteration};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use thalweg_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Wish;
 use crate::dispatch::Context;
@@ -17,7 +17,12 @@ use crate::handlers::configs;
 use crate::handlers::topics::creation::Refused;
 use crate::handlers::twins::Altered;
 
-pub async fn handle(context: Context, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: IncrementalAlterConfigsRequest,
+) -> IncrementalAlterConfigsResponse {
     let mut named: HashMap<(i8, StrBytes), usize> = HashMap::new();
     for resource in &request.resources {
         *named.entry((resource.resource_type, resource.resource_name.clone())).or_default() += 1;

@@ -1,4 +1,4 @@
-//! ListConfigResources: v0-1
+//! ListConfigResources
 //!
 //! Behaviour: the names of what has settings, of the types asked for; without any, of all types there are.
 //!
@@ -9,15 +9,17 @@
 use std::collections::BTreeSet;
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_config_resources_response::ConfigResource;
 use thalweg_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     if let Err(code) = context.check_cluster(Operation::DescribeConfigs) {
         return ListConfigResourcesResponse::default().with_error_code(code.code());
     }

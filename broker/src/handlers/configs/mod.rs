@@ -1,9 +1,9 @@
 //! What the config APIs share: naming a resource, what is set on it, and asking the controller for a change.
 
-pub mod k32_describe_configs;
-pub mod k33_alter_configs;
-pub mod k44_incremental_alter_configs;
-pub mod k74_list_config_resources;
+pub(crate) mod k32_describe_configs;
+pub(crate) mod k33_alter_configs;
+pub(crate) mod k44_incremental_alter_configs;
+pub(crate) mod k74_list_config_resources;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -45,7 +45,7 @@ pub fn closer_replica(core: &Core, partition: &Partition, reader: &Reader, from:
     if closer.is_empty() {
         return None;
     }
-    let matched = core.raft.borrow().matched(partition.group);
+    let matched = core.replicas.raft.borrow().matched(partition.group);
     let log = partition.log.borrow();
     let candidates = closer.into_iter().map(NodeId).filter(|node| core.is_up(*node)).filter_map(|node| {
         let (_, index) = matched.iter().find(|(id, _)| *id == raft_id(node))?;

@@ -1,4 +1,4 @@
-//! Fetch: v4-18
+//! Fetch
 //!
 //! Behaviour:
 //! - Each owner reads its partitions; where one core owns them all, it also does the waiting. Where several do, they are
@@ -21,9 +21,9 @@ use futures::{FutureExt as _, StreamExt as _, future};
 use thalweg_coordinator::own;
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{FetchRequest, TopicName};
+use thalweg_protocol::{PartitionIndex, VersionRange};
 use uuid::Uuid;
 
 use super::closest::Reader;
@@ -33,7 +33,9 @@ use super::{memory, response};
 use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::topics;
 
-pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
+
+pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
     match decode::<FetchRequest>(&context, &mut body) {
         Ok(request) => fetch(context, request).boxed_local(),
         Err(close) => future::ready(close).boxed_local(),
@@ -58,7 +60,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     };
     let wants_to_wait = limits.size_min_bytes > 0 && !wait.is_zero();
     let held_bytes = WAITING_FETCH_BYTES + WAITING_PARTITION_BYTES * wanted.len();
-    let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.waiting_memory, held_bytes);
+    let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.budgets.waiting, held_bytes);
     if may_wait {
         // Nothing refers to it any more.
         context.memory.let_go();
@@ -70,7 +72,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     let owners = by_owner.keys().copied();
     let mode = match mode {
         Mode::Created(id) if context.client.moves_to_fetch_from(owners.clone()) => {
-            context.core.fetch_sessions.borrow_mut().close(id);
+            context.core.clients.fetch_sessions.borrow_mut().close(id);
             Mode::Full
         }
         mode => mode,
@@ -78,7 +80,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     if mode == Mode::Full {
         context.client.asks(owners);
     }
-    let memory = &context.core.fetch_memory;
+    let memory = &context.core.budgets.fetches;
     let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
     let size_max_bytes = memory.wait(deadline).await.min(limits.size_max_bytes).min(quota_max_bytes);
     let limits = Limits { size_max_bytes, size_min_bytes: limits.size_min_bytes.min(size_max_bytes), ..limits };
@@ -109,7 +111,7 @@ fn throttled(context: &Context, mode: Mode) -> Answer {
         Mode::Incremental(id) => id,
         Mode::Full => 0,
         Mode::Created(id) => {
-            context.core.fetch_sessions.borrow_mut().close(id);
+            context.core.clients.fetch_sessions.borrow_mut().close(id);
             0
         }
     };
@@ -155,7 +157,7 @@ fn open_session(context: &Context, request: FetchRequest) -> Result<(Mode, Vec<(
             })
         })
         .collect();
-    let mut sessions = context.core.fetch_sessions.borrow_mut();
+    let mut sessions = context.core.clients.fetch_sessions.borrow_mut();
     let now = Instant::now();
     if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
         sessions.close(id);

@@ -1,4 +1,4 @@
-//! ListOffsets: v1-11
+//! ListOffsets
 //!
 //! Behaviour: a timestamp finds the first record at or after it; the negative ones have meanings of their own. Without
 //! tiered storage the earliest local offset is the log's start, and there is neither a latest tiered offset nor an earliest
@@ -18,7 +18,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use thalweg_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
@@ -26,6 +26,8 @@ use crate::dispatch::Context;
 use crate::errors;
 use crate::handlers::split::{Asked, ask_owners};
 use crate::partition::EpochCheck;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 11 };
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -63,7 +65,7 @@ struct Found {
 
 const NOTHING: Found = Found { timestamp: -1, offset: -1, epoch: LeaderEpoch::NONE };
 
-pub async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let read_committed = request.isolation_level == 1;
     let mut asked = Vec::new();
     for topic in &request.topics {

@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch: v2-4
+//! OffsetForLeaderEpoch
 //!
 //! Behaviour: the newest epoch not larger than the one asked for, and the offset at which it ended (KIP-320).
 
@@ -8,7 +8,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use thalweg_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
@@ -16,7 +16,9 @@ use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
 use crate::partition::EpochCheck;
 
-pub async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 4 };
+
+pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let mut asked = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {

@@ -1,9 +1,9 @@
 //! Fetch, and the lookups of offsets.
 
 pub mod closest;
-pub mod k01_fetch;
-pub mod k02_list_offsets;
-pub mod k23_offset_for_leader_epoch;
+pub(crate) mod k01_fetch;
+pub(crate) mod k02_list_offsets;
+pub(crate) mod k23_offset_for_leader_epoch;
 pub mod memory;
 pub mod read;
 pub mod response;

@@ -124,12 +124,12 @@ pub fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = Vec<Read>> 
     let may_wait = order.size_min_bytes > 0 && Instant::now() < order.deadline;
     let watch = may_wait.then(Rc::<Watch>::default);
     if let Some(watch) = &watch {
-        core.watches.borrow_mut().insert(order.watch, Rc::clone(watch));
+        core.clients.watches.borrow_mut().insert(order.watch, Rc::clone(watch));
     }
     async move {
         let Some(watch) = watch else { return read_all(&core, &order).await };
         let reads = wait_and_read(&core, &order, &watch).await;
-        core.watches.borrow_mut().remove(&order.watch);
+        core.clients.watches.borrow_mut().remove(&order.watch);
         reads
     }
 }
@@ -293,14 +293,14 @@ pub fn refused(slot: usize, code: ErrorCode) -> Read {
 impl Core {
     /// Ends a wait that another core asked for.
     pub(super) fn call_off(&self, watch: (CoreId, u64)) {
-        if let Some(watch) = self.watches.borrow().get(&watch) {
+        if let Some(watch) = self.clients.watches.borrow().get(&watch) {
             watch.call_off();
         }
     }
 
     /// Ends all waits: the process is stopping.
     pub(crate) fn wake_all_watches(&self) {
-        for watch in self.watches.borrow().values() {
+        for watch in self.clients.watches.borrow().values() {
             watch.call_off();
         }
     }

@@ -80,7 +80,7 @@ fn is_news(context: &Context, mode: Mode, key: &Key, read: &Read) -> bool {
         read if read.is_full => Given::NoRoom,
         _ => Given::Nothing,
     };
-    let news = context.core.fetch_sessions.borrow_mut().is_news(id, key, told, given);
+    let news = context.core.clients.fetch_sessions.borrow_mut().is_news(id, key, told, given);
     news || matches!(mode, Mode::Created(_))
 }
 

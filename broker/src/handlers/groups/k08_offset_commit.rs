@@ -1,4 +1,4 @@
-//! OffsetCommit: v2-10
+//! OffsetCommit
 //!
 //! Behaviour: answered once the offsets are durable. Partitions that do not exist, or may not be read, are refused; the rest is stored.
 //!
@@ -7,6 +7,7 @@
 
 use thalweg_coordinator::group::{Response, wire};
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
@@ -15,7 +16,9 @@ use super::topic_ids::{self, TOPIC_IDS_VERSION};
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 10 };
+
+pub(crate) async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
     if context.version < TOPIC_IDS_VERSION {
         return commit(&context, request).await;
     }

@@ -1,4 +1,4 @@
-//! OffsetFetch: v1-10
+//! OffsetFetch
 //!
 //! Behaviour: each group is asked of its own shard. With `require_stable` an answer waits for commits under way (KIP-447).
 //!
@@ -10,19 +10,21 @@ use futures::future;
 use thalweg_coordinator::group::{Response, wire};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use thalweg_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 use thalweg_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 10 };
+
+pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let asked = groups::once(wire::fetched_groups(&request, context.version), |group| &group.group_id.0);
     let stable = request.require_stable;
     let by_id = context.version >= TOPIC_IDS_VERSION;

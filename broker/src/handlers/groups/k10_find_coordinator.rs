@@ -1,4 +1,4 @@
-//! FindCoordinator: v0-6
+//! FindCoordinator
 //!
 //! Behaviour: the coordinator of a group, of a transactional id or of a share-partition is the leader of its partition of
 //! `__consumer_offsets`, `__transaction_state` or `__share_group_state`, which is created when somebody first asks.
@@ -10,13 +10,15 @@
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::STATE_TOPIC;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::find_coordinator_response::Coordinator;
 use thalweg_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::{coordinators, topics};
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
 /// Types of keys.
 const GROUP: i8 = 0;
@@ -28,7 +30,7 @@ const KNOWS_SHARE_FROM: i16 = 6;
 /// Characters of a topic's id as Kafka writes it.
 const TOPIC_ID_LENGTH: usize = 22;
 
-pub async fn handle(context: Context, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let keys = if context.version >= 4 { request.coordinator_keys.clone() } else { vec![request.key.clone()] };
     let checked: Vec<_> = keys.iter().map(|key| check(&context, request.key_type, key)).collect();
     let refused = match request.key_type {

@@ -1,16 +1,19 @@
-//! JoinGroup: v0-9
+//! JoinGroup
 //!
 //! Behaviour: the group's shard answers when the group has gathered; see `coordinator/group/join.rs`.
 
 use thalweg_coordinator::group::Response;
 use thalweg_coordinator::own;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: JoinGroupRequest) -> JoinGroupResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 9 };
+
+pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let group = own(&request.group_id);
     let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.join(&request, caller, now)

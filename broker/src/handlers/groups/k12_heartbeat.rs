@@ -1,13 +1,16 @@
-//! Heartbeat: v0-4
+//! Heartbeat
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: HeartbeatRequest) -> HeartbeatResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
+
+pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HeartbeatResponse {
     let group = request.group_id.0.clone();
     match groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.heartbeat(&request, caller, now)

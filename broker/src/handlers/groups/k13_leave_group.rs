@@ -1,16 +1,19 @@
-//! LeaveGroup: v0-5
+//! LeaveGroup
 //!
 //! Version notes:
 //! - v3 several members, by instance id (KIP-345)
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: LeaveGroupRequest) -> LeaveGroupResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let group = request.group_id.0.clone();
     match groups::ask(&context, Operation::Read, &group, move |shard, caller, now| shard.leave(&request, caller, now))
         .await

@@ -1,14 +1,17 @@
-//! SyncGroup: v0-5
+//! SyncGroup
 
 use thalweg_coordinator::group::Response;
 use thalweg_coordinator::own;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: SyncGroupRequest) -> SyncGroupResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> SyncGroupResponse {
     let group = own(&request.group_id);
     let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.sync(&request, caller, now)

@@ -1,4 +1,4 @@
-//! DescribeGroups: v0-6
+//! DescribeGroups
 //!
 //! Version notes:
 //! - v3 authorized operations; v6 GROUP_ID_NOT_FOUND (KIP-1043)
@@ -8,16 +8,18 @@ use std::rc::Rc;
 use futures::future;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_groups_response::DescribedGroup;
 use thalweg_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
+
+pub(crate) async fn handle(context: Context, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let described = groups::once(request.groups, |id| &id.0).into_iter().map(|id| describe(&context, id));
     let mut described = future::join_all(described).await;
     for group in described.iter_mut().filter(|group| group.error_code == 0) {

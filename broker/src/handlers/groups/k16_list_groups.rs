@@ -1,4 +1,4 @@
-//! ListGroups: v0-5
+//! ListGroups
 //!
 //! Version notes:
 //! - v4 filters by state (KIP-518), v5 by type (KIP-848)
@@ -8,6 +8,7 @@ use std::rc::Rc;
 use futures::future;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 use thalweg_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -17,7 +18,9 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::coordinators;
 
-pub async fn handle(context: Context, request: ListGroupsRequest) -> ListGroupsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> ListGroupsResponse {
     let parts = coordinators::all_shards(&context.core, thalweg_coordinator::group::OFFSETS_TOPIC).into_iter().map(
         |(owner, shards)| {
             let request = request.clone();

@@ -1,8 +1,9 @@
-//! DeleteGroups: v0-3
+//! DeleteGroups
 
 use futures::future;
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
@@ -10,7 +11,9 @@ use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, Grou
 use crate::dispatch::Context;
 use crate::handlers::{groups, share};
 
-pub async fn handle(context: Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
+
+pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let results = request.groups_names.into_iter().map(|id| delete(&context, id));
     DeleteGroupsResponse::default().with_results(future::join_all(results).await.into_iter().flatten().collect())
 }

@@ -1,16 +1,18 @@
-//! OffsetDelete: v0 (KIP-496)
+//! OffsetDelete (KIP-496)
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
+use thalweg_protocol::{PartitionIndex, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = request.group_id.0.clone();
     let image = context.core.image();
     if let Err(code) = context.check_group(Operation::Delete, &group) {

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: v0-1 (KIP-848)
+//! ConsumerGroupHeartbeat (KIP-848)
 //!
 //! Behaviour: see `coordinator/group/consumer/heartbeat.rs`. UNSUPPORTED_VERSION while `group.version` is 0.
 //!
@@ -7,13 +7,16 @@
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
     let failed = |code: ErrorCode| ConsumerGroupHeartbeatResponse::default().with_error_code(code.code());
     if let Err(code) = groups::check_modern(&context.core) {
         return failed(code);

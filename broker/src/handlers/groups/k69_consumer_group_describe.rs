@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe: v0-1 (KIP-848)
+//! ConsumerGroupDescribe (KIP-848)
 //!
 //! Behaviour: UNSUPPORTED_VERSION for each group while `group.version` is 0.
 //!
@@ -10,16 +10,18 @@ use std::rc::Rc;
 use futures::future;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::groups;
 
-pub async fn handle(context: Context, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));
     let mut described = future::join_all(described).await;
     for group in described.iter_mut().filter(|group| group.error_code == 0) {

@@ -1,18 +1,18 @@
 //! What the group APIs share: finding the shard that a group belongs to, and asking it.
 
-pub mod k08_offset_commit;
-pub mod k09_offset_fetch;
-pub mod k10_find_coordinator;
-pub mod k11_join_group;
-pub mod k12_heartbeat;
-pub mod k13_leave_group;
-pub mod k14_sync_group;
-pub mod k15_describe_groups;
-pub mod k16_list_groups;
-pub mod k42_delete_groups;
-pub mod k47_offset_delete;
-pub mod k68_consumer_group_heartbeat;
-pub mod k69_consumer_group_describe;
+pub(crate) mod k08_offset_commit;
+pub(crate) mod k09_offset_fetch;
+pub(crate) mod k10_find_coordinator;
+pub(crate) mod k11_join_group;
+pub(crate) mod k12_heartbeat;
+pub(crate) mod k13_leave_group;
+pub(crate) mod k14_sync_group;
+pub(crate) mod k15_describe_groups;
+pub(crate) mod k16_list_groups;
+pub(crate) mod k42_delete_groups;
+pub(crate) mod k47_offset_delete;
+pub(crate) mod k68_consumer_group_heartbeat;
+pub(crate) mod k69_consumer_group_describe;
 pub mod topic_ids;
 
 use std::collections::{HashMap, HashSet};
@@ -89,7 +89,7 @@ pub async fn ask_and_wait<F>(
 where
     F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
 {
-    if !context.memory.may_wait(&context.core.waiting_memory, WAITING_MEMBER_BYTES) {
+    if !context.memory.may_wait(&context.core.budgets.waiting, WAITING_MEMBER_BYTES) {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let (taken, was_taken) = oneshot::channel::<()>();

@@ -1,4 +1,4 @@
-//! Produce: v3-13
+//! Produce
 //!
 //! Behaviour:
 //! - `plan` decides the order: batches go to their owners before the connection's next request is started, so that one
@@ -24,7 +24,6 @@ use futures::{FutureExt as _, future};
 use thalweg_coordinator::Guard;
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, PartitionProduceResponse, TopicProduceResponse,
@@ -32,6 +31,7 @@ use thalweg_protocol::messages::produce_response::{
 use thalweg_protocol::messages::{BrokerId, ProduceResponse};
 use thalweg_protocol::records::{ProduceRejection, check_produce_version};
 use thalweg_protocol::request::ProduceBody;
+use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 
@@ -41,6 +41,8 @@ use crate::cores::{Core, Stopping};
 use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
 use crate::handlers::topics;
 use crate::partition::{Appended, Beginning, Checked, Produced, Sent};
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 
 /// Answered when it is committed.
 const ACKS_ALL: i16 = -1;
@@ -59,10 +61,10 @@ pub struct Item {
 }
 
 /// Items by the core that owns their partitions. There are few cores, and mostly one.
-pub type Items = Vec<(CoreId, Vec<Item>)>;
+pub(crate) type Items = Vec<(CoreId, Vec<Item>)>;
 
 /// Those of one core.
-pub fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
+pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
     items.iter_mut().find(|(core, _)| *core == owner).map(|(_, items)| items)
 }
 
@@ -73,7 +75,7 @@ struct Outcome {
 }
 
 /// Splits the request by owner and hands each part over before returning.
-pub fn start(context: Context, body: Bytes) -> Starting {
+pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     let request = match ProduceBody::read(&body, context.version) {
         Ok(request) => request,
         Err(error) => {
@@ -85,7 +87,7 @@ pub fn start(context: Context, body: Bytes) -> Starting {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
     let transactional_id = request.transactional_id.clone();
     let Plan { mut response, mut items, is_transactional, recompression } = plan(&context, request, body.len());
-    if let Some(group) = context.core.migrations.under_way()
+    if let Some(group) = context.core.replicas.migrations.under_way()
         && items.iter().flat_map(|(_, items)| items).any(|item| item.group == group)
     {
         return Starting::Ordering(start_after_migration(context, body).boxed_local());
@@ -119,7 +121,7 @@ pub fn start(context: Context, body: Bytes) -> Starting {
 
 /// A partition of the request is on its way to another core.
 async fn start_after_migration(context: Context, body: Bytes) -> Pending {
-    context.core.migrations.await_end().await;
+    context.core.replicas.migrations.await_end().await;
     match start(context, body) {
         Starting::Ordered(answer) => answer,
         Starting::Ordering(ordering) => ordering.await,
@@ -145,7 +147,7 @@ struct Plan {
 }
 
 fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
-    let image = context.core.image.borrow();
+    let image = context.core.view.image.borrow();
     let (mut items, mut recompression) = (Items::new(), Recompression::default());
     let mut is_transactional = false;
     let mut responses = Vec::with_capacity(request.topics.len());

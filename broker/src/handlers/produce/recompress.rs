@@ -26,7 +26,7 @@ type Slot = (usize, usize);
 
 /// The rules of a topic that names a codec.
 pub(super) fn rules_of(core: &Core, topic: &Topic) -> Option<BatchRules> {
-    let config = core.live_config.borrow();
+    let config = core.view.config.borrow();
     // Resolving all settings costs more than the rest of a small request.
     let keeps_codec = match topic.configs.get("compression.type") {
         Some(named) => named == "producer",
@@ -58,7 +58,7 @@ impl Recompression {
         if self.is_empty() {
             return;
         }
-        let (turn, now) = (core.recompressions.take(1).await, core.wall_clock());
+        let (turn, now) = (core.budgets.recompressions.take(1).await, core.wall_clock());
         let (done, checked) = futures::channel::oneshot::channel();
         // A client that leaves does not stop the thread, so it must not end the turn.
         spawn(async move {

@@ -1,4 +1,4 @@
-//! SaslHandshake: v0-1
+//! SaslHandshake
 //!
 //! Behaviour: the client names its mechanism. One that its listener does not offer ends the connection, after an answer that says which
 //! are offered. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
@@ -10,6 +10,7 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
@@ -17,7 +18,9 @@ use super::sasl;
 use crate::dispatch::{Answer, Context, decode, encode};
 use crate::security::sasl::HandshakeAnswer;
 
-pub fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
     handle(context, body).boxed_local()
 }
 

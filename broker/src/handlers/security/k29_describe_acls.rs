@@ -1,4 +1,4 @@
-//! DescribeAcls: v1-3
+//! DescribeAcls
 //!
 //! Behaviour: the access rules that a filter matches, by what they are about. SECURITY_DISABLED without an authorizer.
 //!
@@ -6,15 +6,17 @@
 //! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
 use thalweg_model::security::acl::{Acl, AclFilter, Operation};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use thalweg_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
+pub(crate) async fn handle(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let response = DescribeAclsResponse::default().with_error_message(None);
     if let Err(Refused { code, message }) = check(&context) {
         return response.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)));

@@ -1,4 +1,4 @@
-//! CreateAcls: v1-3
+//! CreateAcls
 //!
 //! Behaviour: access rules that are sound are made, others are refused one by one; one that is there already is none more. Answered when
 //! this node goes by them; others follow at once. SECURITY_DISABLED without an authorizer.
@@ -9,18 +9,20 @@
 use thalweg_model::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
 use thalweg_model::metadata::{SecurityChange, SecurityImage};
 use thalweg_model::security::acl::{ANY, Acl, Operation, ResourceType, pattern, permission};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::create_acls_response::AclCreationResult;
 use thalweg_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
+pub(crate) async fn handle(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let (mut results, acls) = match check_right(&context, request.creations.len()) {
         Ok(()) => read_all(&context.core.image().security, &request.creations),
         Err(refused) => (vec![Err(refused); request.creations.len()], Vec::new()),

@@ -1,4 +1,4 @@
-//! DeleteAcls: v1-3
+//! DeleteAcls
 //!
 //! Behaviour: every access rule that a filter matches goes, and is told. SECURITY_DISABLED without an authorizer.
 //!
@@ -11,19 +11,21 @@ use std::sync::Arc;
 use thalweg_model::limits::ACLS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{SecurityChange, SecurityImage};
 use thalweg_model::security::acl::{Acl, AclFilter};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use thalweg_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k30_create_acls::{carry_out, check_right};
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
 /// The rules that a filter matches.
 type Found = Result<Vec<Arc<Acl>>, Refused>;
 
-pub async fn handle(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
+pub(crate) async fn handle(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let image = context.core.image();
     let allowed = check_right(&context, request.filters.len());
     let mut doomed = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! SaslAuthenticate: v0-2 (KIP-152)
+//! SaslAuthenticate (KIP-152)
 //!
 //! Behaviour: a message of the mechanism that SaslHandshake named, and the answer to it. A refusal ends the connection, after
 //! `connection.failed.authentication.delay.ms`. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
@@ -11,14 +11,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::sasl::{self, Accepted, Refused};
 use crate::dispatch::{Answer, Context, decode, encode};
 
-pub fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
+pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
     handle(context, body).boxed_local()
 }
 

@@ -1,4 +1,4 @@
-//! CreateDelegationToken: v1-3 (KIP-48)
+//! CreateDelegationToken (KIP-48)
 //!
 //! Behaviour: a new token for the client, or for another user where it may create tokens for that one (KIP-373, v3). Its secret is told
 //! here, and follows from its id and `delegation.token.secret.key`.
@@ -10,15 +10,17 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::{DelegationToken, SecurityChange, SecurityImage};
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
+pub(crate) async fn handle(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
     let requester = context.client.principal();
     let owner = match request.owner_principal_name.as_deref() {
         None | Some("") => (*requester).clone(),

@@ -1,15 +1,18 @@
-//! RenewDelegationToken: v1-2 (KIP-48)
+//! RenewDelegationToken (KIP-48)
 //!
 //! Behaviour: a token goes on for as long as asked, at most for `delegation.token.expiry.time.ms`, and never beyond its largest lifetime.
 
 use thalweg_model::metadata::SecurityChange;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
     let response = RenewDelegationTokenResponse::default();
     match renew(&context, &request).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),

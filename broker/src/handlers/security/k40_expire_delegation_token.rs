@@ -1,15 +1,18 @@
-//! ExpireDelegationToken: v1-2 (KIP-48)
+//! ExpireDelegationToken (KIP-48)
 //!
 //! Behaviour: a token ends after the time given, or at once where that is negative: then it is gone.
 
 use thalweg_model::metadata::SecurityChange;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
     let response = ExpireDelegationTokenResponse::default();
     match expire(&context, &request).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),

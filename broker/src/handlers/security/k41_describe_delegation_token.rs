@@ -1,4 +1,4 @@
-//! DescribeDelegationToken: v1-3 (KIP-48)
+//! DescribeDelegationToken (KIP-48)
 //!
 //! Behaviour: the tokens that the client owns, asked for or may renew, and others that it may describe; of these owners, if any are named.
 //! The answer has their secrets, as in Kafka.
@@ -8,17 +8,22 @@ use std::collections::HashSet;
 use thalweg_model::metadata::DelegationToken;
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
 use thalweg_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::delegation_tokens::{self, Asking};
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: DescribeDelegationTokenRequest) -> DescribeDelegationTokenResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: DescribeDelegationTokenRequest,
+) -> DescribeDelegationTokenResponse {
     let response = DescribeDelegationTokenResponse::default();
     match describe(&context, request) {
         Ok(tokens) => response.with_tokens(tokens),

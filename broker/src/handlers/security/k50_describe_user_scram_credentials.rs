@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials: v0 (KIP-554)
+//! DescribeUserScramCredentials (KIP-554)
 //!
 //! Behaviour: which mechanisms users have credentials for, and with how many iterations; without names, of all users. Never the
 //! credentials themselves.
@@ -7,16 +7,18 @@ use std::collections::BTreeMap;
 
 use thalweg_model::metadata::SecurityImage;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult as Described,
 };
 use thalweg_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 
-pub async fn handle(
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
     context: Context,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {

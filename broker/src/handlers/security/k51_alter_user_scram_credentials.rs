@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials: v0 (KIP-554)
+//! AlterUserScramCredentials (KIP-554)
 //!
 //! Behaviour: sets and deletes credentials, each user once in a request; as Kafka's `ScramControlManager`. The client sends the salted
 //! password, of which only what follows from it is kept. Every node takes the new credential once it knows of it, a moment later.
@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
 use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion as Deletion, ScramCredentialUpsertion as Upsertion,
@@ -16,18 +15,24 @@ use thalweg_protocol::messages::alter_user_scram_credentials_request::{
 use thalweg_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult as Altered;
 use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use thalweg_protocol::scram::{self, Credential};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::handlers::topics::creation::Refused;
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
 /// Kafka's `ScramControlManager.MAX_ITERATIONS`.
 const ITERATIONS_MAX: u32 = 16_384;
 
 type Planned = BTreeMap<StrBytes, Result<SecurityChange, Refused>>;
 
-pub async fn handle(context: Context, request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
+pub(crate) async fn handle(
+    context: Context,
+    request: AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
     let image = context.core.image();
     let mut planned = if !context.is_allowed_to_cluster(Operation::Alter) {
         refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")

@@ -115,7 +115,7 @@ async fn acquire_one(
         let visible = visible(&batches, &aborted);
         let read_offsets = Read { from: from.0, until: until.0, batches: &visible };
         got.acquired = hosted.with(|share| share.acquire(member, &read_offsets, wanted, core.now()))?;
-        core.shares.alarm.set(hosted.next_deadline());
+        core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
             got.records = up_to(read.batches, KafkaOffset(last.last));
             return Ok(got);
@@ -200,7 +200,7 @@ fn up_to(chunks: Vec<Bytes>, last: KafkaOffset) -> Vec<Bytes> {
 /// calling it off may follow at once.
 pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)) -> impl Future<Output = ()> {
     let watch = Rc::<Watch>::default();
-    core.watches.borrow_mut().insert(name, Rc::clone(&watch));
+    core.clients.watches.borrow_mut().insert(name, Rc::clone(&watch));
     async move {
         loop {
             // Watching begins before looking: what comes in between is not missed.
@@ -212,7 +212,7 @@ pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, 
             }
             let _ = within(left, watch.signal.wait(seen)).await;
         }
-        core.watches.borrow_mut().remove(&name);
+        core.clients.watches.borrow_mut().remove(&name);
     }
 }
 
@@ -223,7 +223,9 @@ fn may_give(core: &Rc<Core>, item: &Item, watch: &Watch) -> bool {
         if read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     });
     // What is not here is looked for again, and what is wrong is told then.
-    let (Some(end), Some(hosted)) = (end, core.shares.get(item.group, &item.key.group)) else { return true };
+    let (Some(end), Some(hosted)) = (end, core.coordination.shares.get(item.group, &item.key.group)) else {
+        return true;
+    };
     hosted.watch(&watch.signal);
     hosted.with(|share| share.has_available(end.0)).unwrap_or(true)
 }

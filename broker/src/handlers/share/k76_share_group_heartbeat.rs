@@ -1,17 +1,20 @@
-//! ShareGroupHeartbeat: v1 (KIP-932)
+//! ShareGroupHeartbeat (KIP-932)
 //!
 //! Behaviour: see `coordinator/group/share/heartbeat.rs`. Answered once the share coordinator was asked to begin with partitions
 //! that are new to the group. UNSUPPORTED_VERSION while `share.version` is 0.
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use crate::dispatch::Context;
 use crate::handlers::{groups, share};
 
-pub async fn handle(context: Context, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     let failed = |code: ErrorCode| ShareGroupHeartbeatResponse::default().with_error_code(code.code());
     if let Err(code) = share::check_enabled(&context.core) {
         return failed(code);

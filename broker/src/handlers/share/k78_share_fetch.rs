@@ -1,4 +1,4 @@
-//! ShareFetch: v1-2 (KIP-932)
+//! ShareFetch (KIP-932)
 //!
 //! Behaviour:
 //! - What the request says of records that the member has is carried out first, and answered once it is durable.
@@ -19,10 +19,10 @@ use thalweg_coordinator::share::StateKey;
 use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
 use thalweg_model::CoreId;
 use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
 use thalweg_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::yield_now;
 
 use super::Acknowledged;
@@ -34,6 +34,8 @@ use crate::handlers::fetch::memory;
 use crate::handlers::fetch::read::Waits;
 use crate::handlers::{coordinators, share};
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+
 /// Kafka's `ShareAcquireMode`.
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
@@ -43,7 +45,7 @@ const RECORD_LIMIT: i8 = 1;
 const WAITING_FETCH_BYTES: usize = 8 * 1024;
 const WAITING_PARTITION_BYTES: usize = size_of::<TopicIndex>() + 3 * size_of::<Item>() + 64;
 
-pub fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
     match decode::<ShareFetchRequest>(&context, &mut body) {
         Ok(request) => answer(context, request).boxed_local(),
         Err(close) => future::ready(close).boxed_local(),
@@ -56,7 +58,7 @@ async fn answer(context: Context, request: ShareFetchRequest) -> Answer {
         Ok(response) => response,
         Err(code) => (ShareFetchResponse::default().with_error_code(code.code()), 0),
     };
-    let held = context.core.fetch_memory.hold_bytes(bytes);
+    let held = context.core.budgets.fetches.hold_bytes(bytes);
     memory::until_sent(encode(correlation_id, version, &response), held)
 }
 
@@ -88,11 +90,11 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
     } else if !renews {
         let wants_to_wait = deadline > Instant::now();
         let held_bytes = WAITING_FETCH_BYTES + WAITING_PARTITION_BYTES * wanted.len();
-        let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.waiting_memory, held_bytes);
+        let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.budgets.waiting, held_bytes);
         let deadline = if may_wait { deadline } else { Instant::now() };
         // What it said is carried out.
         context.memory.let_go();
-        let memory = context.core.fetch_memory.wait(deadline).await;
+        let memory = context.core.budgets.fetches.wait(deadline).await;
         let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
         let size_max_bytes = size_wanted_bytes.min(memory).min(quota_max_bytes);
         for (partition, got) in gather(context, &member, &wanted, limit, size_max_bytes, deadline).await {
@@ -171,7 +173,7 @@ async fn open(context: &Context, member: &Member, epoch: i32, asked: &Asked) -> 
     let home = member.home(context.core.shared.cores);
     let (member, named, forgotten) = (member.clone(), asked.named.clone(), asked.forgotten.clone());
     let opened = context.core.on(home, move |core| async move {
-        let mut sessions = core.share_sessions.borrow_mut();
+        let mut sessions = core.clients.share_sessions.borrow_mut();
         match epoch {
             INITIAL_EPOCH => sessions.open(&member, &named, connection, Instant::now()).map(|()| named),
             FINAL_EPOCH => sessions.close(&member),

@@ -1,4 +1,4 @@
-//! ShareAcknowledge: v1-2 (KIP-932)
+//! ShareAcknowledge (KIP-932)
 //!
 //! Behaviour: as the acknowledgements of a ShareFetch, without reading; answered once they are durable.
 //!
@@ -8,17 +8,19 @@ use std::time::Instant;
 
 use indexmap::IndexMap;
 use thalweg_coordinator::share::partition::Acknowledgement;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_acknowledge_response::{PartitionData, ShareAcknowledgeTopicResponse};
 use thalweg_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Acknowledged;
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::dispatch::Context;
 use crate::handlers::share;
 
-pub async fn handle(context: Context, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
     match acknowledge(&context, request).await {
         Ok(response) => response,
         Err(code) => ShareAcknowledgeResponse::default().with_error_code(code.code()),
@@ -76,7 +78,7 @@ async fn use_session(context: &Context, member: &Member, epoch: i32) -> Result<V
     }
     let (home, member) = (member.home(context.core.shared.cores), member.clone());
     let used = context.core.on(home, move |core| async move {
-        let mut sessions = core.share_sessions.borrow_mut();
+        let mut sessions = core.clients.share_sessions.borrow_mut();
         match epoch {
             FINAL_EPOCH => sessions.close(&member),
             epoch => sessions.advance(&member, epoch, &[], &[], Instant::now()),

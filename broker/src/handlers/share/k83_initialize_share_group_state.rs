@@ -1,16 +1,22 @@
-//! InitializeShareGroupState: v0 (KIP-932)
+//! InitializeShareGroupState (KIP-932)
 //!
 //! Behaviour: begins share-partitions, or begins them anew. Of those that are known already, an older state epoch is refused.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::initialize_share_group_state_response::{InitializeStateResult, PartitionResult};
 use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 
 use super::state;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: InitializeShareGroupStateRequest) -> InitializeShareGroupStateResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: InitializeShareGroupStateRequest,
+) -> InitializeShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {

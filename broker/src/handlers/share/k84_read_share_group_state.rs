@@ -1,10 +1,11 @@
-//! ReadShareGroupState: v0 (KIP-932)
+//! ReadShareGroupState (KIP-932)
 //!
 //! Behaviour: what is kept of share-partitions. Leaders of older epochs than the asker's write nothing more.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_response::{PartitionResult, ReadStateResult, StateBatch};
 use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
@@ -12,7 +13,9 @@ use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupState
 use super::state;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {

@@ -1,4 +1,4 @@
-//! WriteShareGroupState: v0-1 (KIP-932)
+//! WriteShareGroupState (KIP-932)
 //!
 //! Behaviour: what changed of share-partitions; answered once it is durable.
 //!
@@ -7,6 +7,7 @@
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::StateChange;
 use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::write_share_group_state_request::StateBatch;
 use thalweg_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
@@ -14,7 +15,9 @@ use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupSta
 use super::state;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: WriteShareGroupStateRequest) -> WriteShareGroupStateResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: WriteShareGroupStateRequest) -> WriteShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {

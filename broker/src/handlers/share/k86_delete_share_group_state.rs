@@ -1,16 +1,19 @@
-//! DeleteShareGroupState: v0 (KIP-932)
+//! DeleteShareGroupState (KIP-932)
 //!
 //! Behaviour: share-partitions are forgotten; those that are not known are gone already.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use thalweg_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
 
 use super::state;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: DeleteShareGroupStateRequest) -> DeleteShareGroupStateResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: DeleteShareGroupStateRequest) -> DeleteShareGroupStateResponse {
     // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {

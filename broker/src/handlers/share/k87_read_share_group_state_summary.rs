@@ -1,4 +1,4 @@
-//! ReadShareGroupStateSummary: v0-1 (KIP-932)
+//! ReadShareGroupStateSummary (KIP-932)
 //!
 //! Behaviour: where groups are in partitions; -1 where they have not begun.
 //!
@@ -6,6 +6,7 @@
 
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_summary_response::{PartitionResult, ReadStateSummaryResult};
 use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
@@ -13,11 +14,13 @@ use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGro
 use super::state;
 use crate::dispatch::Context;
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
 /// Where a group has not begun.
 const UNKNOWN: i64 = -1;
 const UNKNOWN_COUNT: i32 = -1;
 
-pub async fn handle(
+pub(crate) async fn handle(
     context: Context,
     request: ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {

@@ -1,4 +1,4 @@
-//! DescribeShareGroupOffsets: v0-1 (KIP-932)
+//! DescribeShareGroupOffsets (KIP-932)
 //!
 //! Behaviour: where a group begins in each partition; -1 where it has not begun.
 //!
@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use thalweg_protocol::messages::describe_share_group_offsets_response::{
@@ -16,12 +15,15 @@ use thalweg_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseTopic,
 };
 use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::session::TopicIndex;
 use crate::cluster::share::Kept;
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 use crate::handlers::{share, topics};
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 /// Where a group has not begun.
 const UNKNOWN: i64 = -1;
@@ -38,7 +40,10 @@ const NOT_BEGUN: Start = Start { offset: UNKNOWN, leader_epoch: 0, lag: UNKNOWN 
 
 type Starts = BTreeMap<TopicIndex, Start>;
 
-pub async fn handle(context: Context, request: DescribeShareGroupOffsetsRequest) -> DescribeShareGroupOffsetsResponse {
+pub(crate) async fn handle(
+    context: Context,
+    request: DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
     let groups = request.groups.into_iter().map(|group| describe(&context, group));
     DescribeShareGroupOffsetsResponse::default().with_groups(future::join_all(groups).await)
 }

@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets: v0 (KIP-932)
+//! AlterShareGroupOffsets (KIP-932)
 //!
 //! Behaviour: lets a group without members begin elsewhere. What it has done with records from there on is forgotten. A group that does not exist
 //! is made, so that its first member begins where it is to.
@@ -11,13 +11,15 @@ use thalweg_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
 };
 use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
-use thalweg_protocol::{PartitionIndex, StrBytes};
+use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 use uuid::Uuid;
 
 use crate::dispatch::Context;
 use crate::handlers::{coordinators, share, topics};
 
-pub async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
     let response = AlterShareGroupOffsetsResponse::default();
     if let Err(code) = check_or_new(&context, &request.group_id.0).await {
         let message = StrBytes::from_static_str(code.name());
@@ -62,7 +64,7 @@ async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCo
 }
 
 /// The group must be there, and nobody in it.
-pub async fn check(context: &Context, needed: Operation, group: &StrBytes) -> Result<(), ErrorCode> {
+pub(crate) async fn check(context: &Context, needed: Operation, group: &StrBytes) -> Result<(), ErrorCode> {
     share::check_enabled(&context.core)?;
     context.check_group(needed, group)?;
     if group.is_empty() {

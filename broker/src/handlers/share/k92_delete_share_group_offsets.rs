@@ -1,20 +1,25 @@
-//! DeleteShareGroupOffsets: v0 (KIP-932)
+//! DeleteShareGroupOffsets (KIP-932)
 //!
 //! Behaviour: a group without members forgets topics: it begins anew if it reads them again.
 
 use futures::future::join_all;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k91_alter_share_group_offsets::check;
 use crate::dispatch::Context;
 use crate::handlers::share;
 use crate::handlers::topics::creation::Refused;
 
-pub async fn handle(context: Context, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: DeleteShareGroupOffsetsRequest,
+) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();
     if let Err(code) = check(&context, Operation::Delete, &request.group_id.0).await {
         let message = StrBytes::from_static_str(code.name());

@@ -1,18 +1,18 @@
 //! What the APIs of share groups have in common: acknowledging, releasing, and finding what is kept.
 
 pub mod fetch;
-pub mod k76_share_group_heartbeat;
-pub mod k77_share_group_describe;
-pub mod k78_share_fetch;
-pub mod k79_share_acknowledge;
-pub mod k83_initialize_share_group_state;
-pub mod k84_read_share_group_state;
-pub mod k85_write_share_group_state;
-pub mod k86_delete_share_group_state;
-pub mod k87_read_share_group_state_summary;
-pub mod k90_describe_share_group_offsets;
-pub mod k91_alter_share_group_offsets;
-pub mod k92_delete_share_group_offsets;
+pub(crate) mod k76_share_group_heartbeat;
+pub(crate) mod k77_share_group_describe;
+pub(crate) mod k78_share_fetch;
+pub(crate) mod k79_share_acknowledge;
+pub(crate) mod k83_initialize_share_group_state;
+pub(crate) mod k84_read_share_group_state;
+pub(crate) mod k85_write_share_group_state;
+pub(crate) mod k86_delete_share_group_state;
+pub(crate) mod k87_read_share_group_state_summary;
+pub(crate) mod k90_describe_share_group_offsets;
+pub(crate) mod k91_alter_share_group_offsets;
+pub(crate) mod k92_delete_share_group_offsets;
 pub mod session;
 pub mod state;
 
@@ -124,7 +124,7 @@ async fn acknowledge_here(
         return Err(ErrorCode::InvalidRequest);
     }
     // Nobody has records of a share-partition that nobody has read since it is led here.
-    core.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    core.coordination.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let hosted = core.share_partition(group, &key).await?;
     let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now()));
     let change = hosted.with(|share| {
@@ -150,7 +150,7 @@ pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicInde
 }
 
 async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
-    let Some(hosted) = core.shares.get(group, &member.group) else { return };
+    let Some(hosted) = core.coordination.shares.get(group, &member.group) else { return };
     let limits = core.share_settings(&member.group).limits;
     let released = hosted.with(|share| {
         share.set_limits(limits);

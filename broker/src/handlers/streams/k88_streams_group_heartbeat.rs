@@ -7,16 +7,18 @@ use std::collections::BTreeSet;
 
 use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::topics::creation::Refused;
 use crate::handlers::{groups, streams, topics};
 
-pub async fn handle(context: Context, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
     let failed = |code: ErrorCode| StreamsGroupHeartbeatResponse::default().with_error_code(code.code());
     if let Err(code) = streams::check_enabled(&context.core) {
         return failed(code);

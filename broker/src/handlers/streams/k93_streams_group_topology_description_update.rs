@@ -1,9 +1,10 @@
-//! StreamsGroupTopologyDescriptionUpdate: v0 (KIP-1331)
+//! StreamsGroupTopologyDescriptionUpdate (KIP-1331)
 //!
 //! Behaviour: see `coordinator/group/streams/description.rs`. UNSUPPORTED_VERSION while `streams.version` is 0.
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
@@ -12,7 +13,9 @@ use thalweg_protocol::messages::{
 use crate::dispatch::Context;
 use crate::handlers::{groups, streams};
 
-pub async fn handle(
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
     context: Context,
     request: StreamsGroupTopologyDescriptionUpdateRequest,
 ) -> StreamsGroupTopologyDescriptionUpdateResponse {

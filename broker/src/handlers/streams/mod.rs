@@ -1,8 +1,8 @@
 //! What the APIs of streams groups have in common: whether they are served, and making an application's internal topics.
 
-pub mod k88_streams_group_heartbeat;
-pub mod k89_streams_group_describe;
-pub mod k93_streams_group_topology_description_update;
+pub(crate) mod k88_streams_group_heartbeat;
+pub(crate) mod k89_streams_group_describe;
+pub(crate) mod k93_streams_group_topology_description_update;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

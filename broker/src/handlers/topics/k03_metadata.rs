@@ -1,4 +1,4 @@
-//! Metadata: v0-13
+//! Metadata
 //!
 //! Behaviour: answered from the connection core's image, whoever owns the partitions. Brokers that are down are left out, as Kafka
 //! leaves out fenced ones; what is on them is offline. Where the client and `auto.create.topics.enable` both allow it, an unknown
@@ -19,13 +19,13 @@ use std::sync::Arc;
 
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
+use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::creation;
@@ -34,7 +34,9 @@ use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::security::acl::OPERATIONS_NOT_ASKED;
 
-pub async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
+
+pub(crate) async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
     let wanted = match &request.topics {
         Some(wanted) if !(wanted.is_empty() && context.version == 0) => Some(wanted),
         _ => None,

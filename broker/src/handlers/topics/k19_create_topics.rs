@@ -1,4 +1,4 @@
-//! CreateTopics: v2-7
+//! CreateTopics
 //!
 //! Behaviour: all topics of a request share one way to the disk; the answer comes when every core has them, so that a
 //! client may produce at once. Errors are per topic.
@@ -16,18 +16,20 @@ use thalweg_model::config::{alter, describe};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
+use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::creation::{self, NewTopic, Refused};
 use crate::cluster::balance::Placer;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 7 };
+
+pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let mut seen: HashMap<TopicName, usize> = HashMap::new();
     for topic in &request.topics {
         *seen.entry(topic.name.clone()).or_default() += 1;

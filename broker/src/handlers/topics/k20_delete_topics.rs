@@ -1,4 +1,4 @@
-//! DeleteTopics: v1-6
+//! DeleteTopics
 //!
 //! Behaviour: answered when every core has let go of the topic; its files are removed in the background.
 //!
@@ -10,10 +10,10 @@ use std::collections::HashMap;
 
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_topics_response::DeletableTopicResult;
 use thalweg_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
+use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::creation::Refused;
@@ -21,7 +21,9 @@ use crate::controller::ControllerError;
 use crate::dispatch::Context;
 use crate::handlers::topics;
 
-pub async fn handle(context: Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 6 };
+
+pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let wanted: Vec<(Option<TopicName>, Uuid)> = if context.version >= 6 {
         request.topics.into_iter().map(|topic| (topic.name, topic.topic_id)).collect()
     } else {

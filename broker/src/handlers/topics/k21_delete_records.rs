@@ -1,4 +1,4 @@
-//! DeleteRecords: v0-2
+//! DeleteRecords
 //!
 //! Behaviour: moves the log's start up to an offset (-1: the high watermark). Answered once that is durable; the space is
 //! freed when whole segments lie below it. The broker's own topics are refused: what their coordinators need is theirs to say.
@@ -6,10 +6,10 @@
 use std::rc::Rc;
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use thalweg_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use thalweg_protocol::{KafkaOffset, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
@@ -17,10 +17,12 @@ use crate::dispatch::Context;
 use crate::errors;
 use crate::handlers::split::{Asked, ask_owners};
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
 /// "Up to the high watermark."
 const ALL: i64 = -1;
 
-pub async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut asked = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
@@ -51,7 +53,7 @@ pub async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRe
 }
 
 /// Moves the start of a partition of this core.
-pub async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Result<KafkaOffset, ErrorCode> {
+pub(crate) async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Result<KafkaOffset, ErrorCode> {
     let partition = core.partition_here(group)?;
     let (log, target) = {
         let partition = partition.borrow();
@@ -59,7 +61,7 @@ pub async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Result<Kafka
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         // Kafka's rule: a compacted topic's records go by key, unless it also deletes.
-        if !partition.config.deleted {
+        if !partition.config.cleanup_policy.delete {
             return Err(ErrorCode::PolicyViolation);
         }
         let target = if offset == ALL { partition.high_watermark() } else { KafkaOffset(offset) };

@@ -1,4 +1,4 @@
-//! CreatePartitions: v0-3
+//! CreatePartitions
 //!
 //! Behaviour: the count is the new total; partitions are only ever added. Answered when every core has them.
 //! From v3 on, what is beyond the client's quota is refused (KIP-599).
@@ -8,17 +8,19 @@ use std::collections::HashSet;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::creation::{self, Refused};
 use crate::cluster::balance::Placer;
 use crate::dispatch::Context;
 
-pub async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
+
+pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let mut names = HashSet::new();
     let duplicates: HashSet<_> =
         request.topics.iter().filter(|topic| !names.insert(&topic.name)).map(|topic| topic.name.clone()).collect();

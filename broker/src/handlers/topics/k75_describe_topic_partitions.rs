@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions: v0 (KIP-966)
+//! DescribeTopicPartitions (KIP-966)
 //!
 //! Behaviour: topics in order of their names, as many partitions as the request and
 //! `max.request.partition.size.limit` allow; what did not fit begins at
@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -20,7 +21,12 @@ use crate::cluster::Seen;
 use crate::dispatch::Context;
 use crate::handlers::topics;
 
-pub async fn handle(context: Context, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(
+    context: Context,
+    request: DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
     let image = context.core.image();
     let (from, first_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.0.to_string(), usize::try_from(cursor.partition_index).unwrap_or(0)),

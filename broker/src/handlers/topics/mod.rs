@@ -1,12 +1,12 @@
 //! What several handlers need to know of topics and brokers.
 
 pub mod creation;
-pub mod k03_metadata;
-pub mod k19_create_topics;
-pub mod k20_delete_topics;
-pub mod k21_delete_records;
-pub mod k37_create_partitions;
-pub mod k75_describe_topic_partitions;
+pub(crate) mod k03_metadata;
+pub(crate) mod k19_create_topics;
+pub(crate) mod k20_delete_topics;
+pub(crate) mod k21_delete_records;
+pub(crate) mod k37_create_partitions;
+pub(crate) mod k75_describe_topic_partitions;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub fn find(
     name: &TopicName,
     id: Uuid,
 ) -> Result<Arc<Topic>, ErrorCode> {
-    find_in(&context.core.image.borrow(), context, needed, by_id, name, id).cloned()
+    find_in(&context.core.view.image.borrow(), context, needed, by_id, name, id).cloned()
 }
 
 /// The same without counting a reference, which is a write to memory that all cores share.

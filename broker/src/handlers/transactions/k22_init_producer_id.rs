@@ -1,4 +1,4 @@
-//! InitProducerId: v0-5
+//! InitProducerId
 //!
 //! Behaviour: ids for producers, from blocks that the controller hands out, so that no id is ever given twice. With a
 //! transactional id its coordinator answers: the epoch is raised, which fences whoever had the id before, and a transaction
@@ -14,12 +14,14 @@ use thalweg_coordinator::transaction::{Producer, Response};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as MessageProducerId};
-use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
-pub async fn handle(context: Context, request: InitProducerIdRequest) -> InitProducerIdResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let response = InitProducerIdResponse::default();
     match produce_id(&context, &request).await {
         Ok(Producer { id, epoch }) => response.with_producer_id(MessageProducerId(id.0)).with_producer_epoch(epoch.0),

@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn: v0-5
+//! AddPartitionsToTxn
 //!
 //! Behaviour: all partitions of a transaction are added, or none. If one does not exist, the others are answered with
 //! OPERATION_NOT_ATTEMPTED.
@@ -20,12 +20,14 @@ use thalweg_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
-use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId};
+use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::{topics, transactions};
 
-pub async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
     if context.version < 4 {
         let only = AddPartitionsToTxnTransaction::default()
             .with_transactional_id(request.v3_and_below_transactional_id)

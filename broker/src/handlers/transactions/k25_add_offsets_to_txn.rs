@@ -1,4 +1,4 @@
-//! AddOffsetsToTxn: v0-4
+//! AddOffsetsToTxn
 //!
 //! Behaviour: adds the partition of `__consumer_offsets` that a group belongs to, so that the transaction's end reaches the
 //! offsets that TxnOffsetCommit writes there. Clients of transactions V2 do not send it: TxnOffsetCommit adds it.
@@ -11,12 +11,14 @@ use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVers
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
+use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::{coordinators, transactions};
 
-pub async fn handle(context: Context, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
+
+pub(crate) async fn handle(context: Context, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let code = add(&context, &request).await;
     let code = transactions::fenced_as_known(code, context.version >= 2);
     AddOffsetsToTxnResponse::default().with_error_code(code.code())

@@ -1,4 +1,4 @@
-//! EndTxn: v0-5
+//! EndTxn
 //!
 //! Behaviour: answered as soon as the decision is durable; the markers follow.
 //!
@@ -10,12 +10,14 @@ use thalweg_coordinator::transaction::{Producer, Response, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
-use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
-pub async fn handle(context: Context, request: EndTxnRequest) -> EndTxnResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
+
+pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> EndTxnResponse {
     match end(&context, &request).await {
         Ok(producer) => EndTxnResponse::default()
             .with_producer_id(MessageProducerId(producer.id.0))

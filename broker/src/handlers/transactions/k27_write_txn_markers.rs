@@ -1,4 +1,4 @@
-//! WriteTxnMarkers: v1-2
+//! WriteTxnMarkers
 //!
 //! Behaviour: each marker is appended to each of its partitions and answered once it is committed there; in partitions of
 //! `__consumer_offsets` the offsets of the transaction become visible with it, or are dropped. Transaction coordinators of
@@ -11,6 +11,7 @@ use std::rc::Rc;
 
 use indexmap::IndexMap;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -23,6 +24,8 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
+
 #[derive(Clone, Copy)]
 struct Question {
     marker: TxnMarker,
@@ -32,7 +35,7 @@ struct Question {
 /// The results of one producer id: all its markers of a request are answered together.
 type Results = IndexMap<TopicName, IndexMap<i32, ErrorCode>>;
 
-pub async fn handle(context: Context, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let mut asked = Vec::new();
     for marker in &request.markers {
         let question = Question {

@@ -1,4 +1,4 @@
-//! TxnOffsetCommit: v0-6
+//! TxnOffsetCommit
 //!
 //! Behaviour: offsets committed within a transaction; answered once they are durable, and seen once the transaction was
 //! committed. The transaction's coordinator says first that it knows of them, as it does for Produce.
@@ -18,7 +18,7 @@ use thalweg_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
-use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use super::verification;
 use super::verification::{Abilities, Named, Patience};
@@ -27,6 +27,8 @@ use crate::dispatch::Context;
 use crate::handlers::groups::{Refusals, topic_ids};
 use crate::handlers::{coordinators, groups, topics};
 use crate::partition::Beginning;
+
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
 /// From this version on the client knows TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE_FROM: i16 = 4;
@@ -39,7 +41,7 @@ const TOPIC_IDS_FROM: i16 = 6;
 /// The group coordinator's records have no sequence numbers of their producer.
 const NO_SEQUENCE: i32 = -1;
 
-pub async fn handle(context: Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+pub(crate) async fn handle(context: Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let image = context.core.image();
     for topic in &mut request.topics {
         if context.version >= TOPIC_IDS_FROM {

@@ -1,4 +1,4 @@
-//! DescribeProducers: v0 (KIP-664)
+//! DescribeProducers (KIP-664)
 //!
 //! Behaviour: the producers that a partition's leader remembers, with their open transactions: what tools look at to find
 //! transactions that hang.
@@ -6,10 +6,10 @@
 use std::rc::Rc;
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
+use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
@@ -17,10 +17,12 @@ use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
 use crate::handlers::topics;
 
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
 /// What the wire says where nothing is known.
 const NONE: i64 = -1;
 
-pub async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
+pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let partitions = |topic: &thalweg_protocol::messages::describe_producers_request::TopicRequest| {
         let name = topic.name.clone();
         let asks = move |partition: &i32| Asked { topic: name.clone(), partition: *partition, question: () };

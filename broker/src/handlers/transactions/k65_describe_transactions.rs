@@ -1,4 +1,4 @@
-//! DescribeTransactions: v0 (KIP-664)
+//! DescribeTransactions (KIP-664)
 //!
 //! Behaviour: the partitions of a transaction that is being ended are those without a marker yet.
 
@@ -7,18 +7,20 @@ use std::rc::Rc;
 use futures::future;
 use thalweg_coordinator::transaction::{Described, TopicPartition, TransactionShard};
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use thalweg_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
 };
+use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
-pub async fn handle(context: Context, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+pub(crate) async fn handle(context: Context, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let described = request.transactional_ids.into_iter().map(|id| one(&context, id));
     DescribeTransactionsResponse::default().with_transaction_states(future::join_all(described).await)
 }

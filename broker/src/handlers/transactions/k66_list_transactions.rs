@@ -1,4 +1,4 @@
-//! ListTransactions: v0-2 (KIP-664)
+//! ListTransactions (KIP-664)
 //!
 //! Version notes:
 //! - v1 filters by how long a transaction runs (KIP-994)
@@ -11,12 +11,14 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_transactions_response::TransactionState;
 use thalweg_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
-use thalweg_protocol::{ProducerId as Id, StrBytes};
+use thalweg_protocol::{ProducerId as Id, StrBytes, VersionRange};
 
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
-pub async fn handle(context: Context, request: ListTransactionsRequest) -> ListTransactionsResponse {
+pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
+pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let (known, unknown): (Vec<_>, Vec<_>) =
         request.state_filters.iter().map(|name| (State::from_name(name), name)).partition(|(state, _)| state.is_some());
     let response = ListTransactionsResponse::default()

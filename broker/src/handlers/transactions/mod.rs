@@ -1,14 +1,14 @@
 //! What the transaction APIs share: finding the shard that a transactional id belongs to, and asking it.
 
-pub mod k22_init_producer_id;
-pub mod k24_add_partitions_to_txn;
-pub mod k25_add_offsets_to_txn;
-pub mod k26_end_txn;
-pub mod k27_write_txn_markers;
-pub mod k28_txn_offset_commit;
-pub mod k61_describe_producers;
-pub mod k65_describe_transactions;
-pub mod k66_list_transactions;
+pub(crate) mod k22_init_producer_id;
+pub(crate) mod k24_add_partitions_to_txn;
+pub(crate) mod k25_add_offsets_to_txn;
+pub(crate) mod k26_end_txn;
+pub(crate) mod k27_write_txn_markers;
+pub(crate) mod k28_txn_offset_commit;
+pub(crate) mod k61_describe_producers;
+pub(crate) mod k65_describe_transactions;
+pub(crate) mod k66_list_transactions;
 pub mod verification;
 
 use std::rc::Rc;

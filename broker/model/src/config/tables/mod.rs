@@ -28,7 +28,8 @@ use std::sync::LazyLock;
 
 pub use group::{GROUP_KEYS, GroupSynonyms, group_key, group_synonyms};
 pub(super) use retired::{FOREIGN, usage_of_foreign};
-pub use synonyms::{Synonym, TOPIC_SYNONYMS, broker_synonyms, topic_synonyms};
+pub use synonyms::{Synonym, broker_synonyms, topic_synonyms};
+pub use topic::{TOPIC_SYNONYMS, TopicConfig};
 
 use super::schema::ConfigKey;
 

@@ -1,5 +1,7 @@
 //! What a topic's settings come to.
 
+use thalweg_protocol::records::TimestampType;
+
 use super::{config, layers, overrides};
 use crate::config::{CompressionType, Overrides, TopicConfig};
 
@@ -7,8 +9,9 @@ use crate::config::{CompressionType, Overrides, TopicConfig};
 fn defaults_are_kafkas_except_for_the_flush() {
     let topic = config("").topic_config_default();
     assert_eq!(topic.compression_type, CompressionType::Producer);
-    assert_eq!(topic.compression_level, None);
-    assert!(!topic.timestamp_of_append && topic.deleted && !topic.compacted);
+    assert_eq!(topic.compression_level(), None);
+    assert_eq!(topic.timestamp_type, TimestampType::CreateTime);
+    assert!(topic.cleanup_policy.delete && !topic.cleanup_policy.compact);
     assert_eq!((topic.timestamp_before_max_ms, topic.timestamp_after_max_ms), (i64::MAX, 3_600_000));
     assert_eq!((topic.retention_ms, topic.retention_bytes), (604_800_000, -1));
     assert_eq!((topic.segment_bytes, topic.segment_ms, topic.segment_jitter_ms), (1 << 30, 604_800_000, 0));
@@ -50,7 +53,7 @@ fn flush_ms_falls_back_to_the_scheduler_interval() {
 
 #[test]
 fn levels_belong_to_the_codec_in_use() {
-    let level = |own: &str| TopicConfig::resolve(&overrides(own), &layers("", "", "")).unwrap().compression_level;
+    let level = |own: &str| TopicConfig::resolve(&overrides(own), &layers("", "", "")).unwrap().compression_level();
     assert_eq!(level("compression.type=zstd"), Some(3));
     assert_eq!(level("compression.type=zstd compression.zstd.level=-7"), Some(-7));
     assert_eq!(level("compression.type=lz4 compression.lz4.level=12"), Some(12));
@@ -77,7 +80,7 @@ fn a_stored_override_that_is_not_valid_counts_as_not_set() {
 fn the_offsets_topic_is_compacted() {
     let config = config("offsets.topic.segment.bytes=2097152");
     let topic = config.topic_config(&config.offsets_topic_configs());
-    assert!(topic.compacted && !topic.deleted);
+    assert!(topic.cleanup_policy.compact && !topic.cleanup_policy.delete);
     assert_eq!(topic.segment_bytes, 2_097_152);
 }
 

@@ -22,12 +22,17 @@ pub(crate) struct Counted {
 
 impl Core {
     pub(crate) fn count_state(&self) {
-        let producers: usize =
-            self.partitions.borrow().values().map(|partition| partition.borrow().log.borrow().producers().len()).sum();
-        let shares = self.shares.all();
+        let producers: usize = self
+            .replicas
+            .partitions
+            .borrow()
+            .values()
+            .map(|partition| partition.borrow().log.borrow().producers().len())
+            .sum();
+        let shares = self.coordination.shares.all();
         let runs: usize = shares.iter().map(|hosted| hosted.with(|share| share.runs_count()).unwrap_or(0)).sum();
         let memory = &self.shared.state_memory;
-        let mut counted = self.counted.borrow_mut();
+        let mut counted = self.budgets.counted.borrow_mut();
         counted.producers.set(memory, Kind::Producers, producers * PRODUCER_BYTES);
         counted.shares.set(memory, Kind::ShareGroups, shares.len() * SHARE_PARTITION_BYTES + runs * RUN_BYTES);
     }

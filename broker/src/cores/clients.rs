@@ -1,0 +1,43 @@
+//! A core's state for its clients.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use thalweg_model::CoreId;
+
+use super::Shared;
+use crate::handlers::fetch::read::Watch;
+use crate::handlers::fetch::session::FetchSessions;
+use crate::handlers::share::session::ShareSessions;
+use crate::net::Connections;
+use crate::quota::Quotas;
+
+/// Connections, and the state that outlives a request.
+pub(crate) struct Clients {
+    pub(crate) connections: Connections,
+    pub(crate) quotas: Quotas,
+    pub(crate) fetch_sessions: RefCell<FetchSessions>,
+    /// The sessions of the members that hash to this core.
+    pub(crate) share_sessions: RefCell<ShareSessions>,
+    /// Fetches of other cores that wait here, so that those cores can cancel them.
+    pub(crate) watches: RefCell<HashMap<(CoreId, u64), Rc<Watch>>>,
+    pub(crate) next_watch: Cell<u64>,
+}
+
+impl Clients {
+    pub(super) fn new(core: CoreId, shared: &Shared) -> Self {
+        let Shared { config, cores, state_memory, .. } = shared;
+        let fetch_slots = config.fetch_session_slots / cores;
+        let share_slots = config.share.max_share_sessions.div_ceil(*cores);
+        Self {
+            connections: Connections::default(),
+            quotas: Quotas::new(config.quota_windows),
+            fetch_sessions: RefCell::new(FetchSessions::new(core, *cores, fetch_slots, Arc::clone(state_memory))),
+            share_sessions: RefCell::new(ShareSessions::new(share_slots, Arc::clone(state_memory))),
+            watches: RefCell::default(),
+            next_watch: Cell::new(0),
+        }
+    }
+}
