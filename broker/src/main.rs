@@ -1,6 +1,7 @@
 //! `thalwegd [--check] [server.properties] [--override key=value]…`
 
 mod allocator;
+mod log_filter;
 mod log_lines;
 
 use std::net::TcpListener;
@@ -177,11 +178,9 @@ fn end_on_panic() {
 
 fn log_to_stderr() {
     use std::io::IsTerminal as _;
-    let filter = tracing_subscriber::EnvFilter::try_from_env("THALWEG_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
     let colours = std::io::stderr().is_terminal();
     tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(log_filter::from_environment())
         .with_writer(move || Lines { colours })
         .with_ansi(colours)
         .with_target(false)

@@ -17,7 +17,7 @@ use crate::cluster::{ClusterIdentity, Generations};
 use crate::metrics::Metrics;
 use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
-use crate::replicas::recovery::Recovery;
+use crate::replicas::Recovery;
 use crate::security::sasl::ProviderKeys;
 use crate::security::tls;
 use crate::telemetry::Telemetry;

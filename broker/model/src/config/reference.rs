@@ -8,7 +8,7 @@ use super::tables::{self, Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
 const INTRODUCTION: &str = "\
 # Configuration
 
-This page is written by the broker's own tables (`broker/src/config/`); a test fails where it differs from them.
+This page is written by the broker's own tables (`broker/model/src/config/`); a test fails where it differs from them.
 `THALWEG_WRITE_DOCS=1 cargo test -p thalweg-broker reference_page` writes it anew.
 
 `thalwegd [server.properties] [--override key=value]...` reads Kafka's own `server.properties`, in Java's properties
