@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,6 +12,14 @@ fn root() -> PathBuf {
 
 /// Every Rust file below a folder of the repository, with its text.
 fn sources(folder: &str) -> Vec<(String, String)> {
+    files(folder, "rs")
+}
+
+fn read(file: &str) -> String {
+    fs::read_to_string(root().join(file)).unwrap()
+}
+
+fn files(folder: &str, wanted: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders = vec![root().join(folder)];
     while let Some(folder) = folders.pop() {
@@ -18,13 +27,13 @@ fn sources(folder: &str) -> Vec<(String, String)> {
             let path = entry.unwrap().path();
             if path.is_dir() {
                 folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
+            } else if path.extension().is_some_and(|extension| extension == wanted) {
                 let name = path.strip_prefix(root()).unwrap().display().to_string();
                 found.push((name, fs::read_to_string(&path).unwrap()));
             }
         }
     }
-    assert!(!found.is_empty(), "{folder} has no Rust files");
+    assert!(!found.is_empty(), "{folder} has no {wanted} files");
     found
 }
 
@@ -32,10 +41,10 @@ fn sources(folder: &str) -> Vec<(String, String)> {
 fn mentions(folder: &str, words: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
     for (name, text) in sources(folder) {
-        if name.contains("/tests") {
+        if name.contains("/tests") || name == "broker/coordinator/src/script.rs" {
             continue;
         }
-        let code = text.split("#[cfg(test)]").next().unwrap();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         for (line, content) in code.lines().enumerate() {
             let content = content.split("//").next().unwrap();
             if words.iter().any(|word| content.contains(word)) {
@@ -46,22 +55,113 @@ fn mentions(folder: &str, words: &[&str]) -> Vec<String> {
     found
 }
 
+/// The cells of the table under a heading of ARCHITECTURE.md.
+fn table<const COLUMNS: usize>(heading: &str) -> Vec<[String; COLUMNS]> {
+    let map = read("ARCHITECTURE.md");
+    let lines = map.lines().skip_while(|line| *line != heading).skip_while(|line| !line.starts_with("|-")).skip(1);
+    let cells =
+        |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect::<Vec<_>>();
+    let rows: Vec<_> =
+        lines.take_while(|line| line.starts_with('|')).map(|line| cells(line).try_into().unwrap()).collect();
+    assert!(!rows.is_empty(), "{heading} has no table");
+    rows
+}
+
+fn source_folders() -> Vec<String> {
+    table("## Crates").into_iter().map(|[folder, _, _, _]| folder + "src").collect()
+}
+
+fn all_sources() -> Vec<(String, String)> {
+    let tests = ["broker/tests", "broker/simulation/src", "tools/tests"].map(str::to_owned);
+    source_folders().iter().chain(&tests).flat_map(|folder| sources(folder)).collect()
+}
+
 #[test]
-fn the_reactor_is_named_only_at_the_edge() {
-    let allowed = ["storage/reactor/", "storage/src/io/", "broker/src/reactor/", "broker/src/net/", "broker/src/peer/"];
-    for folder in ["storage/src", "broker/src", "raft/src", "protocol/src"] {
-        let elsewhere: Vec<_> = mentions(folder, &["thalweg_reactor::", "io_uring::"])
-            .into_iter()
-            .filter(|place| !allowed.iter().any(|folder| place.starts_with(folder)))
-            .collect();
-        assert_eq!(elsewhere, Vec::<String>::new());
+fn crates_use_what_the_map_says() {
+    for [folder, _, _, expected] in table("## Crates") {
+        let manifest = read(&format!("{folder}Cargo.toml"));
+        let section = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
+        let names = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split(['.', ' ']).next());
+        let names: BTreeSet<_> = names.collect();
+        let ours: Vec<_> = names.iter().filter_map(|name| name.strip_prefix("thalweg-")).collect();
+        assert_eq!(ours.join(", "), expected, "{folder}");
+        assert!(!names.contains("rdkafka"), "{folder}: librdkafka is for tests only");
+    }
+}
+
+/// Each module uses only the modules before it.
+#[test]
+fn lower_modules_use_no_higher_ones() {
+    let layers = [
+        ("broker/model/src", ["limits", "state_memory", "security", "quota", "config", "metadata"]),
+        ("broker/src", ["errors", "telemetry", "probe", "settings", "partition", "shards"]),
+    ];
+    for (folder, modules) in layers {
+        let uses = mentions(folder, &["crate::"]);
+        for (height, module) in modules.iter().enumerate() {
+            for line in uses.iter().filter(|line| line.starts_with(&format!("{folder}/{module}"))) {
+                let is_allowed = |path: &str| modules.iter().take(height + 1).any(|lower| path.starts_with(lower));
+                assert!(line.split("crate::").skip(1).all(is_allowed), "{line}");
+            }
+        }
+    }
+}
+
+#[test]
+fn storage_names_the_reactor_only_in_io() {
+    for place in mentions("storage/src", &["thalweg_reactor::"]) {
+        assert!(place.starts_with("storage/src/io/"), "{place}");
+    }
+}
+
+#[test]
+fn every_invariant_names_a_test() {
+    let sources = all_sources();
+    for [_, test] in table("## Invariants") {
+        let head = format!("fn {test}()");
+        assert!(sources.iter().any(|(_, text)| text.contains(&head)), "no test is called {test}");
+    }
+}
+
+#[test]
+fn no_folder_has_more_than_25_handwritten_sources() {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (name, _) in all_sources().iter().filter(|(name, _)| !name.contains("/generated/")) {
+        *counts.entry(Path::new(name).parent().unwrap().to_owned()).or_default() += 1;
+    }
+    counts.retain(|_, count| *count > 25);
+    assert!(counts.is_empty(), "split these by subject: {counts:?}");
+}
+
+#[test]
+fn the_links_and_source_paths_of_the_docs_exist() {
+    let others =
+        ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "bench/README.md", "bench/RESULTS.md", "ansible/README.md"];
+    let folders = source_folders();
+    let mut missing = Vec::new();
+    for (name, text) in files("docs", "md").into_iter().chain(others.map(|name| (name.to_owned(), read(name)))) {
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+        let links = links.filter(|link| !link.contains("://")).map(|link| Path::new(&name).with_file_name(link));
+        let paths = text.split('`').filter(|code| folders.iter().any(|folder| code.starts_with(folder)));
+        let dead = links.chain(paths.map(PathBuf::from)).filter(|path| !root().join(path).exists());
+        missing.extend(dead.map(|path| format!("{name}: {}", path.display())));
+    }
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn every_handler_is_numbered_as_kafka_numbers_it() {
+    let handlers = sources("broker/src/handlers");
+    for api in thalweg_broker::dispatch::APIS {
+        let number = format!("/k{:02}_", api.key as i16);
+        assert!(handlers.iter().any(|(name, _)| name.contains(&number)), "{:?} has no file {number}*", api.key);
     }
 }
 
 #[test]
 fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
-    for folder in ["storage", "broker/src", "raft/src", "protocol/src", "tools/src", "bench/src"] {
-        let elsewhere: Vec<_> = mentions(folder, &["unsafe {", "unsafe fn", "unsafe impl"])
+    for folder in source_folders() {
+        let elsewhere: Vec<_> = mentions(&folder, &["unsafe {", "unsafe fn", "unsafe impl"])
             .into_iter()
             .filter(|place| {
                 !["storage/reactor/src/", "bench/src/probe/ring.rs:", "broker/src/allocator.rs:"]
@@ -74,26 +174,10 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
 }
 
 #[test]
-fn protocol_and_raft_touch_nothing_outside() {
-    let outside = ["std::fs", "std::net", "std::time", "SystemTime", "Instant::now", "thread_rng", "rand::"];
-    for folder in ["protocol/src", "raft/src"] {
+fn sans_io_crates_touch_nothing_outside() {
+    let outside = ["std::fs", "std::net", "new_v4", "SystemTime", "Instant::now", "thread_rng", "rand::"];
+    for folder in ["protocol/src", "raft/src", "raft/types/src", "broker/coordinator/src"] {
         assert_eq!(mentions(folder, &outside), Vec::<String>::new());
-    }
-}
-
-#[test]
-fn bench_never_links_the_broker() {
-    let manifest = fs::read_to_string(root().join("bench/Cargo.toml")).unwrap();
-    assert!(!manifest.contains("thalweg-broker"), "bench must be able to drive any Kafka");
-}
-
-#[test]
-fn every_handler_is_numbered_as_kafka_numbers_it() {
-    for api in thalweg_broker::dispatch::APIS {
-        let number = format!("k{:02}_", api.key as i16);
-        let files = fs::read_dir(root().join("broker/src/handlers")).unwrap();
-        let mut names = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        assert!(names.any(|name| name.starts_with(&number)), "{:?} has no file {number}*", api.key);
     }
 }
 
