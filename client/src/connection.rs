@@ -1,0 +1,206 @@
+//! One blocking connection to one broker.
+
+use std::io::{self, BufRead as _, BufReader};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_protocol::{Request, StrBytes, uuid_text};
+
+use crate::error::{Error, Result, api_name};
+use crate::security::{Security, Step};
+use crate::{Transport, Versions, frame};
+
+const READ_BYTES: usize = 64 << 10;
+/// The part of a SASL session after which the connection authenticates again (KIP-368).
+const SESSION_USED_MAX: f64 = 0.8;
+
+/// A client's identity and security settings. It opens connections.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    /// The software name in ApiVersions (KIP-511).
+    pub software: &'static str,
+    pub client_id: StrBytes,
+    pub security: Security,
+}
+
+impl Connector {
+    /// The program's name is also its client id.
+    pub const fn new(software: &'static str, security: Security) -> Self {
+        Self { software, client_id: StrBytes::from_static_str(software), security }
+    }
+
+    /// Connects to `host:port` and authenticates. `timeout` also limits every later read and write.
+    ///
+    /// Without SASL, no request is sent yet.
+    pub fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
+        let transport = Transport::connect(peer, timeout, self.security.tls())?;
+        let mut connection = Connection {
+            stream: BufReader::with_capacity(READ_BYTES, transport),
+            peer: peer.to_owned(),
+            connector: self.clone(),
+            versions: None,
+            correlation_id: 0,
+            reauthenticate_at: None,
+            is_broken: false,
+        };
+        connection.authenticate()?;
+        Ok(connection)
+    }
+}
+
+/// The `call` methods send one request and wait for its response. [`send`](Self::send) and [`receive`](Self::receive)
+/// allow several requests in flight, but do not renew a SASL session.
+#[derive(Debug)]
+pub struct Connection {
+    stream: BufReader<Transport>,
+    peer: String,
+    connector: Connector,
+    /// Requested on first use.
+    versions: Option<Versions>,
+    correlation_id: i32,
+    reauthenticate_at: Option<Instant>,
+    is_broken: bool,
+}
+
+impl Connection {
+    /// The broker's `host:port`.
+    pub fn peer(&self) -> &str {
+        &self.peer
+    }
+
+    /// The socket, for its options.
+    pub fn socket(&self) -> &TcpStream {
+        self.stream.get_ref().socket()
+    }
+
+    pub fn set_read_timeout(&self, timeout: Duration) -> Result<()> {
+        self.socket()
+            .set_read_timeout(Some(timeout))
+            .map_err(|error| Error::Connect { peer: self.peer.clone(), error: error.into() })
+    }
+
+    /// The authenticated stream, for callers with their own event loop. No request may be in flight.
+    pub fn into_transport(self) -> Transport {
+        self.stream.into_inner()
+    }
+
+    pub fn versions(&mut self) -> Result<&Versions> {
+        let versions = match self.versions.take() {
+            Some(versions) => versions,
+            None => {
+                let (request, version) = Versions::request(self.connector.software);
+                let response = self.call_in(&request, version)?;
+                Versions::from_response(&self.peer, &response)?
+            }
+        };
+        Ok(self.versions.insert(versions))
+    }
+
+    /// The version that [`call`](Self::call) uses.
+    pub fn version<Q: Request>(&mut self) -> Result<i16> {
+        self.versions()?.newest::<Q>()
+    }
+
+    /// Calls in the newest version that both sides support.
+    pub fn call<Q: Request>(&mut self, request: &Q) -> Result<Q::Response> {
+        let version = self.version::<Q>()?;
+        self.call_in(request, version)
+    }
+
+    /// Calls in exactly this version.
+    pub fn call_in<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Q::Response> {
+        self.renew_session()?;
+        let correlation_id = self.send(request, version)?;
+        self.receive::<Q>(version, correlation_id)
+    }
+
+    /// Calls Thalweg's own admin API. Returns `None` if the broker lacks it.
+    pub fn call_admin(&mut self, request: &AdminRequest) -> Result<Option<AdminReply>> {
+        if !self.versions()?.serves(admin::API_KEY) {
+            return Ok(None);
+        }
+        self.renew_session()?;
+        let correlation_id = self.next_correlation_id();
+        let frame = frame::encode_admin(request, correlation_id)?;
+        let response = self.exchange(&frame).map_err(|error| self.no_response(admin::API_KEY, error))?;
+        frame::decode_admin(response, correlation_id).map(Some)
+    }
+
+    /// Sends a request and returns its correlation id.
+    pub fn send<Q: Request>(&mut self, request: &Q, version: i16) -> Result<i32> {
+        let correlation_id = self.next_correlation_id();
+        let frame = frame::encode(request, version, correlation_id, &self.connector.client_id)?;
+        self.send_bytes(&frame).map_err(|error| self.no_response(Q::KEY, error))?;
+        Ok(correlation_id)
+    }
+
+    /// Waits for the response to the oldest request in flight.
+    pub fn receive<Q: Request>(&mut self, version: i16, correlation_id: i32) -> Result<Q::Response> {
+        let frame = self.receive_frame().map_err(|error| self.no_response(Q::KEY, error))?;
+        frame::decode::<Q>(frame, version, correlation_id).inspect_err(|_| self.is_broken = true)
+    }
+
+    /// Sends an encoded frame and waits for the next frame.
+    pub fn exchange(&mut self, frame: &[u8]) -> io::Result<Bytes> {
+        self.send_bytes(frame)?;
+        self.receive_frame()
+    }
+
+    /// Sends bytes as they are.
+    pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.stream.get_mut().send(bytes).inspect_err(|_| self.is_broken = true)
+    }
+
+    /// The next frame, without its size prefix.
+    pub fn receive_frame(&mut self) -> io::Result<Bytes> {
+        frame::read(&mut self.stream).inspect_err(|_| self.is_broken = true)
+    }
+
+    /// Whether an idle connection can carry another request. Brokers close connections that stay idle.
+    pub(crate) fn is_usable(&mut self) -> bool {
+        if self.is_broken || self.socket().set_nonblocking(true).is_err() {
+            return false;
+        }
+        let is_quiet = self.stream.fill_buf().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+        self.socket().set_nonblocking(false).is_ok() && is_quiet
+    }
+
+    pub(crate) const fn client_id(&self) -> &StrBytes {
+        &self.connector.client_id
+    }
+
+    pub(crate) fn renew_session(&mut self) -> Result<()> {
+        if self.reauthenticate_at.take_if(|at| *at <= Instant::now()).is_none() {
+            return Ok(());
+        }
+        self.authenticate().inspect_err(|_| self.is_broken = true)
+    }
+
+    fn authenticate(&mut self) -> Result<()> {
+        let Some(login) = self.connector.security.login().cloned() else { return Ok(()) };
+        let started = Instant::now();
+        let nonce = uuid_text(uuid::Uuid::new_v4().as_bytes());
+        let mut step = login.start(&self.call(&login.handshake())?, &nonce)?;
+        loop {
+            match step {
+                Step::Send(request, exchange) => step = exchange.handle(&self.call(&request)?)?,
+                Step::Done { session_lifetime } => {
+                    self.reauthenticate_at =
+                        session_lifetime.and_then(|lifetime| started.checked_add(lifetime.mul_f64(SESSION_USED_MAX)));
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    const fn next_correlation_id(&mut self) -> i32 {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        self.correlation_id
+    }
+
+    fn no_response(&self, api_key: i16, error: io::Error) -> Error {
+        Error::NoResponse { peer: self.peer.clone(), request: api_name(api_key), error: error.into() }
+    }
+}

@@ -1,0 +1,134 @@
+//! A connection for Fetch requests, one at a time, with one buffer for all responses.
+
+use std::io::{self, ErrorKind, Read as _};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::time::Duration;
+
+use thalweg_protocol::messages::{ApiKey, FetchRequest};
+use thalweg_protocol::{FetchView, Request as _, StrBytes};
+
+use super::{FETCH_FIRST, FETCH_LAST, FETCH_NAMED_LAST, FetchLimits};
+use crate::error::api_name;
+use crate::frame::{self, PREFIX_BYTES};
+use crate::{Connection, Error, Result, Transport};
+
+/// A response can exceed `max_bytes`, because its first batch is always complete (KIP-74). Brokers accept requests of up
+/// to 100 MiB by default.
+const EXCESS_MAX_BYTES: usize = 100 << 20;
+/// The smallest growth of the buffer.
+const STEP_BYTES: usize = 256 << 10;
+/// The interval at which a waiting read checks whether to give up.
+const READ_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// The buffer keeps the size of the largest response. The next request can be sent while a response is still in use.
+pub struct Fetcher {
+    stream: Transport,
+    peer: String,
+    client_id: StrBytes,
+    version: i16,
+    correlation_id: i32,
+    response_size_max_bytes: usize,
+    buffer: Vec<u8>,
+    filled: usize,
+}
+
+impl Fetcher {
+    pub fn new(mut connection: Connection, has_topic_ids: bool, limits: &FetchLimits) -> Result<Self> {
+        let newest = if has_topic_ids { FETCH_LAST } else { FETCH_NAMED_LAST };
+        let fetcher = Self {
+            version: connection.versions()?.pick(ApiKey::Fetch, FETCH_FIRST..=newest)?,
+            peer: connection.peer().to_owned(),
+            client_id: connection.client_id().clone(),
+            stream: connection.into_transport(),
+            correlation_id: 0,
+            response_size_max_bytes: usize::try_from(limits.max_bytes).unwrap_or_default() + EXCESS_MAX_BYTES,
+            buffer: Vec::new(),
+            filled: 0,
+        };
+        fetcher.stream.socket().set_read_timeout(Some(READ_TIMEOUT)).map_err(|error| fetcher.no_response(error))?;
+        Ok(fetcher)
+    }
+
+    pub const fn version(&self) -> i16 {
+        self.version
+    }
+
+    pub fn peer(&self) -> &str {
+        &self.peer
+    }
+
+    /// Sends a request and returns its correlation id.
+    pub fn send(&mut self, request: &FetchRequest) -> Result<i32> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        let frame = frame::encode(request, self.version, self.correlation_id, &self.client_id)?;
+        self.stream.send(&frame).map_err(|error| self.no_response(error))?;
+        Ok(self.correlation_id)
+    }
+
+    /// Waits for the next response. Returns false if `give_up` ends the wait; a later call resumes it.
+    pub fn receive(&mut self, give_up: impl Fn() -> bool) -> Result<bool> {
+        self.fill(give_up).map_err(|error| self.no_response(error))
+    }
+
+    /// The received response. It must have this correlation id.
+    pub fn view(&self, correlation_id: i32) -> Result<FetchView<'_>> {
+        let frame = self.buffer.get(PREFIX_BYTES..self.filled).unwrap_or_default();
+        let view = FetchView::parse(frame, self.version).map_err(|error| Error::decode(FetchRequest::KEY, error))?;
+        frame::check_correlation(FetchRequest::KEY, correlation_id, view.correlation_id)?;
+        Ok(view)
+    }
+
+    pub(crate) const fn received_bytes(&self) -> usize {
+        self.filled
+    }
+
+    /// Discards the received response.
+    pub fn clear(&mut self) {
+        self.filled = 0;
+    }
+
+    fn fill(&mut self, give_up: impl Fn() -> bool) -> io::Result<bool> {
+        loop {
+            let wanted = self.wanted()?;
+            if self.filled == wanted {
+                return Ok(true);
+            }
+            if self.filled == self.buffer.len() {
+                // The buffer grows as bytes arrive, so a wrong prefix costs no memory.
+                let grown = (2 * self.buffer.len()).max(STEP_BYTES);
+                self.buffer.resize(grown.min(wanted.max(STEP_BYTES)), 0);
+            }
+            // One request is in flight, so all available bytes belong to its response.
+            match self.stream.read(self.buffer.get_mut(self.filled..).unwrap_or_default()) {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Ok(count) => self.filled += count,
+                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                    if give_up() {
+                        return Ok(false);
+                    }
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The size of the whole frame, as far as it is known.
+    fn wanted(&self) -> io::Result<usize> {
+        let Some(prefix) = self.buffer.get(..self.filled).and_then(|filled| filled.first_chunk()) else {
+            return Ok(PREFIX_BYTES);
+        };
+        let wanted = PREFIX_BYTES + frame::size(*prefix, self.response_size_max_bytes)?;
+        if self.filled > wanted { Err(frame::not_kafka()) } else { Ok(wanted) }
+    }
+
+    pub(crate) fn no_response(&self, error: io::Error) -> Error {
+        Error::NoResponse { peer: self.peer.clone(), request: api_name(FetchRequest::KEY), error: error.into() }
+    }
+}
+
+impl AsFd for Fetcher {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.as_fd()
+    }
+}

@@ -1,0 +1,147 @@
+//! The records of a fetched partition that a consumer may see. Sans-IO.
+
+use std::ops::ControlFlow;
+
+use thalweg_protocol::records::{
+    BatchView, ControlRecord, DECOMPRESSED_SIZE_MAX_BYTES, Marker, Record, RecordError, RecordRefs, batches,
+};
+use thalweg_protocol::{FetchedPartition, KafkaOffset, ProducerId};
+
+use crate::{Error, Result};
+
+/// The offset after the last whole batch, from the batches' headers alone; `None` if there is none.
+pub fn next_offset(records: &[u8]) -> Result<Option<i64>, RecordError> {
+    let mut next = None;
+    for batch in batches(records) {
+        next = Some(batch?.header.next_offset().0);
+    }
+    Ok(next)
+}
+
+/// Reads partitions one after the other, with memory that is used again.
+#[derive(Default)]
+pub struct Reading {
+    read_committed: bool,
+    skips_crcs: bool,
+    /// Aborted transactions that begin further on, the next one last.
+    ahead: Vec<(KafkaOffset, ProducerId)>,
+    /// Producers within a transaction that was aborted.
+    aborted: Vec<ProducerId>,
+    hidden: u64,
+}
+
+impl Reading {
+    pub fn new(read_committed: bool) -> Self {
+        Self { read_committed, ..Self::default() }
+    }
+
+    /// By default, the CRC of every batch is checked, hidden or not.
+    #[must_use]
+    pub const fn with_crc_checks(mut self, checks: bool) -> Self {
+        self.skips_crcs = !checks;
+        self
+    }
+
+    /// The number of hidden records of aborted transactions.
+    pub const fn hidden(&self) -> u64 {
+        self.hidden
+    }
+
+    /// Passes the value of each record from offset `from` on to `visit`, without an allocation per record.
+    pub fn values<E: From<Error>>(
+        &mut self,
+        partition: &FetchedPartition<'_>,
+        from: i64,
+        mut visit: impl FnMut(Option<&[u8]>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.start(partition);
+        for batch in batches(partition.records) {
+            let batch = batch.map_err(corrupt_at(KafkaOffset(from)))?;
+            let corrupt = corrupt_at(batch.header.base_offset);
+            if !self.is_wanted(&batch, from).map_err(corrupt)? {
+                continue;
+            }
+            let body = batch.decompressed(DECOMPRESSED_SIZE_MAX_BYTES).map_err(corrupt)?;
+            for record in RecordRefs::new(&batch.header, &body) {
+                let record = record.map_err(corrupt)?;
+                if record.offset.0 >= from {
+                    visit(record.value)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes each record from `position` on to `visit`, until it breaks. `position` moves past visited and hidden records.
+    pub fn records(
+        &mut self,
+        partition: &FetchedPartition<'_>,
+        position: &mut i64,
+        mut visit: impl FnMut(&Record) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>> {
+        self.start(partition);
+        for batch in batches(partition.records) {
+            let batch = batch.map_err(corrupt_at(KafkaOffset(*position)))?;
+            let corrupt = corrupt_at(batch.header.base_offset);
+            if self.is_wanted(&batch, *position).map_err(corrupt)? {
+                for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES).map_err(corrupt)? {
+                    let record = record.map_err(corrupt)?;
+                    if record.offset.0 >= *position && visit(&record).is_break() {
+                        *position = record.offset.0.saturating_add(1);
+                        return Ok(ControlFlow::Break(()));
+                    }
+                }
+            }
+            *position = batch.header.next_offset().0.max(*position);
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn start(&mut self, partition: &FetchedPartition<'_>) {
+        self.aborted.clear();
+        self.ahead.clear();
+        self.ahead.extend(partition.aborted.map(|(producer, first)| (first, producer)));
+        self.ahead.sort_unstable_by_key(|(first, _)| std::cmp::Reverse(*first));
+    }
+
+    fn is_wanted(&mut self, batch: &BatchView<'_>, from: i64) -> Result<bool, RecordError> {
+        if !self.skips_crcs {
+            batch.check_crc()?;
+        }
+        Ok(!self.is_hidden(batch)? && batch.header.last_offset().0 >= from)
+    }
+
+    /// Markers are always hidden. With `read_committed`, so are a producer's batches from the start of an aborted
+    /// transaction to its marker, as in Kafka's `CompletedFetch`.
+    fn is_hidden(&mut self, batch: &BatchView<'_>) -> Result<bool, RecordError> {
+        let header = &batch.header;
+        if !self.read_committed || !header.has_producer_id() {
+            return Ok(header.attributes.is_control());
+        }
+        while let Some((_, producer)) = self.ahead.pop_if(|(first, _)| *first <= header.last_offset()) {
+            self.aborted.push(producer);
+        }
+        if header.attributes.is_control() {
+            if is_abort(batch)? {
+                self.aborted.retain(|producer| *producer != header.producer_id);
+            }
+            return Ok(true);
+        }
+        let hidden = header.attributes.is_transactional() && self.aborted.contains(&header.producer_id);
+        self.hidden += if hidden { u64::try_from(header.records_count).unwrap_or(0) } else { 0 };
+        Ok(hidden)
+    }
+}
+
+fn corrupt_at(offset: KafkaOffset) -> impl Fn(RecordError) -> Error + Copy {
+    move |error| Error::CorruptBatch { offset, error }
+}
+
+fn is_abort(batch: &BatchView<'_>) -> Result<bool, RecordError> {
+    let Some(record) = batch.records(DECOMPRESSED_SIZE_MAX_BYTES)?.next() else { return Ok(false) };
+    let control = ControlRecord::parse(&record?)?;
+    Ok(matches!(control, ControlRecord::TransactionEnd { marker: Marker::Abort, .. }))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,106 @@
+//! Requests to frames, and frames to responses. Sans-IO.
+
+use std::io::{self, Read};
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_protocol::messages::{RequestHeader, ResponseHeader};
+use thalweg_protocol::{Decodable, Encodable, FrameLimits, HeaderVersion, Request, StrBytes, frame_len};
+
+use crate::error::{Error, Result, api_name};
+
+/// The size prefix of a frame.
+pub const PREFIX_BYTES: usize = 4;
+/// The metadata of 100 000 partitions takes 10 MiB.
+const RESPONSE_SIZE_MAX_BYTES: usize = 128 << 20;
+
+/// A request with its size prefix and header, ready to send.
+pub fn encode<Q: Request>(request: &Q, version: i16, correlation_id: i32, client_id: &StrBytes) -> Result<Bytes> {
+    let header = RequestHeader::default()
+        .with_request_api_key(Q::KEY)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation_id)
+        .with_client_id(Some(client_id.clone()));
+    with_prefix(Q::KEY, version, |frame| {
+        header.encode(frame, Q::header_version(version))?;
+        request.encode(frame, version)
+    })
+}
+
+/// The response in a frame without its size prefix. It must have this correlation id.
+pub fn decode<Q: Request>(mut frame: Bytes, version: i16, correlation_id: i32) -> Result<Q::Response> {
+    let damaged = |error| Error::decode(Q::KEY, error);
+    let header = ResponseHeader::decode(&mut frame, Q::Response::header_version(version)).map_err(damaged)?;
+    check_correlation(Q::KEY, correlation_id, header.correlation_id)?;
+    Q::Response::decode(&mut frame, version).map_err(damaged)
+}
+
+pub(crate) fn encode_admin(request: &AdminRequest, correlation_id: i32) -> Result<Bytes> {
+    with_prefix(admin::API_KEY, admin::VERSION, |frame| {
+        frame.put_i16(admin::API_KEY);
+        frame.put_i16(admin::VERSION);
+        frame.put_i32(correlation_id);
+        serde_json::to_writer(frame.writer(), request)
+    })
+}
+
+pub(crate) fn decode_admin(mut frame: Bytes, correlation_id: i32) -> Result<AdminReply> {
+    let found = frame.try_get_i32().map_err(|error| Error::decode(admin::API_KEY, error))?;
+    check_correlation(admin::API_KEY, correlation_id, found)?;
+    serde_json::from_slice(&frame).map_err(|error| Error::decode(admin::API_KEY, error))
+}
+
+/// Reads the next frame and returns it without its size prefix.
+pub fn read(stream: &mut impl Read) -> io::Result<Bytes> {
+    let mut prefix = [0; PREFIX_BYTES];
+    stream.read_exact(&mut prefix)?;
+    let size = size(prefix, RESPONSE_SIZE_MAX_BYTES)?;
+    // The buffer grows as bytes arrive, so a wrong prefix costs no memory.
+    let mut frame = Vec::new();
+    if stream.take(size as u64).read_to_end(&mut frame)? < size {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(frame.into())
+}
+
+/// Removes the first frame from `input`, if it is complete, and returns it without its size prefix.
+pub fn split(input: &mut BytesMut) -> io::Result<Option<Bytes>> {
+    let Some(prefix) = input.first_chunk() else { return Ok(None) };
+    let size = size(*prefix, RESPONSE_SIZE_MAX_BYTES)?;
+    if input.len() < PREFIX_BYTES + size {
+        return Ok(None);
+    }
+    input.advance(PREFIX_BYTES);
+    Ok(Some(input.split_to(size).freeze()))
+}
+
+pub(crate) fn size(prefix: [u8; PREFIX_BYTES], limit_bytes: usize) -> io::Result<usize> {
+    frame_len(prefix, &FrameLimits { request_size_max_bytes: limit_bytes }).map_err(|_| not_kafka())
+}
+
+pub(crate) fn not_kafka() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "that is not Kafka's protocol")
+}
+
+pub(crate) fn check_correlation(api_key: i16, expected: i32, found: i32) -> Result<()> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(Error::decode(api_key, format!("its correlation id is {found} instead of {expected}")))
+}
+
+fn with_prefix<E: ToString>(
+    api_key: i16,
+    version: i16,
+    write: impl FnOnce(&mut BytesMut) -> Result<(), E>,
+) -> Result<Bytes> {
+    let failed = |problem| Error::Encode { request: api_name(api_key), version, problem };
+    let mut frame = BytesMut::new();
+    frame.put_i32(0);
+    write(&mut frame).map_err(|error| failed(error.to_string()))?;
+    let size = i32::try_from(frame.len() - PREFIX_BYTES).map_err(|_| failed("it exceeds 2 GiB".to_owned()))?;
+    if let Some(prefix) = frame.first_chunk_mut() {
+        *prefix = size.to_be_bytes();
+    }
+    Ok(frame.freeze())
+}

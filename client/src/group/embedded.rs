@@ -1,0 +1,73 @@
+//! Subscriptions and assignments inside the classic protocol's messages (Kafka's `ConsumerProtocol`). Sans-IO.
+//!
+//! The bytes come from other members, unchecked by the broker. They are decoded here because the message crate allocates
+//! any array length that it reads.
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_protocol::Encodable;
+use thalweg_protocol::messages::consumer_protocol_assignment::TopicPartition;
+use thalweg_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+
+use super::{Partitions, Subscription};
+use crate::{Error, Result, text, topic_name};
+
+/// The first version with owned partitions. Later versions only append fields.
+const VERSION: i16 = 1;
+
+pub(super) fn encode_subscription(topic: &str) -> Result<Bytes> {
+    encode(&ConsumerProtocolSubscription::default().with_topics(vec![text(topic)]))
+}
+
+pub(super) fn encode_assignment(partitions: Partitions) -> Result<Bytes> {
+    let topics = partitions
+        .into_iter()
+        .map(|(topic, indexes)| TopicPartition::default().with_topic(topic_name(&topic)).with_partitions(indexes));
+    encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(topics.collect()))
+}
+
+pub(super) fn decode_subscription(mut bytes: &[u8]) -> Option<Subscription> {
+    let version = bytes.try_get_i16().ok()?;
+    let topics = array(&mut bytes, string)?;
+    if version < VERSION {
+        return Some(Subscription { topics, owned: Partitions::new() });
+    }
+    let user_data_bytes = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
+    Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?)? })
+}
+
+/// A member that the leader has left out receives no bytes.
+pub(super) fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
+    if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?) }
+}
+
+fn encode(message: &impl Encodable) -> Result<Bytes> {
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(VERSION);
+    let failed = |problem| Error::Encode { request: "ConsumerProtocol".to_owned(), version: VERSION, problem };
+    message.encode(&mut bytes, VERSION).map_err(|error| failed(error.to_string()))?;
+    Ok(bytes.freeze())
+}
+
+fn partitions(mut bytes: &[u8]) -> Option<Partitions> {
+    array(&mut bytes, |bytes| Some((string(bytes)?, array(bytes, |bytes| bytes.try_get_i32().ok())?)))
+}
+
+fn array<T, C: FromIterator<T>>(bytes: &mut &[u8], element: impl Fn(&mut &[u8]) -> Option<T>) -> Option<C> {
+    (0..bytes.try_get_i32().ok()?).map(|_| element(bytes)).collect()
+}
+
+fn string(bytes: &mut &[u8]) -> Option<String> {
+    let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
+    String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_array_that_is_longer_than_its_bytes_is_rejected() {
+        let bytes = b"\x00\x01\x7f\xff\xff\xff\x00\x01t";
+        assert!(decode_subscription(bytes).is_none() && decode_assignment(bytes).is_none());
+    }
+}

@@ -1,0 +1,102 @@
+//! Membership in a consumer group, with the classic protocol or that of KIP-848.
+//!
+//! Rebalances run inside the consumer's `poll`, so no record is being processed while partitions change hands. A
+//! background thread sends heartbeats while the application is busy.
+
+mod assignor;
+mod classic;
+mod embedded;
+mod incremental;
+mod membership;
+mod offsets;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+pub use self::assignor::{Assignor, Partitions, Subscription};
+use self::membership::Membership;
+use crate::metadata::Topic;
+use crate::{Cluster, Result};
+
+/// The background thread's interval, and the pause after an error.
+const TICK: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub id: String,
+    /// Makes the member static (KIP-345).
+    pub instance_id: Option<String>,
+    pub protocol: Protocol,
+    /// Classic protocol only.
+    pub session_timeout: Duration,
+    /// Classic protocol only.
+    pub heartbeat_interval: Duration,
+    /// Heartbeats stop after this long without a `poll`. It is also the rebalance timeout.
+    pub poll_interval_max: Duration,
+    /// `None` commits only at a rebalance and at the end.
+    pub commit_interval: Option<Duration>,
+    pub metadata_age_max: Duration,
+}
+
+#[derive(Clone, Debug)]
+pub enum Protocol {
+    /// The group's leader assigns partitions. The assignors are in order of preference.
+    Classic { assignors: Vec<Assignor> },
+    /// The coordinator assigns partitions (KIP-848).
+    Consumer { assignor: Option<String> },
+}
+
+impl Config {
+    /// librdkafka's defaults.
+    pub fn new(id: &str) -> Self {
+        Self {
+            id: id.to_owned(),
+            instance_id: None,
+            protocol: Protocol::Classic { assignors: vec![Assignor::Range, Assignor::RoundRobin] },
+            session_timeout: Duration::from_secs(45),
+            heartbeat_interval: Duration::from_secs(3),
+            poll_interval_max: Duration::from_secs(300),
+            commit_interval: Some(Duration::from_secs(5)),
+            metadata_age_max: Duration::from_secs(300),
+        }
+    }
+}
+
+/// A member's partitions, each with the offset to continue at, if it has one.
+pub(crate) type Assignment = BTreeMap<i32, Option<i64>>;
+
+pub(crate) struct Member(Arc<Mutex<Membership>>);
+
+impl Member {
+    pub(crate) fn start(cluster: Cluster, topic: &Topic, config: Config) -> Self {
+        let member = Self(Arc::new(Mutex::new(Membership::new(cluster, topic, config))));
+        let weak = Arc::downgrade(&member.0);
+        thread::spawn(move || {
+            while let Some(membership) = weak.upgrade() {
+                Self(membership).lock().keep_alive();
+                thread::sleep(TICK);
+            }
+        });
+        member
+    }
+
+    /// Rebalances if necessary. Returns the assignment if it has changed.
+    pub(crate) fn poll(&self) -> Result<Option<Assignment>> {
+        self.lock().poll()
+    }
+
+    /// Sets the offset for the next commit.
+    pub(crate) fn store(&self, partition: i32, next_offset: i64) {
+        self.lock().uncommitted.insert(partition, next_offset);
+    }
+
+    pub(crate) fn close(self) -> Result<()> {
+        self.lock().close()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Membership> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,55 @@
+//! The Kafka client of `thalweg`, `thalweg-bench` and the tests. It works with any broker from Kafka 2.4 on.
+//!
+//! | layer | sans-IO | blocking I/O |
+//! |---|---|---|
+//! | one broker | [`frame`], [`Versions`], [`security::Exchange`] | [`Connector`], [`Connection`], [`Transport`] |
+//! | the cluster | [`metadata`] | [`Cluster`], [`coordinator`], [`offsets`], [`NewTopics`] |
+//! | writing | [`producer::Accumulator`], [`producer::Partitioner`] | [`producer::Producer`] |
+//! | reading | [`fetch::Session`], [`fetch::Reading`], [`group::Assignor`] | [`fetch::Fetcher`], [`consumer::Consumer`] |
+//!
+//! An admin call is a request of `thalweg_protocol::messages`, sent with [`Connection::call`],
+//! [`Cluster::call_controller`] or [`Cluster::call_coordinator`].
+//!
+//! **Invariant:** `thalweg-protocol` is the only crate of the workspace that this crate links.
+
+mod cluster;
+mod connection;
+pub mod consumer;
+pub mod coordinator;
+mod creation;
+mod error;
+pub mod fetch;
+pub mod frame;
+pub mod group;
+pub mod metadata;
+pub mod offsets;
+pub mod producer;
+pub mod security;
+mod transport;
+mod versions;
+
+use std::time::Duration;
+
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::TopicName;
+
+pub use cluster::Cluster;
+pub use connection::{Connection, Connector};
+pub use creation::NewTopics;
+pub use error::{Error, Result, check, error_name, io_reason};
+pub use transport::Transport;
+pub use versions::Versions;
+
+/// A string as messages hold it.
+pub fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+pub fn topic_name(name: &str) -> TopicName {
+    TopicName(text(name))
+}
+
+/// A duration as requests hold it.
+fn millis(duration: Duration) -> i32 {
+    i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
+}

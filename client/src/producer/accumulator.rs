@@ -1,0 +1,312 @@
+//! A producer's batches, from their first record to their outcome. Sans-IO.
+//!
+//! **Invariant:** only the oldest batch of a partition is ever in flight. Retries therefore keep the order, with or
+//! without idempotence.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use thalweg_protocol::records::{BatchBuilder, increment_sequence};
+use thalweg_protocol::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
+
+use super::partitioner::Placement;
+use super::{Attempt, Config, Deliveries, NewRecord};
+use crate::metadata::Topic;
+use crate::{Error, Result};
+
+/// A longer queue would only bring its last batch closer to the delivery timeout.
+const QUEUE_BATCHES_MAX: usize = 8;
+/// A request takes no further batch at this size.
+const REQUEST_SIZE_BYTES: usize = 4 << 20;
+/// Upper bounds for the lengths and deltas that the format adds.
+const RECORD_OVERHEAD_BYTES: usize = 36;
+const HEADER_OVERHEAD_BYTES: usize = 10;
+
+pub struct Accumulator {
+    config: Config,
+    placement: Placement,
+    /// By partition index.
+    queues: Vec<Queue>,
+    last_pushed: usize,
+    producer: Option<(ProducerId, ProducerEpoch)>,
+    size_bytes: usize,
+    attempts: u64,
+    is_lingering: bool,
+    last_error: Option<String>,
+    deliveries: Deliveries,
+}
+
+#[derive(Default)]
+struct Queue {
+    leader: Option<i32>,
+    batches: VecDeque<Batch>,
+    /// The first sequence number of the oldest batch.
+    sequence: i32,
+    /// Added to the producer's epoch. Brokers track the epoch per partition.
+    epoch_bumps: i16,
+}
+
+struct Batch {
+    records: Arc<BatchBuilder>,
+    created: Instant,
+    /// The end of its linger time or backoff.
+    due: Instant,
+    sends: u32,
+    /// The id of the attempt in flight.
+    in_flight: Option<u64>,
+}
+
+impl Accumulator {
+    /// `seed` decides the partitions of records without a key.
+    pub fn new(config: Config, topic: &Topic, seed: u32) -> Self {
+        let mut accumulator = Self {
+            placement: Placement::new(config.partitioner, seed),
+            config,
+            queues: Vec::new(),
+            last_pushed: 0,
+            producer: None,
+            size_bytes: 0,
+            attempts: 0,
+            is_lingering: true,
+            last_error: None,
+            deliveries: Deliveries::default(),
+        };
+        accumulator.set_leaders(topic);
+        accumulator
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.size_bytes == 0
+    }
+
+    /// Whether the caller must wait before the next [`push`](Self::push).
+    pub fn is_full(&self) -> bool {
+        self.is_out_of_memory()
+            || self.queues.get(self.last_pushed).is_some_and(|queue| queue.batches.len() >= QUEUE_BATCHES_MAX)
+    }
+
+    pub const fn deliveries(&self) -> &Deliveries {
+        &self.deliveries
+    }
+
+    pub fn take_deliveries(&mut self) -> Deliveries {
+        std::mem::take(&mut self.deliveries)
+    }
+
+    pub const fn stop_lingering(&mut self) {
+        self.is_lingering = false;
+    }
+
+    pub const fn needs_producer_id(&self) -> bool {
+        self.config.is_idempotent && self.producer.is_none()
+    }
+
+    pub const fn set_producer_id(&mut self, id: ProducerId, epoch: ProducerEpoch) {
+        self.producer = Some((id, epoch));
+    }
+
+    /// Whether a batch waits for a partition without a leader.
+    pub fn needs_leader(&self) -> bool {
+        self.queues.iter().any(|queue| queue.leader.is_none() && !queue.batches.is_empty())
+    }
+
+    pub fn set_leaders(&mut self, topic: &Topic) {
+        self.queues.resize_with(self.queues.len().max(topic.partitions.len()), Queue::default);
+        for partition in &topic.partitions {
+            if let Some(queue) = queue_mut(&mut self.queues, partition.index) {
+                queue.leader = partition.leader;
+            }
+        }
+    }
+
+    /// Adds a record. Returns whether the next due time of a leader may have changed.
+    pub fn push(&mut self, record: &NewRecord<'_>, now: Instant, wall_clock: TimestampMs) -> Result<bool> {
+        let (size_bytes, limit_bytes) = (size_max_bytes(record), self.config.record_size_max_bytes);
+        if size_bytes > limit_bytes {
+            return Err(Error::RecordTooLarge { size_bytes, limit_bytes });
+        }
+        let partition = record.partition.unwrap_or_else(|| self.choose_partition(record.key, now));
+        let queue = queue_mut(&mut self.queues, partition).ok_or(Error::UnknownPartition { partition })?;
+        self.last_pushed = usize::try_from(partition).unwrap_or_default();
+        let append = |records: &mut BatchBuilder| {
+            let timestamp = record.timestamp.unwrap_or(wall_clock);
+            records.push(timestamp, record.key, record.value, record.headers).map_err(Error::BuildBatch)
+        };
+        if let Some(open) = queue.batches.back_mut().filter(|batch| batch.accepts(size_bytes, &self.config)) {
+            let before = open.records.size_bytes();
+            append(Arc::make_mut(&mut open.records))?;
+            self.size_bytes += open.records.size_bytes() - before;
+            return Ok(!open.accepts(0, &self.config) || self.is_out_of_memory());
+        }
+        let mut records = BatchBuilder::new();
+        append(&mut records)?;
+        self.size_bytes += records.size_bytes();
+        let due = now + self.config.linger;
+        queue.batches.push_back(Batch { records: Arc::new(records), created: now, due, sends: 0, in_flight: None });
+        Ok(true)
+    }
+
+    /// The time at which [`take`](Self::take) next has a batch for this leader.
+    pub fn next_due(&self, leader: i32) -> Option<Instant> {
+        self.due_times(leader).map(|(due, _)| due).min()
+    }
+
+    /// The batches of the next request to this leader. Each needs a call of [`complete`](Self::complete).
+    pub fn take(&mut self, leader: i32, now: Instant) -> Vec<Attempt> {
+        self.expire(now);
+        let mut due: Vec<_> = self.due_times(leader).filter(|(due, _)| *due <= now).collect();
+        due.sort_unstable();
+        let (mut attempts, mut size_bytes) = (Vec::new(), 0);
+        for (_, partition) in due {
+            if size_bytes < REQUEST_SIZE_BYTES
+                && let Some(attempt) = self.start_attempt(partition)
+            {
+                size_bytes += attempt.records.size_bytes();
+                attempts.push(attempt);
+            }
+        }
+        attempts
+    }
+
+    /// Handles the outcome of an attempt: its base offset, if known, or its error.
+    pub fn complete(&mut self, attempt: &Attempt, outcome: Result<Option<i64>>, now: Instant) {
+        let Some(queue) = queue_mut(&mut self.queues, attempt.partition) else { return };
+        // The batch may have expired in flight.
+        let Some(batch) = queue.batches.front_mut().filter(|batch| batch.in_flight == Some(attempt.id)) else { return };
+        batch.in_flight = None;
+        let error = match outcome {
+            Ok(base_offset) => return self.succeed(attempt.partition, base_offset),
+            Err(error) => error,
+        };
+        match error.code() {
+            Some(ErrorCode::DuplicateSequenceNumber) => self.succeed(attempt.partition, None),
+            // The broker has forgotten the producer. A batch that was sent only once is certainly not in the log, so it
+            // can take new sequence numbers (KIP-360).
+            Some(ErrorCode::UnknownProducerId) if batch.sends == 1 => queue.restart_sequence(),
+            _ if error.is_retriable() && batch.sends <= self.config.retries_max => {
+                batch.due = now + self.config.retry_backoff;
+                self.note_error(&error);
+            }
+            _ => self.fail(attempt.partition, error),
+        }
+    }
+
+    /// Remembers an error as the likely cause of a later timeout.
+    pub fn note_error(&mut self, error: &Error) {
+        self.last_error = Some(error.to_string());
+    }
+
+    /// Fails the batches that are older than the delivery timeout.
+    pub fn expire(&mut self, now: Instant) {
+        let timeout = self.config.delivery_timeout;
+        let mut expired = Vec::new();
+        for (partition, queue) in (0..).zip(&self.queues) {
+            expired.extend(queue.batches.iter().take_while(|batch| batch.created + timeout <= now).map(|_| partition));
+        }
+        for partition in expired {
+            self.fail(partition, Error::DeliveryTimeout { last_error: self.last_error.clone() });
+        }
+    }
+
+    /// Fails all batches, after an error that no retry can fix.
+    pub fn fail_all(&mut self, error: &Error) {
+        let queues = (0..).zip(&self.queues);
+        let all: Vec<i32> =
+            queues.flat_map(|(partition, queue)| queue.batches.iter().map(move |_| partition)).collect();
+        for partition in all {
+            self.fail(partition, error.clone());
+        }
+    }
+
+    const fn is_out_of_memory(&self) -> bool {
+        !self.is_empty() && self.size_bytes >= self.config.buffer_size_bytes
+    }
+
+    fn choose_partition(&mut self, key: Option<&[u8]>, now: Instant) -> i32 {
+        let has_leader = |index: usize| self.queues.get(index).is_some_and(|queue| queue.leader.is_some());
+        i32::try_from(self.placement.choose(key, self.queues.len(), has_leader, now)).unwrap_or(i32::MAX)
+    }
+
+    fn due_times(&self, leader: i32) -> impl Iterator<Item = (Instant, i32)> {
+        let may_linger = self.is_lingering && !self.is_out_of_memory();
+        let queues = (0..).zip(&self.queues);
+        let led = queues.filter(move |(_, queue)| queue.leader == Some(leader) && !self.needs_producer_id());
+        led.filter_map(move |(partition, queue)| {
+            let batch = queue.batches.front().filter(|batch| batch.in_flight.is_none())?;
+            let lingers = may_linger && queue.batches.len() == 1 && batch.accepts(0, &self.config);
+            Some((if lingers || batch.sends > 0 { batch.due } else { batch.created }, partition))
+        })
+    }
+
+    fn start_attempt(&mut self, partition: i32) -> Option<Attempt> {
+        let queue = queue_mut(&mut self.queues, partition)?;
+        let producer = self.producer.map(|(id, epoch)| (id, ProducerEpoch(epoch.0.saturating_add(queue.epoch_bumps))));
+        if producer.is_some_and(|(_, epoch)| epoch.0 == i16::MAX) {
+            // With a reused epoch, the broker would drop the batch as a duplicate.
+            self.fail(partition, Error::EpochsExhausted { partition });
+            return None;
+        }
+        let batch = queue.batches.front_mut()?;
+        self.attempts += 1;
+        batch.in_flight = Some(self.attempts);
+        batch.sends = batch.sends.saturating_add(1);
+        Some(Attempt {
+            id: self.attempts,
+            partition,
+            records: Arc::clone(&batch.records),
+            producer,
+            sequence: queue.sequence,
+        })
+    }
+
+    fn succeed(&mut self, partition: i32, base_offset: Option<i64>) {
+        let Some(queue) = queue_mut(&mut self.queues, partition) else { return };
+        let Some(batch) = queue.batches.pop_front() else { return };
+        let count = batch.records.records_count();
+        queue.sequence = increment_sequence(queue.sequence, count);
+        self.size_bytes -= batch.records.size_bytes();
+        let written = self.deliveries.written.entry(partition).or_default();
+        written.records += u64::from(count.unsigned_abs());
+        written.first_offset = written.first_offset.or(base_offset);
+        written.last_offset = base_offset.map(|base| base.saturating_add(i64::from(count) - 1)).or(written.last_offset);
+    }
+
+    fn fail(&mut self, partition: i32, error: Error) {
+        let Some(queue) = queue_mut(&mut self.queues, partition) else { return };
+        let Some(batch) = queue.batches.pop_front() else { return };
+        if batch.sends > 0 {
+            // The batch may be in the log, so the next one must neither reuse nor skip its sequence numbers.
+            queue.restart_sequence();
+        }
+        self.size_bytes -= batch.records.size_bytes();
+        self.deliveries.failed_records += u64::from(batch.records.records_count().unsigned_abs());
+        self.deliveries.first_error.get_or_insert(error);
+    }
+}
+
+impl Queue {
+    const fn restart_sequence(&mut self) {
+        self.epoch_bumps = self.epoch_bumps.saturating_add(1);
+        self.sequence = 0;
+    }
+}
+
+impl Batch {
+    /// A batch is sealed by its first send: the broker recognises a retry by its range of sequence numbers.
+    fn accepts(&self, record_size_bytes: usize, config: &Config) -> bool {
+        self.sends == 0
+            && self.records.records_count() < config.batch_records_max
+            && self.records.size_bytes() + record_size_bytes <= config.batch_size_bytes
+    }
+}
+
+fn queue_mut(queues: &mut [Queue], partition: i32) -> Option<&mut Queue> {
+    queues.get_mut(usize::try_from(partition).ok()?)
+}
+
+fn size_max_bytes(record: &NewRecord<'_>) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers = record.headers.iter().map(|(key, value)| HEADER_OVERHEAD_BYTES + key.len() + length(*value));
+    RECORD_OVERHEAD_BYTES + length(record.key) + length(record.value) + headers.sum::<usize>()
+}

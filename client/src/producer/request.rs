@@ -1,0 +1,61 @@
+//! Batches to a Produce request, and its response to their outcomes. Sans-IO.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use thalweg_protocol::messages::{ProduceRequest, ProduceResponse};
+use thalweg_protocol::records::{BatchBuilder, Codec};
+use thalweg_protocol::{ProducerEpoch, ProducerId, Request as _};
+
+use super::Config;
+use crate::error::check_with_message;
+use crate::metadata::known;
+use crate::{Error, Result, millis, topic_name};
+
+/// One send of one batch.
+pub struct Attempt {
+    pub(super) id: u64,
+    pub(super) partition: i32,
+    pub(super) records: Arc<BatchBuilder>,
+    pub(super) producer: Option<(ProducerId, ProducerEpoch)>,
+    pub(super) sequence: i32,
+}
+
+impl Attempt {
+    /// Compresses the batches and builds their request.
+    pub fn request(attempts: &[Self], topic: &str, config: &Config) -> Result<ProduceRequest> {
+        let partition = |attempt: &Self| {
+            let records = attempt.encode(config.codec)?;
+            Ok(PartitionProduceData::default().with_index(attempt.partition).with_records(Some(records)))
+        };
+        let partitions = attempts.iter().map(partition).collect::<Result<_>>()?;
+        let topic = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(partitions);
+        Ok(ProduceRequest::default()
+            .with_acks(config.acks)
+            .with_timeout_ms(millis(config.request_timeout))
+            .with_topic_data(vec![topic]))
+    }
+
+    /// The batch's base offset, or its error.
+    pub fn outcome(&self, response: &ProduceResponse) -> Result<Option<i64>> {
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+        let found = partitions.find(|found| found.index == self.partition);
+        let found = found.ok_or_else(|| Error::decode(ProduceRequest::KEY, "a partition is missing"))?;
+        check_with_message(&format!("partition {}", self.partition), found.error_code, found.error_message.as_deref())?;
+        Ok(known(found.base_offset))
+    }
+
+    /// A batch that compression would enlarge stays uncompressed.
+    fn encode(&self, codec: Codec) -> Result<Bytes> {
+        let build = |codec: Codec| {
+            let mut records = BatchBuilder::clone(&self.records).with_compression(codec);
+            if let Some((id, epoch)) = self.producer {
+                records = records.with_producer(id, epoch, self.sequence);
+            }
+            records.build().map(Bytes::from).map_err(Error::BuildBatch)
+        };
+        let batch = build(codec)?;
+        if batch.len() > self.records.size_bytes() { build(Codec::default()) } else { Ok(batch) }
+    }
+}

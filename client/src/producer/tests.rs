@@ -1,0 +1,118 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use thalweg_protocol::{ErrorCode, ProducerEpoch, ProducerId};
+
+use super::*;
+use crate::metadata::Partition;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn led_by(leader: i32) -> Topic {
+    let partition = Partition {
+        index: 0,
+        leader: Some(leader),
+        leader_epoch: None,
+        replicas: Vec::new(),
+        in_sync: Vec::new(),
+        offline: Vec::new(),
+    };
+    Topic { name: "t".to_owned(), id: uuid::Uuid::nil(), internal: false, partitions: vec![partition] }
+}
+
+/// An accumulator for one partition led by broker 1, with a hand-turned clock.
+struct Driver {
+    accumulator: Accumulator,
+    now: Instant,
+}
+
+impl Driver {
+    fn new(config: Config) -> Self {
+        let mut accumulator = Accumulator::new(config, &led_by(1), 0);
+        accumulator.set_producer_id(ProducerId(7), ProducerEpoch(0));
+        Self { accumulator, now: Instant::now() }
+    }
+
+    fn push(&mut self, records: usize) {
+        for _ in 0..records {
+            let record = NewRecord { value: Some(&[0; 100]), ..NewRecord::default() };
+            self.accumulator.push(&record, self.now, TimestampMs(1)).unwrap();
+        }
+    }
+
+    fn take_later(&mut self, leader: i32) -> Option<Attempt> {
+        self.now += SECOND;
+        self.accumulator.take(leader, self.now).pop()
+    }
+
+    fn reject(&mut self, attempt: &Attempt, code: ErrorCode) {
+        self.accumulator.complete(attempt, Err(Error::refused("test", code)), self.now);
+    }
+}
+
+/// Epoch, first sequence number and record count.
+fn numbers(attempt: &Attempt) -> (i16, i32, i32) {
+    (attempt.producer.unwrap().1.0, attempt.sequence, attempt.records.records_count())
+}
+
+#[test]
+fn a_retry_goes_unchanged_to_the_new_leader_before_later_records() {
+    let mut driver = Driver::new(Config::default());
+    driver.push(3);
+    assert!(driver.accumulator.take(1, driver.now).is_empty(), "the batch lingers");
+    let first = driver.take_later(1).unwrap();
+    driver.push(2);
+    assert!(driver.take_later(1).is_none(), "one batch is in flight");
+    driver.reject(&first, ErrorCode::NotLeaderOrFollower);
+    driver.accumulator.set_leaders(&led_by(2));
+    assert!(driver.accumulator.take(2, driver.now).is_empty(), "the batch backs off");
+    for (expected, base_offset) in [((0, 0, 3), 10), ((0, 3, 2), 13)] {
+        let attempt = driver.take_later(2).unwrap();
+        assert_eq!(numbers(&attempt), expected);
+        driver.accumulator.complete(&attempt, Ok(Some(base_offset)), driver.now);
+    }
+    let written = Written { records: 5, first_offset: Some(10), last_offset: Some(14) };
+    assert_eq!(driver.accumulator.deliveries().written, BTreeMap::from([(0, written)]));
+    assert!(driver.accumulator.is_empty());
+}
+
+#[test]
+fn a_batch_that_expires_in_flight_is_followed_by_a_new_epoch() {
+    let mut driver = Driver::new(Config { delivery_timeout: 2 * SECOND, ..Config::default() });
+    driver.push(3);
+    let late = driver.take_later(1).unwrap();
+    driver.push(3);
+    assert_eq!(numbers(&driver.take_later(1).unwrap()), (1, 0, 3));
+    driver.accumulator.complete(&late, Ok(Some(0)), driver.now);
+    let deliveries = driver.accumulator.deliveries();
+    assert!(deliveries.written.is_empty(), "the late response acknowledges no other batch");
+    assert!(matches!(
+        deliveries,
+        Deliveries { failed_records: 3, first_error: Some(Error::DeliveryTimeout { .. }), .. }
+    ));
+}
+
+#[test]
+fn a_forgotten_producer_renumbers_only_a_batch_that_cannot_be_in_the_log() {
+    use ErrorCode::{RequestTimedOut, UnknownProducerId};
+    for (errors, next) in [(&[UnknownProducerId][..], Some((1, 0, 1))), (&[RequestTimedOut, UnknownProducerId], None)] {
+        let mut driver = Driver::new(Config::default());
+        driver.push(1);
+        for code in errors {
+            let attempt = driver.take_later(1).unwrap();
+            driver.reject(&attempt, *code);
+        }
+        assert_eq!(driver.take_later(1).as_ref().map(numbers), next);
+    }
+}
+
+#[test]
+fn a_full_buffer_ends_the_linger_time_and_frees_up_with_the_response() {
+    let mut driver = Driver::new(Config { buffer_size_bytes: 1000, ..Config::default() });
+    driver.push(8);
+    assert!(!driver.accumulator.is_full());
+    driver.push(1);
+    let attempt = driver.accumulator.take(1, driver.now).pop().unwrap();
+    assert!(driver.accumulator.is_full());
+    driver.accumulator.complete(&attempt, Ok(None), driver.now);
+    assert!(!driver.accumulator.is_full());
+}

@@ -1,0 +1,166 @@
+//! SASL authentication with PLAIN or SCRAM. Sans-IO.
+
+use std::fmt;
+use std::time::Duration;
+
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::java_text::quoted;
+use thalweg_protocol::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+use thalweg_protocol::scram::{AwaitingSignature, Client, Mechanism};
+
+use super::Properties;
+use crate::error::{Error, Result, check, check_with_message};
+
+const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512";
+
+/// A name and a password, or a delegation token's id and secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Login {
+    /// `None` is PLAIN.
+    scram: Option<Mechanism>,
+    pub(super) user: String,
+    pub(super) password: String,
+    is_token: bool,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Login").field("user", &self.user).finish_non_exhaustive()
+    }
+}
+
+impl Login {
+    pub(super) fn read(properties: &Properties) -> Result<Self> {
+        let Some(mechanism) = properties.get(&["sasl.mechanism", "sasl.mechanisms"]) else {
+            return Err(properties.invalid_with_hint("with SASL, sasl.mechanism must say how", MECHANISMS));
+        };
+        let scram = match mechanism.to_ascii_uppercase().as_str() {
+            "PLAIN" => None,
+            "SCRAM-SHA-256" => Some(Mechanism::Sha256),
+            "SCRAM-SHA-512" => Some(Mechanism::Sha512),
+            other => {
+                return Err(properties.invalid_with_hint(&format!("sasl.mechanism={other} is unknown"), MECHANISMS));
+            }
+        };
+        let jaas = properties.get(&["sasl.jaas.config"]).unwrap_or_default();
+        let find = |option: &str, key: &str| {
+            let in_jaas = jaas_option(jaas, option).filter(|_| !properties.is_overridden(key));
+            in_jaas.or_else(|| properties.get(&[key]).map(str::to_owned))
+        };
+        let found = find("username", "sasl.username").zip(find("password", "sasl.password"));
+        let (user, password) = found.ok_or_else(|| {
+            properties.invalid_with_hint(
+                "sasl.jaas.config must have a username and a password",
+                "or set sasl.username and sasl.password",
+            )
+        })?;
+        let is_token = jaas_option(jaas, "tokenauth").is_some_and(|given| given.eq_ignore_ascii_case("true"));
+        Ok(Self { scram, user, password, is_token })
+    }
+
+    fn mechanism(&self) -> &'static str {
+        self.scram.map_or("PLAIN", Mechanism::name)
+    }
+
+    /// The first request of an authentication.
+    pub fn handshake(&self) -> SaslHandshakeRequest {
+        SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(self.mechanism()))
+    }
+
+    /// Handles the response to the handshake. `nonce` is random, printable ASCII without commas.
+    pub fn start(&self, response: &SaslHandshakeResponse, nonce: &str) -> Result<Step<'_>> {
+        let offered: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
+        check(&format!("the broker takes no {}, but {}", self.mechanism(), offered.join(", ")), response.error_code)?;
+        let Some(mechanism) = self.scram else {
+            return Ok(self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict));
+        };
+        let new_client = if self.is_token { Client::with_token } else { Client::new };
+        let client = new_client(mechanism, &self.user, &self.password, nonce);
+        Ok(self.send(client.first_message(), Awaiting::Challenge(client)))
+    }
+
+    fn send(&self, token: Vec<u8>, awaiting: Awaiting) -> Step<'_> {
+        Step::Send(SaslAuthenticateRequest::default().with_auth_bytes(token.into()), Exchange { login: self, awaiting })
+    }
+}
+
+/// The next step of an authentication.
+pub enum Step<'a> {
+    /// Send the request, and pass its response to the exchange.
+    Send(SaslAuthenticateRequest, Exchange<'a>),
+    Done {
+        session_lifetime: Option<Duration>,
+    },
+}
+
+/// An authentication that waits for a response.
+pub struct Exchange<'a> {
+    login: &'a Login,
+    awaiting: Awaiting,
+}
+
+enum Awaiting {
+    Verdict,
+    Challenge(Client),
+    Signature(AwaitingSignature),
+}
+
+impl<'a> Exchange<'a> {
+    pub fn handle(self, response: &SaslAuthenticateResponse) -> Result<Step<'a>> {
+        let user = &self.login.user;
+        check_with_message(&format!("`{user}` cannot log in"), response.error_code, response.error_message.as_deref())?;
+        let failed = |error| Error::Scram { user: user.clone(), error };
+        match self.awaiting {
+            Awaiting::Verdict => {}
+            Awaiting::Challenge(client) => {
+                let (proof, client) = client.respond(&response.auth_bytes).map_err(failed)?;
+                return Ok(self.login.send(proof, Awaiting::Signature(client)));
+            }
+            Awaiting::Signature(client) => client.verify(&response.auth_bytes).map_err(failed)?,
+        }
+        let lifetime_ms = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0);
+        Ok(Step::Done { session_lifetime: lifetime_ms.map(Duration::from_millis) })
+    }
+}
+
+/// The value of `option="value"` after a login module's name, as Java's login configuration has it.
+fn jaas_option(jaas: &str, option: &str) -> Option<String> {
+    let mut rest = jaas;
+    loop {
+        let (before, after) = rest.split_once('=')?;
+        let name = before.rsplit(|letter: char| letter.is_whitespace() || letter == ';').next().unwrap_or_default();
+        let (value, behind) = jaas_value(after.trim_start());
+        if name == option {
+            return Some(value);
+        }
+        rest = behind;
+    }
+}
+
+/// A value, in quotes or until the next space, and the rest of the text.
+fn jaas_value(text: &str) -> (String, &str) {
+    let Some(quote) = text.chars().next().filter(|quote| matches!(quote, '"' | '\'')) else {
+        let end = text.find(|letter: char| letter.is_whitespace() || letter == ';').unwrap_or(text.len());
+        let (value, rest) = text.split_at(end);
+        return (value.to_owned(), rest);
+    };
+    let mut letters = text.chars().peekable();
+    letters.next();
+    let value = quoted(&mut letters, quote).unwrap_or_default();
+    let left: usize = letters.map(char::len_utf8).sum();
+    (value, text.get(text.len() - left..).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::jaas_option;
+
+    #[test]
+    fn options_of_a_login_module_are_found_by_their_names() {
+        let jaas = r#"org.Module required  username="a=b" password="x \"username=c\" y" tokenauth=true;"#;
+        let found = ["username", "password", "tokenauth", "required"].map(|option| jaas_option(jaas, option));
+        assert_eq!(found.map(Option::unwrap_or_default), ["a=b", "x \"username=c\" y", "true", ""]);
+    }
+}

@@ -1,0 +1,82 @@
+//! A client's properties file, with overrides from a command line.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use thalweg_protocol::java_text;
+
+use crate::{Error, Result};
+
+/// It holds passwords, so it has no `Debug`.
+#[derive(Default)]
+pub struct Properties {
+    /// The file's name, for error messages.
+    origin: String,
+    values: BTreeMap<String, String>,
+    overrides: BTreeMap<String, String>,
+}
+
+impl Properties {
+    pub fn load(path: &Path) -> Result<Self> {
+        let file = path.display().to_string();
+        match std::fs::read(path) {
+            Ok(bytes) => Self::parse(file, &java_text::decode(&bytes)),
+            Err(error) => Err(Error::UnreadableFile { file, error: error.into() }),
+        }
+    }
+
+    /// Parses Java's properties format. The last value of a repeated key wins.
+    pub fn parse(origin: String, text: &str) -> Result<Self> {
+        let properties = java_text::parse(text).map_err(|error| Error::InvalidProperty {
+            origin: format!("{origin}:{}", error.line),
+            problem: error.to_string(),
+            hint: None,
+        })?;
+        let values = properties.into_iter().map(|property| (property.key, property.value.trim().to_owned()));
+        Ok(Self { origin, values: values.collect(), overrides: BTreeMap::new() })
+    }
+
+    /// Overrides a property in all its spellings.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.overrides.insert(key.to_owned(), value.to_owned());
+    }
+
+    pub(super) fn is_overridden(&self, key: &str) -> bool {
+        self.overrides.contains_key(key)
+    }
+
+    /// The value of a property that has several spellings.
+    pub(super) fn get(&self, names: &[&str]) -> Option<&str> {
+        self.find(names).map(|(_, value)| value)
+    }
+
+    /// The name and PEM text of a property. A name that ends in `location` points to a file.
+    pub(super) fn pem<'a>(&self, names: &[&'a str]) -> Result<Option<(&'a str, Vec<u8>)>> {
+        let Some((name, value)) = self.find(names) else { return Ok(None) };
+        if !name.ends_with("location") {
+            return Ok(Some((name, value.as_bytes().to_vec())));
+        }
+        let read = std::fs::read(value).map_err(|error| self.invalid(&format!("{name}={value}: {error}")))?;
+        Ok(Some((name, read)))
+    }
+
+    /// Whether TLS verifies host names. Kafka's "" and librdkafka's "none" turn it off.
+    pub(super) fn checks_names(&self) -> bool {
+        const KEY: &str = "ssl.endpoint.identification.algorithm";
+        self.overrides.get(KEY).or(self.values.get(KEY)).is_none_or(|name| name.eq_ignore_ascii_case("https"))
+    }
+
+    pub(super) fn invalid(&self, problem: &str) -> Error {
+        Error::InvalidProperty { origin: self.origin.clone(), problem: problem.to_owned(), hint: None }
+    }
+
+    pub(super) fn invalid_with_hint(&self, problem: &str, hint: &'static str) -> Error {
+        Error::InvalidProperty { origin: self.origin.clone(), problem: problem.to_owned(), hint: Some(hint) }
+    }
+
+    fn find<'a>(&self, names: &[&'a str]) -> Option<(&'a str, &str)> {
+        [&self.overrides, &self.values].into_iter().find_map(|values| {
+            names.iter().find_map(|name| Some((*name, values.get(*name).filter(|value| !value.is_empty())?.as_str())))
+        })
+    }
+}
