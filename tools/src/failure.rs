@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use serde::Serialize;
+use thalweg_client::{Error, io_reason};
 use thalweg_protocol::error::ErrorCode;
 
 /// Exit code of a command that could not do what it was asked.
@@ -112,6 +113,48 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let plain = error.to_string();
+        match error {
+            Error::UnreadableFile { .. } => Self::usage(plain).hint("--command-config FILE"),
+            Error::InvalidProperty { hint, .. } => Self { hint: hint.map(str::to_owned), ..Self::usage(plain) },
+            Error::NoBootstrap => Self::usage(plain).hint("-b HOST:PORT"),
+            Error::Connect { peer, error } => unreachable(&peer, &error),
+            Error::Tls { .. } => Self::new(plain)
+                .hint("is that a listener with TLS, and does ssl.truststore.location vouch for its certificate?"),
+            Error::NoResponse { peer, request, error } => broken(&peer, &request, &error),
+            Error::Unsupported { peer, request, .. } => {
+                Self::new(format!("the broker at {peer} does not offer {request} in a version we speak"))
+                    .hint("`thalweg cluster info --apis` lists what it offers")
+            }
+            Error::Decode { .. } => Self::new(plain).hint("is `thalweg` of the same version as the broker?"),
+            Error::Refused { context, code, message } => Self::refused(context, code, message.as_deref()),
+            Error::UnknownBroker { known, .. } => {
+                let known: Vec<_> = known.iter().map(i32::to_string).collect();
+                Self::new(plain).hint(format!("the cluster has {}", known.join(", ")))
+            }
+            Error::NoController => Self::new(plain).hint("try again in a moment"),
+            _ => Self::new(plain),
+        }
+    }
+}
+
+fn unreachable(peer: &str, error: &io::Error) -> Failure {
+    Failure::new(format!("cannot reach a broker at {peer}: {}", io_reason(error)))
+        .hint("is thalwegd running there? Another address: -b HOST:PORT, or THALWEG_BOOTSTRAP in the environment")
+}
+
+fn broken(peer: &str, what: &str, error: &io::Error) -> Failure {
+    let failure = Failure::new(format!("{peer} did not answer {what}: {}", io_reason(error)));
+    match error.kind() {
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => failure.hint("wait longer with --timeout SECONDS"),
+        _ => failure.hint(
+            "is that the Kafka listener? For one with TLS or SASL, --command-config FILE says how; the broker's log may say more",
+        ),
     }
 }
 

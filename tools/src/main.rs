@@ -1,24 +1,18 @@
 //! `thalweg`: the command line for operators and developers.
 //!
-//! Records go through librdkafka (`client`), as any application's would. Everything else is one request and one answer
-//! on a connection of our own (`wire`), because a client library keeps the broker's error messages to itself and lacks
-//! several of the calls.
+//! All traffic goes through `thalweg-client`. This crate adds the flags, the output and the hints for errors.
 
 mod cli;
 mod client;
 mod cluster;
 mod commands;
-mod coordinator;
 mod encoding;
 mod failure;
 mod near;
 mod nodes;
-mod offsets;
 mod output;
 mod progress;
-mod security;
 mod time;
-mod wire;
 
 use std::process::ExitCode;
 

@@ -17,7 +17,7 @@ const FENCED_VERSION: i16 = 2;
 
 /// Every broker that is registered, by id; from brokers before Kafka 4.0 only those that are up. And the cluster's id.
 pub(crate) fn nodes(cluster: &mut Cluster) -> Result<(String, Vec<DescribeClusterBroker>), Failure> {
-    let connection = cluster.any();
+    let connection = cluster.any()?;
     let with_fenced = connection.version::<DescribeClusterRequest>()? >= FENCED_VERSION;
     let request =
         DescribeClusterRequest::default().with_endpoint_type(BROKERS).with_include_fenced_brokers(with_fenced);
@@ -36,7 +36,7 @@ pub(crate) fn quorum(cluster: &mut Cluster) -> Result<Option<PartitionData>, Fai
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
         .with_partitions(vec![AskedPartition::default().with_partition_index(0)]);
-    let answer = cluster.any().call(&DescribeQuorumRequest::default().with_topics(vec![topic]))?;
+    let answer = cluster.any()?.call(&DescribeQuorumRequest::default().with_topics(vec![topic]))?;
     let partition = answer.topics.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
     match partition.map(|partition| (ErrorCode::from_code(partition.error_code), partition)) {
         Some((Some(ErrorCode::None), partition)) => Ok(Some(partition)),

@@ -2,7 +2,13 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use jiff::SignedDuration;
+use jiff::civil::Date;
+
+const EPOCH: Date = Date::constant(1970, 1, 1);
 const MS_PER_DAY: i64 = 86_400_000;
+/// The period of the Gregorian calendar.
+const MS_PER_400_YEARS: i64 = 146_097 * MS_PER_DAY;
 
 /// Now, in milliseconds since 1970.
 pub(crate) fn now_ms() -> i64 {
@@ -15,15 +21,10 @@ pub(crate) fn now_ms() -> i64 {
 
 /// `2026-11-20T07:00:00.000Z`.
 pub(crate) fn format_ms(ms: i64) -> String {
-    let (year, month, day) = civil(ms.div_euclid(MS_PER_DAY));
-    let in_day = ms.rem_euclid(MS_PER_DAY);
-    let (seconds, millis) = (in_day / 1000, in_day % 1000);
-    format!(
-        "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}.{millis:03}Z",
-        seconds / 3600,
-        seconds / 60 % 60,
-        seconds % 60
-    )
+    // Records can carry any timestamp, such as microseconds by mistake, but `jiff` ends with the year 9999.
+    let (cycles, in_cycle) = (ms.div_euclid(MS_PER_400_YEARS), ms.rem_euclid(MS_PER_400_YEARS));
+    let time = EPOCH.at(0, 0, 0, 0).saturating_add(SignedDuration::from_millis(in_cycle));
+    format!("{:04}-{}", i64::from(time.year()) + 400 * cycles, time.strftime("%m-%dT%T%.3fZ"))
 }
 
 /// Reads `2026-11-20`, `2026-11-20T07:00[:00[.000]][Z|+02:00]`, `1700000000000` or `-90s|-10m|-2h|-7d` before `now_ms`.
@@ -106,30 +107,8 @@ fn clock_ms(clock: &str) -> Option<i64> {
 fn days(date: &str) -> Option<i64> {
     let mut parts = date.split('-');
     let (year, month, day) = (number(parts.next()?)?, number(parts.next()?)?, number(parts.next()?)?);
-    if parts.next().is_some() || !(1970..=9999).contains(&year) || !(1..=12).contains(&month) {
-        return None;
-    }
-    let days = days_from_civil(year, month, day);
-    (civil(days) == (year, month, day)).then_some(days)
-}
-
-/// Years are counted from March, so that the leap day is a year's last; eras are 400 years of 146 097 days.
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
-}
-
-fn civil(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let (month, day) =
-        (if shifted < 10 { shifted + 3 } else { shifted - 9 }, day_of_year - (153 * shifted + 2) / 5 + 1);
-    (era * 400 + year_of_era + i64::from(month <= 2), month, day)
+    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+    (parts.next().is_none() && date >= EPOCH).then(|| date.duration_since(EPOCH).as_hours() / 24)
 }
 
 #[cfg(test)]
@@ -142,6 +121,8 @@ mod tests {
             assert_eq!(parse(&format_ms(ms), 0), Some(ms), "{}", format_ms(ms));
         }
         assert_eq!(format_ms(1_700_000_000_123), "2023-11-14T22:13:20.123Z");
+        assert_eq!([0, -1].map(format_ms), ["1970-01-01T00:00:00.000Z", "1969-12-31T23:59:59.999Z"]);
+        assert_eq!(format_ms(i64::MAX), "292278994-08-17T07:12:55.807Z");
     }
 
     #[test]

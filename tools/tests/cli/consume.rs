@@ -1,6 +1,11 @@
 //! `thalweg consume`
 
-use crate::support::{Broker, broker, thalweg, thalweg_with_input, unique};
+use std::time::{Duration, Instant};
+
+use rdkafka::config::ClientConfig;
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+
+use crate::support::{Broker, broker, finish, start, thalweg, thalweg_with_input, unique};
 
 /// A topic with one partition that holds v0 to v9, with timestamps 1700000000000 to 1700000000009.
 fn topic_of_ten(broker: &Broker, name: &str) -> String {
@@ -77,4 +82,55 @@ fn json_has_every_field_in_one_line_each() {
         "{{\"topic\":\"{topic}\",\"partition\":0,\"offset\":0,\"timestamp\":1700000000000,\"key\":\"k0\",\"value\":\"v0\",\"headers\":[]}}\n"
     );
     assert_eq!(read, expected);
+}
+
+#[test]
+fn a_group_shares_its_partitions_with_librdkafka() {
+    let settings = [
+        "group.initial.rebalance.delay.ms=0",
+        "group.consumer.min.heartbeat.interval.ms=100",
+        "group.consumer.heartbeat.interval.ms=100",
+    ];
+    let broker = Broker::start_with("PLAINTEXT", &settings.map(str::to_owned));
+    for property in [
+        "partition.assignment.strategy=range",
+        "partition.assignment.strategy=cooperative-sticky",
+        "group.protocol=consumer",
+    ] {
+        share_two_partitions(&broker, property);
+    }
+}
+
+/// `thalweg` joins first, so it leads a classic group.
+fn share_two_partitions(broker: &Broker, property: &str) {
+    let (name, deadline) = (unique("shared"), Instant::now() + Duration::from_secs(50));
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let write = |value: &str| ["0", "1"].map(|partition| run(&["produce", &name, value, "-p", partition]).ok());
+    run(&["topic", "create", &name, "-p", "2"]).ok();
+    write("alone");
+    let quick = ["-X", "heartbeat.interval.ms=100", "-X", "auto.commit.interval.ms=100", "-X", property];
+    let consume = [&["consume", &name, "--group", &name, "-n", "3", "-f", "%s %p,"][..], &quick].concat();
+    let ours = start(&broker.bootstrap, &consume);
+    while run(&["group", "lag", &name, "--json"]).text().matches("\"committed\": 1").count() < 2
+        && Instant::now() < deadline
+    {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    let (key, value) = property.split_once('=').unwrap();
+    let theirs: BaseConsumer = ClientConfig::new()
+        .set("bootstrap.servers", &broker.bootstrap)
+        .set("group.id", &name)
+        .set(key, value)
+        .create()
+        .unwrap();
+    theirs.subscribe(&[&name]).unwrap();
+    while theirs.assignment().unwrap().count() == 0 && Instant::now() < deadline {
+        theirs.poll(Duration::from_millis(20));
+    }
+    let assigned: Vec<i32> =
+        theirs.assignment().unwrap().elements().iter().map(|element| element.partition()).collect();
+    write("shared");
+    let read = finish(ours, &consume).ok();
+    assert_eq!(assigned.len(), 1, "{property}");
+    assert!(read.ends_with(&format!("shared {},", 1 - assigned[0])), "{property}: {read}");
 }

@@ -1,8 +1,15 @@
 //! `thalweg produce`
 
+use std::io::Write as _;
+use std::thread;
+use std::time::Duration;
+
+use rdkafka::config::ClientConfig;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use serde_json::{Value, json};
 
-use crate::support::{broker, thalweg, thalweg_with_input, unique};
+use crate::members::await_health;
+use crate::support::{Nodes, broker, finish, start, thalweg, thalweg_with_input, unique};
 
 #[test]
 fn every_compression_and_acks_comes_back_the_same() {
@@ -95,4 +102,60 @@ fn records_that_are_refused_fail_the_command() {
     let json = thalweg_with_input(&broker.bootstrap, &["produce", &topic, "--json-lines", "--json"], b"{\"valu\":1}\n");
     let error: Value = serde_json::from_str(json.failed()).unwrap();
     assert!(error["error"]["message"].as_str().unwrap().contains("line 1: this is no record as JSON"), "{json}");
+}
+
+#[test]
+fn a_killed_leader_causes_neither_loss_nor_duplicates() {
+    let mut nodes = Nodes::start::<3>();
+    let bootstrap = nodes.bootstrap.clone();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    run(&["topic", "create", "t", "--replication-factor", "3"]).ok();
+    await_health(&bootstrap, |report| report["healthy"] == json!(true));
+    let (produce, consume) = (["produce", "t", "--timeout", "50"], ["consume", "t", "-n", "300"]);
+    let (mut producer, consumer) = (start(&bootstrap, &produce), start(&bootstrap, &consume));
+    let mut input = producer.child.stdin.take().unwrap();
+    let parts = [0..100, 100..200, 200..300].map(|part| part.map(|number| format!("{number}\n")).collect::<String>());
+    input.write_all(parts[0].as_bytes()).unwrap();
+    run(&["consume", "t", "-n", "100"]).ok();
+
+    // The paused followers receive the second part but cannot confirm it. It outlives the leader unacknowledged, so the
+    // producer sends it again.
+    let described = run(&["topic", "describe", "t", "--json"]).json();
+    let leader = usize::try_from(described["topics"][0]["partitions"][0]["leader"].as_u64().unwrap()).unwrap();
+    let followers = || (1..=3).filter(|node| *node != leader);
+    followers().for_each(|node| nodes.signal(node, "-STOP"));
+    input.write_all(parts[1].as_bytes()).unwrap();
+    thread::sleep(Duration::from_millis(200));
+    nodes.kill(leader);
+    followers().for_each(|node| nodes.signal(node, "-CONT"));
+    input.write_all(parts[2].as_bytes()).unwrap();
+    drop(input);
+
+    let (produced, consumed) = (finish(producer, &produce), finish(consumer, &consume));
+    assert_eq!(produced.ok(), "wrote 300 records to t\n  partition 0: offsets 0 to 299\n");
+    assert_eq!(consumed.ok(), parts.concat());
+}
+
+#[test]
+fn keys_go_to_the_same_partitions_as_with_librdkafka() {
+    let broker = broker();
+    let topic = unique("keys");
+    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "7"]).ok();
+    let keys: Vec<String> = (0..20).map(|length| "é".repeat(length / 2) + &"k".repeat(length % 2)).collect();
+    for (name, flags) in [
+        ("murmur2_random", &[][..]),
+        ("consistent", &["-X", "partitioner=consistent"]),
+        ("fnv1a", &["-X", "partitioner=fnv1a"]),
+    ] {
+        let theirs: BaseProducer =
+            ClientConfig::new().set("bootstrap.servers", &broker.bootstrap).set("partitioner", name).create().unwrap();
+        keys.iter().for_each(|key| theirs.send(BaseRecord::to(&topic).key(key).payload(name)).unwrap());
+        theirs.flush(Duration::from_secs(30)).unwrap();
+        let lines: String = keys.iter().map(|key| format!("{key}:{name}\n")).collect();
+        thalweg_with_input(&broker.bootstrap, &[&["produce", &topic, "-K", ":"], flags].concat(), lines.as_bytes())
+            .ok();
+    }
+    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "-f", "%s %k %p\\n"]).ok();
+    let distinct: std::collections::BTreeSet<&str> = read.lines().collect();
+    assert_eq!((read.lines().count(), distinct.len()), (120, 60), "{distinct:?}");
 }

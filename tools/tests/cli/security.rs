@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::certificates::{Authority, write};
-use crate::support::{Broker, Outcome, thalweg};
+use crate::support::{Broker, Outcome, Secured, thalweg, thalweg_with_input};
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
@@ -45,11 +45,29 @@ fn a_properties_file_says_who_asks() {
     let refused = thalweg(&broker.bootstrap, &["topic", "list"]);
     assert!(refused.failed().contains("--command-config FILE"), "{refused}");
 
-    let written = run(&admin, &["produce", "orders", "boat"]);
-    if cfg!(feature = "tls") {
-        written.ok();
-        assert_eq!(run(&admin, &["consume", "orders", "-e"]).ok(), "boat\n");
-    } else {
-        assert!(written.failed().contains("--features tls"), "{written}");
-    }
+    run(&admin, &["produce", "orders", "boat"]).ok();
+    assert_eq!(run(&admin, &["consume", "orders", "-e"]).ok(), "boat\n");
+}
+
+#[test]
+fn records_travel_over_tls_with_scram() {
+    let secured = Secured::new();
+    let broker = Broker::start_with("SASL_SSL", &secured.settings);
+    let login = secured.scram_login(&broker.bootstrap);
+    let run = |arguments: &[&str], input: &str| {
+        thalweg_with_input(&broker.bootstrap, &[&["--command-config", &login], arguments].concat(), input.as_bytes())
+    };
+    run(&["topic", "create", "orders"], "").ok();
+    // Several batches, each larger than the buffers of TLS.
+    let lines: String = (0..3000).map(|number| format!("{number:01000}\n")).collect();
+    run(&["produce", "orders"], &lines).ok();
+    assert!(run(&["consume", "orders", "-e"], "").ok() == lines);
+    assert!(run(&["consume", "orders", "-e", "--group", "g"], "").ok() == lines);
+    assert_eq!(run(&["consume", "orders", "-e", "--group", "g"], "").ok(), "");
+
+    let wrong_password = run(&["produce", "orders", "x", "-X", "sasl.password=wrong"], "");
+    assert!(wrong_password.failed().contains("`alice` cannot log in"), "{wrong_password}");
+    let other_authority = format!("ssl.ca.pem={}", Authority::new("other").pem());
+    let untrusted = run(&["consume", "orders", "-e", "-X", &other_authority], "");
+    assert!(untrusted.failed().contains("no TLS with"), "{untrusted}");
 }

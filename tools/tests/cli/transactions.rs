@@ -102,3 +102,20 @@ fn what_is_not_there_is_said() {
     run(&["txn", "abort", &id, "--topic", "t"]).refused();
     run(&["txn", "list", "--running-longer-than", "soon"]).refused();
 }
+
+#[test]
+fn consume_hides_aborted_and_open_transactions() {
+    let broker = broker();
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    let topic = unique("isolation");
+    run(&["topic", "create", &topic, "-p", "1"]);
+    let producer = producer(&broker, &topic);
+    begin(&producer, &topic);
+    producer.abort_transaction(PATIENCE).unwrap();
+    begin(&producer, &topic);
+    producer.commit_transaction(PATIENCE).unwrap();
+    begin(&producer, &topic);
+    assert_eq!(run(&["consume", &topic, "-e", "-f", "%o "]), "2 ");
+    assert_eq!(run(&["consume", &topic, "-e", "-f", "%o ", "--uncommitted"]), "0 2 4 ");
+    producer.abort_transaction(PATIENCE).unwrap();
+}

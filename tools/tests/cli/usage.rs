@@ -25,6 +25,8 @@ fn a_wrong_command_line_exits_with_2_and_says_what_is_near() {
         (&["consume", "t", "--format", "%q"], "%q means nothing"),
         (&["consume", "t", "--group", "g", "-p", "1"], "--partition"),
         (&["produce", "t", "v", "--acks", "2"], "possible values"),
+        (&["produce", "t", "v", "-X", "lingr.ms=1"], "did you mean `linger.ms`"),
+        (&["consume", "t", "-X", "fetch.min.bytes=0"], "expected 1..100000000"),
         (&["config", "get", "broker", "one"], "is no broker id"),
         (&["config", "get", "tpic", "t"], "topic"),
         (&["completion", "tcsh"], "possible values"),

@@ -67,9 +67,13 @@ impl Nodes {
 
     /// SIGTERM, and waits for the end.
     pub(crate) fn stop(&mut self, node: usize) {
-        let child = &mut self.children[node - 1];
-        let asked = Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap();
-        assert!(asked.success() && child.wait().unwrap().success());
+        self.signal(node, "-TERM");
+        assert!(self.children[node - 1].wait().unwrap().success());
+    }
+
+    pub(crate) fn signal(&self, node: usize, signal: &str) {
+        let pid = self.children[node - 1].id().to_string();
+        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
     /// SIGKILL.

@@ -61,11 +61,19 @@ pub(crate) fn thalweg(bootstrap: &str, arguments: &[&str]) -> Outcome {
 }
 
 pub(crate) fn thalweg_with_input(bootstrap: &str, arguments: &[&str], input: &[u8]) -> Outcome {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg"));
-    command.args(arguments).env("THALWEG_BOOTSTRAP", bootstrap).stdin(Stdio::piped());
-    let mut running = Running::start(&mut command);
+    let mut running = start(bootstrap, arguments);
     // A command that reads no input may be gone before it is written.
     let _ = running.child.stdin.take().unwrap().write_all(input);
+    finish(running, arguments)
+}
+
+/// Starts a command whose stdin is a pipe.
+pub(crate) fn start(bootstrap: &str, arguments: &[&str]) -> Running {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg"));
+    Running::start(command.args(arguments).env("THALWEG_BOOTSTRAP", bootstrap).stdin(Stdio::piped()))
+}
+
+pub(crate) fn finish(running: Running, arguments: &[&str]) -> Outcome {
     let ended = running.wait(TIME_MAX);
     let code = ended.status.and_then(|status| status.code());
     let outcome = Outcome { code, stdout: ended.stdout, stderr: ended.stderr };

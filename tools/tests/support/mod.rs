@@ -6,8 +6,10 @@ mod command;
 mod failing_drive;
 mod program;
 mod running;
+mod secured;
 
 pub(crate) use broker::{Broker, broker, unique};
 pub(crate) use cluster::Nodes;
-pub(crate) use command::{Outcome, thalweg, thalweg_with_input};
+pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
 pub(crate) use failing_drive::FailingDrive;
+pub(crate) use secured::Secured;

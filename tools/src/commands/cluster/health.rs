@@ -121,7 +121,7 @@ fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
 
 /// Replicas that partitions are being given, as topic, partition and node: that these are not in sync yet is no fault.
 fn coming(cluster: &mut Cluster) -> Result<BTreeSet<(String, i32, i32)>, Failure> {
-    let answer = cluster.any().call(&ListPartitionReassignmentsRequest::default().with_topics(None))?;
+    let answer = cluster.any()?.call(&ListPartitionReassignmentsRequest::default().with_topics(None))?;
     if answer.error_code != 0 {
         let what = "cannot see which replicas are on the move";
         return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));

@@ -2,10 +2,11 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::{join, known};
 use thalweg_protocol::messages::ApiKey;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, join, known};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
 
@@ -82,7 +83,7 @@ fn gather(cluster: &mut Cluster, apis: bool) -> Result<Info, Failure> {
             .filter(|partition| partition.isr_nodes.len() < partition.replica_nodes.len())
             .count(),
         partitions: partitions.len(),
-        apis: apis.then(|| cluster.any().apis().into_iter().map(api).collect()),
+        apis: if apis { Some(cluster.any()?.versions()?.apis().map(api).collect()) } else { None },
     })
 }
 

@@ -1,10 +1,11 @@
 //! `thalweg cluster members`
 
 use serde::Serialize;
+use thalweg_client::metadata::join;
 use thalweg_protocol::admin::NodeState;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, join};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::nodes;
 use crate::output::{Table, or_dash};

@@ -9,13 +9,14 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 use serde::Serialize;
+use thalweg_client::text;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, text};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
@@ -179,7 +180,7 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
     let request = DescribeConfigsRequest::default().with_resources(vec![wanted]).with_include_documentation(true);
     let answer = match resource.node() {
         Some(node) => cluster.node(node)?.call(&request)?,
-        None => cluster.any().call(&request)?,
+        None => cluster.any()?.call(&request)?,
     };
     let result =
         answer.results.first().ok_or_else(|| Failure::new(format!("the broker says nothing about {resource}")))?;

@@ -1,8 +1,8 @@
 //! Templates for records, with kcat's letters.
 
-use rdkafka::message::{BorrowedMessage, Headers, Message};
-
 use crate::encoding::Encoding;
+
+use super::show::Message;
 
 /// What kcat prints where there is no key or value.
 const NULL: &[u8] = b"NULL";
@@ -76,18 +76,18 @@ fn escape(letters: &mut std::str::Chars<'_>) -> Result<Vec<u8>, String> {
 }
 
 impl Format {
-    pub(super) fn render(&self, message: &BorrowedMessage<'_>, encoding: Encoding, out: &mut Vec<u8>) {
+    pub(super) fn render(&self, message: &Message<'_>, encoding: Encoding, out: &mut Vec<u8>) {
         for piece in &self.pieces {
             match piece {
                 Piece::Literal(bytes) => out.extend_from_slice(bytes),
-                Piece::Value => bytes(message.payload(), encoding, out),
-                Piece::Key => bytes(message.key(), encoding, out),
-                Piece::ValueSize => number(size(message.payload()), out),
-                Piece::KeySize => number(size(message.key()), out),
-                Piece::Topic => out.extend_from_slice(message.topic().as_bytes()),
-                Piece::Partition => number(message.partition().into(), out),
-                Piece::Offset => number(message.offset(), out),
-                Piece::Timestamp => number(message.timestamp().to_millis().unwrap_or(-1), out),
+                Piece::Value => bytes(message.record.value.as_deref(), encoding, out),
+                Piece::Key => bytes(message.record.key.as_deref(), encoding, out),
+                Piece::ValueSize => number(size(message.record.value.as_deref()), out),
+                Piece::KeySize => number(size(message.record.key.as_deref()), out),
+                Piece::Topic => out.extend_from_slice(message.topic.as_bytes()),
+                Piece::Partition => number(message.partition.into(), out),
+                Piece::Offset => number(message.record.offset.0, out),
+                Piece::Timestamp => number(message.record.timestamp.0, out),
                 Piece::Headers => headers(message, encoding, out),
             }
         }
@@ -110,15 +110,14 @@ pub(super) fn bytes(bytes: Option<&[u8]>, encoding: Encoding, out: &mut Vec<u8>)
     }
 }
 
-fn headers(message: &BorrowedMessage<'_>, encoding: Encoding, out: &mut Vec<u8>) {
-    let Some(headers) = message.headers() else { return };
-    for (number, header) in headers.iter().enumerate() {
+fn headers(message: &Message<'_>, encoding: Encoding, out: &mut Vec<u8>) {
+    for (number, (key, value)) in message.record.headers.iter().enumerate() {
         if number > 0 {
             out.push(b',');
         }
-        out.extend_from_slice(header.key.as_bytes());
+        out.extend_from_slice(key);
         out.push(b'=');
-        bytes(header.value, encoding, out);
+        bytes(value.as_deref(), encoding, out);
     }
 }
 

@@ -6,6 +6,7 @@ mod show;
 mod start;
 
 use clap::Args;
+use thalweg_client::consumer::Start;
 
 use crate::cli::Global;
 use crate::client::property;
@@ -13,19 +14,18 @@ use crate::encoding::Encoding;
 use crate::failure::Failure;
 
 use format::Format;
-use start::Start;
 
-/// Without --group every partition is read, from --from on, and nothing is remembered. With --group the group's
-/// committed offsets say where to go on, and are committed again at the end.
+/// Without --group, every partition is read from --from on, and no offset is committed. With --group, reading continues
+/// at the group's committed offsets, and the printed records are committed.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     topic: String,
-    /// Where to begin: start, end, an offset, -N (the last N of each partition), or @TIME
+    /// The first record: start, end, an offset, -N (the last N of each partition), or @TIME
     ///
     /// TIME is 2026-11-20, 2026-11-20T07:00:00Z, milliseconds since 1970, or how long ago: -90s, -10m, -2h, -7d
     #[arg(long, value_name = "WHERE", default_value = "start", allow_hyphen_values = true, value_parser = start::parse)]
     from: Start,
-    /// Stop after so many records
+    /// Stop after N records
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
     /// Stop at the end of every partition instead of waiting for more
@@ -40,16 +40,16 @@ pub(crate) struct Arguments {
     /// Show the key before the value, with a tab between
     #[arg(short, long, conflicts_with = "format")]
     key: bool,
-    /// Show records so: %s value, %k key, %t topic, %p partition, %o offset, %T timestamp, %h headers, %S %K sizes, \n
+    /// The output template: %s value, %k key, %t topic, %p partition, %o offset, %T timestamp, %h headers, %S %K sizes, \n
     #[arg(short, long, value_name = "TEMPLATE", value_parser = format::parse)]
     format: Option<Format>,
     /// Show keys and values in this encoding
     #[arg(long, value_enum, default_value_t)]
     bytes: Encoding,
-    /// Also records of transactions that are open or were aborted
+    /// Include the records of open and aborted transactions
     #[arg(long)]
     uncommitted: bool,
-    /// A property for librdkafka; may be repeated
+    /// A client property, with librdkafka's name; may be repeated
     #[arg(short = 'X', long, value_name = "KEY=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
 }

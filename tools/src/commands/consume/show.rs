@@ -1,13 +1,22 @@
 //! Records on stdout.
 
-use rdkafka::message::{BorrowedMessage, Headers, Message};
+use std::borrow::Cow;
+
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
+use thalweg_protocol::{TimestampMs, records};
 
 use crate::encoding::{Encoding, base64, hex};
 
 use super::Arguments;
 use super::format::{self, Format};
+
+/// A record with its origin.
+pub(super) struct Message<'a> {
+    pub(super) topic: &'a str,
+    pub(super) partition: i32,
+    pub(super) record: &'a records::Record,
+}
 
 pub(super) struct Show {
     style: Style,
@@ -33,34 +42,34 @@ impl Show {
     }
 
     /// Appends one record to what is to be written.
-    pub(super) fn render(&self, message: &BorrowedMessage<'_>, out: &mut Vec<u8>) {
+    pub(super) fn render(&self, message: &Message<'_>, out: &mut Vec<u8>) {
         match &self.style {
             Style::Template(format) => return format.render(message, self.encoding, out),
             Style::Json => self.json(message, out),
-            Style::Value => format::bytes(message.payload(), self.encoding, out),
+            Style::Value => format::bytes(message.record.value.as_deref(), self.encoding, out),
             Style::KeyAndValue => {
-                format::bytes(message.key(), self.encoding, out);
+                format::bytes(message.record.key.as_deref(), self.encoding, out);
                 out.push(b'\t');
-                format::bytes(message.payload(), self.encoding, out);
+                format::bytes(message.record.value.as_deref(), self.encoding, out);
             }
         }
         out.push(b'\n');
     }
 
     /// One record on one line, in the shape that `produce --json-lines` reads.
-    fn json(&self, message: &BorrowedMessage<'_>, out: &mut Vec<u8>) {
-        let headers = message.headers().into_iter().flat_map(Headers::iter);
+    fn json(&self, message: &Message<'_>, out: &mut Vec<u8>) {
+        let headers = message.record.headers.iter();
         let record = Record {
-            topic: message.topic(),
-            partition: message.partition(),
-            offset: message.offset(),
-            timestamp: message.timestamp().to_millis(),
-            key: Field { name: "key", bytes: message.key(), encoding: self.encoding },
-            value: Field { name: "value", bytes: message.payload(), encoding: self.encoding },
+            topic: message.topic,
+            partition: message.partition,
+            offset: message.record.offset.0,
+            timestamp: Some(message.record.timestamp.0).filter(|ms| *ms != TimestampMs::NONE.0),
+            key: Field { name: "key", bytes: message.record.key.as_deref(), encoding: self.encoding },
+            value: Field { name: "value", bytes: message.record.value.as_deref(), encoding: self.encoding },
             headers: headers
-                .map(|header| RecordHeader {
-                    key: header.key,
-                    value: Field { name: "value", bytes: header.value, encoding: self.encoding },
+                .map(|(key, value)| RecordHeader {
+                    key: String::from_utf8_lossy(key),
+                    value: Field { name: "value", bytes: value.as_deref(), encoding: self.encoding },
                 })
                 .collect(),
         };
@@ -86,7 +95,7 @@ struct Record<'a> {
 
 #[derive(Serialize)]
 struct RecordHeader<'a> {
-    key: &'a str,
+    key: Cow<'a, str>,
     #[serde(flatten)]
     value: Field<'a>,
 }

@@ -1,17 +1,8 @@
 //! Where reading begins.
 
-use crate::time;
+use thalweg_client::consumer::Start;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Start {
-    Beginning,
-    End,
-    Offset(i64),
-    /// So many before the end of each partition.
-    Tail(i64),
-    /// The first record at or after this time, in milliseconds since 1970.
-    Time(i64),
-}
+use crate::time;
 
 pub(super) fn parse(text: &str) -> Result<Start, String> {
     parse_at(text, time::now_ms())

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_client::coordinator::Key;
+use thalweg_client::metadata::known;
+use thalweg_client::text;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use thalweg_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse};
 
 use super::share_offsets;
-use crate::cli::Global;
-use crate::cluster::{Cluster, known, text};
-use crate::coordinator;
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// From this version on, one request asks for several groups (KIP-709).
@@ -29,21 +30,21 @@ pub(crate) struct Committed {
 pub(crate) type Offsets = BTreeMap<(String, i32), Committed>;
 
 /// Where a group is, of whatever type.
-pub(crate) fn of(cluster: &mut Cluster, global: &Global, group: &str, is_share: bool) -> Result<Offsets, Failure> {
-    if is_share { share_offsets::fetch(cluster, global, group) } else { fetch(cluster, global, group) }
+pub(crate) fn of(cluster: &mut Cluster, group: &str, is_share: bool) -> Result<Offsets, Failure> {
+    if is_share { share_offsets::fetch(cluster, group) } else { fetch(cluster, group) }
 }
 
 /// Everything that a group has committed. A group that does not exist has committed nothing.
-fn fetch(cluster: &mut Cluster, global: &Global, group: &str) -> Result<Offsets, Failure> {
+fn fetch(cluster: &mut Cluster, group: &str) -> Result<Offsets, Failure> {
     let id = GroupId(text(group));
-    let several = cluster.any().version::<OffsetFetchRequest>()? >= VERSION_WITH_GROUPS;
+    let several = cluster.any()?.version::<OffsetFetchRequest>()? >= VERSION_WITH_GROUPS;
     let request = if several {
         let wanted = OffsetFetchRequestGroup::default().with_group_id(id).with_member_epoch(-1).with_topics(None);
         OffsetFetchRequest::default().with_groups(vec![wanted])
     } else {
         OffsetFetchRequest::default().with_group_id(id).with_topics(None)
     };
-    let answer = coordinator::call(cluster, global, group, &request, code_of)?;
+    let answer = cluster.call_coordinator(Key::Group(group), &request, code_of)?;
     match ErrorCode::from_code(code_of(&answer)) {
         Some(ErrorCode::None) => Ok(read(answer)),
         Some(ErrorCode::GroupIdNotFound) => Ok(Offsets::new()),

@@ -2,13 +2,14 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::coordinator::Key;
+use thalweg_client::text;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, text};
-use crate::coordinator;
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -31,12 +32,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut done = Deleted { deleted: Vec::new(), missing: Vec::new() };
     let mut failed = None;
     for name in &arguments.groups {
-        let code = delete(&mut cluster, global, name)?;
+        let code = delete(&mut cluster, name)?;
         match ErrorCode::from_code(code) {
             Some(ErrorCode::None) => done.deleted.push(name.clone()),
             Some(ErrorCode::GroupIdNotFound) if arguments.if_exists => done.missing.push(name.clone()),
             Some(ErrorCode::GroupIdNotFound) => {
-                let all = find::all(&mut cluster, global)?;
+                let all = find::all(&mut cluster)?;
                 failed = failed.or_else(|| Some(find::unknown(&all, name)));
             }
             _ => {
@@ -51,12 +52,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     failed.map_or(Ok(()), Err)
 }
 
-fn delete(cluster: &mut Cluster, global: &Global, name: &str) -> Result<i16, Failure> {
+fn delete(cluster: &mut Cluster, name: &str) -> Result<i16, Failure> {
     let code_of = |answer: &DeleteGroupsResponse| {
         answer.results.first().map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code)
     };
     let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(name))]);
-    Ok(code_of(&coordinator::call(cluster, global, name, &request, code_of)?))
+    Ok(code_of(&cluster.call_coordinator(Key::Group(name), &request, code_of)?))
 }
 
 fn text_of(done: &Deleted) -> String {

@@ -23,10 +23,10 @@ struct Groups {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let all = find::all(&mut cluster, global)?;
+    let all = find::all(&mut cluster)?;
     let mut groups = Vec::new();
     for name in &arguments.groups {
-        groups.push(members::describe(&mut cluster, global, find::one(&all, name)?)?);
+        groups.push(members::describe(&mut cluster, find::one(&all, name)?)?);
     }
     global.output().emit(&Groups { groups }, |groups| groups.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }

@@ -1,11 +1,10 @@
 //! The groups of a cluster: every broker lists those that it coordinates.
 
+use thalweg_client::coordinator::retry_while_moving;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ListGroupsRequest;
 
-use crate::cli::Global;
 use crate::cluster::Cluster;
-use crate::coordinator::patiently;
 use crate::failure::Failure;
 use crate::near::{either, near};
 
@@ -33,11 +32,11 @@ impl Listed {
 }
 
 /// Every group, by name.
-pub(crate) fn all(cluster: &mut Cluster, global: &Global) -> Result<Vec<Listed>, Failure> {
+pub(crate) fn all(cluster: &mut Cluster) -> Result<Vec<Listed>, Failure> {
     let brokers: Vec<i32> = cluster.metadata(Some(&[]))?.brokers.iter().map(|broker| broker.node_id.0).collect();
     let mut groups = Vec::new();
     for broker in brokers {
-        let (code, answer) = patiently(global, || {
+        let (code, answer) = retry_while_moving(cluster.timeout(), || {
             let answer = cluster.node(broker)?.call(&ListGroupsRequest::default())?;
             Ok((answer.error_code, answer))
         })?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::offsets::Moment;
 use thalweg_protocol::error::ErrorCode;
 
 use super::committed::{self, Offsets};
@@ -12,7 +13,6 @@ use super::members::{self, Described};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::offsets::{self, LATEST};
 use crate::output::{Table, or_dash};
 
 #[derive(Debug, Args)]
@@ -58,7 +58,7 @@ type Ends = BTreeMap<String, HashMap<i32, i64>>;
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let all = find::all(&mut cluster, global)?;
+    let all = find::all(&mut cluster)?;
     let mut wanted: Vec<&Listed> = Vec::new();
     for name in &arguments.groups {
         wanted.push(find::one(&all, name)?);
@@ -69,24 +69,18 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut ends = Ends::new();
     let mut groups = Vec::new();
     for listed in wanted {
-        groups.push(lag(&mut cluster, global, listed, &arguments.topics, &mut ends)?);
+        groups.push(lag(&mut cluster, listed, &arguments.topics, &mut ends)?);
     }
     global.output().emit(&Lags { groups }, |lags| lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }
 
-fn lag(
-    cluster: &mut Cluster,
-    global: &Global,
-    listed: &Listed,
-    topics: &[String],
-    ends: &mut Ends,
-) -> Result<GroupLag, Failure> {
-    let described = members::describe(cluster, global, listed)?;
-    let committed = committed::of(cluster, global, &listed.group, listed.is_share())?;
+fn lag(cluster: &mut Cluster, listed: &Listed, topics: &[String], ends: &mut Ends) -> Result<GroupLag, Failure> {
+    let described = members::describe(cluster, listed)?;
+    let committed = committed::of(cluster, &listed.group, listed.is_share())?;
     let mut partitions = Vec::new();
     for (topic, partition) in shown(&described, &committed) {
         if topics.is_empty() || topics.contains(&topic) {
-            let end = end_offset(cluster, global, ends, &topic, partition)?;
+            let end = end_offset(cluster, ends, &topic, partition)?;
             partitions.push(row(&described, &committed, topic, partition, end));
         }
     }
@@ -101,16 +95,10 @@ fn shown(described: &Described, committed: &Offsets) -> BTreeSet<(String, i32)> 
     committed.keys().cloned().chain(assigned).collect()
 }
 
-fn end_offset(
-    cluster: &mut Cluster,
-    global: &Global,
-    ends: &mut Ends,
-    topic: &str,
-    partition: i32,
-) -> Result<Option<i64>, Failure> {
+fn end_offset(cluster: &mut Cluster, ends: &mut Ends, topic: &str, partition: i32) -> Result<Option<i64>, Failure> {
     if !ends.contains_key(topic) {
         let found = match cluster.topic(topic) {
-            Ok(topic) => offsets::at(cluster, global, &topic, LATEST)?,
+            Ok(topic) => cluster.offsets(&topic, Moment::Latest { read_committed: false })?,
             Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => HashMap::new(),
             Err(failure) => return Err(failure),
         };

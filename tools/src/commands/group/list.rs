@@ -37,7 +37,7 @@ struct Row {
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
-    let groups = find::all(&mut Cluster::connect(global)?, global)?;
+    let groups = find::all(&mut Cluster::connect(global)?)?;
     let wanted = arguments.filter.as_deref().unwrap_or_default();
     let groups = groups
         .into_iter()

@@ -2,6 +2,8 @@
 
 use bytes::{Buf, Bytes};
 use serde::Serialize;
+use thalweg_client::coordinator::Key;
+use thalweg_client::text;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
@@ -9,11 +11,8 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::{Decodable, Message, StrBytes};
 
 use super::find::Listed;
-use crate::cli::Global;
-use crate::cluster::{Cluster, text};
-use crate::coordinator::{self, said};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::wire::Call;
 
 /// A group as its coordinator describes it.
 #[derive(Debug, Serialize)]
@@ -54,11 +53,11 @@ impl Member {
     }
 }
 
-pub(crate) fn describe(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<Described, Failure> {
+pub(crate) fn describe(cluster: &mut Cluster, listed: &Listed) -> Result<Described, Failure> {
     match listed.kind.as_str() {
-        "Classic" => classic(cluster, global, listed),
-        "Consumer" => consumer(cluster, global, listed),
-        "Share" => share(cluster, global, listed),
+        "Classic" => classic(cluster, listed),
+        "Consumer" => consumer(cluster, listed),
+        "Share" => share(cluster, listed),
         // What members of other types have are no partitions; what the group committed can be had all the same.
         _ => Ok(base(listed, &text(listed.state.as_deref().unwrap_or_default()))),
     }
@@ -78,9 +77,9 @@ fn base(listed: &Listed, state: &StrBytes) -> Described {
     }
 }
 
-fn classic(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<Described, Failure> {
+fn classic(cluster: &mut Cluster, listed: &Listed) -> Result<Described, Failure> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(&listed.group))]);
-    let group = ask(cluster, global, listed, &request, |answer| {
+    let group = ask(cluster, listed, &request, |answer| {
         answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
     })?;
     let consumers = group.protocol_type.as_str() == "consumer";
@@ -99,9 +98,9 @@ fn classic(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<De
     })
 }
 
-fn consumer(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<Described, Failure> {
+fn consumer(cluster: &mut Cluster, listed: &Listed) -> Result<Described, Failure> {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
-    let group = ask(cluster, global, listed, &request, |answer| {
+    let group = ask(cluster, listed, &request, |answer| {
         answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
     })?;
     let members = group.members.iter().map(|member| Member {
@@ -118,9 +117,9 @@ fn consumer(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<D
     Ok(with_epochs(listed, &group.group_state, &group.assignor_name, epochs, members.collect()))
 }
 
-fn share(cluster: &mut Cluster, global: &Global, listed: &Listed) -> Result<Described, Failure> {
+fn share(cluster: &mut Cluster, listed: &Listed) -> Result<Described, Failure> {
     let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
-    let group = ask(cluster, global, listed, &request, |answer| {
+    let group = ask(cluster, listed, &request, |answer| {
         answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
     })?;
     let members = group.members.iter().map(|member| Member {
@@ -155,15 +154,14 @@ fn with_epochs(
 }
 
 /// Asks a group's coordinator to describe it; `group_of` gives the group in the answer, and its error.
-fn ask<C: Call, G: Clone>(
+fn ask<C: thalweg_protocol::Request, G: Clone>(
     cluster: &mut Cluster,
-    global: &Global,
     listed: &Listed,
     request: &C,
     group_of: impl Fn(&C::Response) -> Option<(&G, i16, Option<&StrBytes>)>,
 ) -> Result<G, Failure> {
     let code_of = |answer: &C::Response| group_of(answer).map_or(0, |(_, code, _)| code);
-    let answer = coordinator::call(cluster, global, &listed.group, request, code_of)?;
+    let answer = cluster.call_coordinator(Key::Group(&listed.group), request, code_of)?;
     let (group, code, message) = group_of(&answer).ok_or_else(|| silent(&listed.group))?;
     check(&listed.group, code, message)?;
     Ok(group.clone())
@@ -173,7 +171,7 @@ fn check(group: &str, code: i16, message: Option<&StrBytes>) -> Result<(), Failu
     if code == ErrorCode::None.code() {
         return Ok(());
     }
-    Err(Failure::refused(format!("cannot describe group `{group}`"), code, said(message)))
+    Err(Failure::refused(format!("cannot describe group `{group}`"), code, message.map(StrBytes::as_str)))
 }
 
 fn silent(group: &str) -> Failure {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use thalweg_client::offsets::Moment;
 use thalweg_protocol::error::ErrorCode;
 
 use super::committed::{self, Offsets};
@@ -16,7 +17,6 @@ use super::reset_scope::{self, Scope};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::offsets::{self, EARLIEST, LATEST};
 use crate::output::{Table, or_dash};
 use crate::time;
 
@@ -83,7 +83,6 @@ pub(super) struct Change {
 /// One group's reset: what is known of the group, and what of the partitions.
 struct Plan<'a> {
     cluster: &'a mut Cluster,
-    global: &'a Global,
     arguments: &'a Arguments,
     file: &'a [Row],
     group: &'a str,
@@ -96,17 +95,17 @@ type ByPartition = HashMap<i32, i64>;
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let file = arguments.from_file.as_ref().map_or_else(|| Ok(Vec::new()), |path| read(path, &arguments.groups))?;
     let mut cluster = Cluster::connect(global)?;
-    let all = find::all(&mut cluster, global)?;
+    let all = find::all(&mut cluster)?;
     let mut offsets = Vec::new();
     let is_share = |group: &str| all.iter().any(|listed| listed.group == group && listed.is_share());
     for group in &arguments.groups {
         check_idle(&all, group)?;
-        let committed = committed::of(&mut cluster, global, group, is_share(group))?;
-        let mut plan = Plan { cluster: &mut cluster, global, arguments, file: &file, group, committed };
+        let committed = committed::of(&mut cluster, group, is_share(group))?;
+        let mut plan = Plan { cluster: &mut cluster, arguments, file: &file, group, committed };
         offsets.extend(plan.changes()?);
     }
     if arguments.execute {
-        reset_commit::commit(&mut cluster, global, &offsets, is_share)?;
+        reset_commit::commit(&mut cluster, &offsets, is_share)?;
     }
     let reset = Reset { executed: arguments.execute, offsets };
     if !arguments.execute && !arguments.export && !global.json {
@@ -152,10 +151,12 @@ impl Plan<'_> {
         let mut changes = Vec::new();
         for (topic, partitions) in self.partitions()? {
             let found = self.cluster.topic(&topic)?;
-            let starts = offsets::at(self.cluster, self.global, &found, EARLIEST)?;
-            let ends = offsets::at(self.cluster, self.global, &found, LATEST)?;
+            let starts = self.cluster.offsets(&found, Moment::Earliest)?;
+            let ends = self.cluster.offsets(&found, Moment::Latest { read_committed: false })?;
             let times = match self.target() {
-                Some(Target::Time(when)) => offsets::at(self.cluster, self.global, &found, when)?,
+                Some(Target::Time(when)) => {
+                    self.cluster.offsets(&found, Moment::Time { unix_ms: when, read_committed: false })?
+                }
                 _ => ByPartition::new(),
             };
             let wanted =

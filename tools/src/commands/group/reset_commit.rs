@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_client::coordinator::Key;
+use thalweg_client::{text, topic_name};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{GroupId, OffsetCommitRequest, OffsetCommitResponse};
 
 use super::reset::Change;
 use super::share_offsets;
-use crate::cli::Global;
-use crate::cluster::{Cluster, text, topic_name};
-use crate::coordinator;
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 pub(super) fn commit(
     cluster: &mut Cluster,
-    global: &Global,
     changes: &[Change],
     is_share: impl Fn(&str) -> bool,
 ) -> Result<(), Failure> {
@@ -25,10 +24,10 @@ pub(super) fn commit(
     }
     for (group, changes) in groups {
         if is_share(group) {
-            share_offsets::alter(cluster, global, group, &changes)?;
+            share_offsets::alter(cluster, group, &changes)?;
             continue;
         }
-        let answer = coordinator::call(cluster, global, group, &request(group, &changes), code_of)?;
+        let answer = cluster.call_coordinator(Key::Group(group), &request(group, &changes), code_of)?;
         check(group, &answer)?;
     }
     Ok(())

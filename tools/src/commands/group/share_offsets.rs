@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_client::coordinator::Key;
+use thalweg_client::metadata::known;
+use thalweg_client::{text, topic_name};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -15,23 +18,21 @@ use thalweg_protocol::messages::{
 
 use super::committed::{Committed, Offsets};
 use super::reset::Change;
-use crate::cli::Global;
-use crate::cluster::{Cluster, known, text, topic_name};
-use crate::coordinator::{self, said};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// In partitions that nobody has read yet, the group has no offset.
-pub(super) fn fetch(cluster: &mut Cluster, global: &Global, group: &str) -> Result<Offsets, Failure> {
+pub(super) fn fetch(cluster: &mut Cluster, group: &str) -> Result<Offsets, Failure> {
     let wanted = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![wanted]);
     let code_of =
         |answer: &DescribeShareGroupOffsetsResponse| answer.groups.first().map_or(0, |group| group.error_code);
-    let answer = coordinator::call(cluster, global, group, &request, code_of)?;
+    let answer = cluster.call_coordinator(Key::Group(group), &request, code_of)?;
     let mut offsets = Offsets::new();
     for found in &answer.groups {
         if found.error_code != ErrorCode::None.code() {
             let what = format!("cannot fetch the offsets of group `{group}`");
-            return Err(Failure::refused(what, found.error_code, said(found.error_message.as_ref())));
+            return Err(Failure::refused(what, found.error_code, found.error_message.as_deref()));
         }
         for topic in &found.topics {
             for at in topic.partitions.iter().filter(|at| at.error_code == 0 && at.start_offset >= 0) {
@@ -49,7 +50,7 @@ pub(super) fn fetch(cluster: &mut Cluster, global: &Global, group: &str) -> Resu
 }
 
 /// Has one group go on elsewhere.
-pub(super) fn alter(cluster: &mut Cluster, global: &Global, group: &str, changes: &[&Change]) -> Result<(), Failure> {
+pub(super) fn alter(cluster: &mut Cluster, group: &str, changes: &[&Change]) -> Result<(), Failure> {
     let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
     for change in changes {
         let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(change.partition);
@@ -61,15 +62,15 @@ pub(super) fn alter(cluster: &mut Cluster, global: &Global, group: &str, changes
     let request =
         AlterShareGroupOffsetsRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
     let code_of = |answer: &AlterShareGroupOffsetsResponse| answer.error_code;
-    let answer = coordinator::call(cluster, global, group, &request, code_of)?;
+    let answer = cluster.call_coordinator(Key::Group(group), &request, code_of)?;
     if answer.error_code != ErrorCode::None.code() {
         let what = format!("cannot move the offsets of group `{group}`");
-        return Err(Failure::refused(what, answer.error_code, said(answer.error_message.as_ref())));
+        return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
     }
     for topic in &answer.responses {
         if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
             let what = format!("cannot move partition {} of topic `{}`", partition.partition_index, topic.topic_name.0);
-            return Err(Failure::refused(what, partition.error_code, said(partition.error_message.as_ref())));
+            return Err(Failure::refused(what, partition.error_code, partition.error_message.as_deref()));
         }
     }
     Ok(())

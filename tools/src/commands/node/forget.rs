@@ -22,7 +22,7 @@ struct Forgotten {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let node = arguments.id;
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(node));
-    let answer = Cluster::connect(global)?.any().call(&request)?;
+    let answer = Cluster::connect(global)?.any()?.call(&request)?;
     if answer.error_code != 0 {
         let what = format!("node {node} stays in the cluster");
         return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::Partition;
 use thalweg_protocol::admin::{AdminRequest, NodeState};
 
 use super::Switch;
 use crate::cli::Global;
-use crate::cluster::{Cluster, Partition};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::count;
 

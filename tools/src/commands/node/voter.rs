@@ -104,7 +104,7 @@ fn add(cluster: &mut Cluster, node: &ReplicaState) -> Result<(), Failure> {
         .with_cluster_id(None)
         .with_voter_id(node.replica_id.0)
         .with_voter_directory_id(node.replica_directory_id);
-    let code = cluster.any().call(&request)?.error_code;
+    let code = cluster.any()?.call(&request)?.error_code;
     changed(code, || format!("node {} does not become a voter", node.replica_id.0))
 }
 
@@ -113,7 +113,7 @@ fn remove(cluster: &mut Cluster, node: &ReplicaState) -> Result<(), Failure> {
         .with_cluster_id(None)
         .with_voter_id(node.replica_id.0)
         .with_voter_directory_id(node.replica_directory_id);
-    let code = cluster.any().call(&request)?.error_code;
+    let code = cluster.any()?.call(&request)?.error_code;
     changed(code, || format!("node {} stays a voter", node.replica_id.0))
 }
 

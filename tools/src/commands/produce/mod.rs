@@ -5,26 +5,20 @@ mod input;
 mod record;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
-use thalweg_protocol::error::ErrorCode;
+use thalweg_client::producer::{Config, NewRecord, Producer};
+use thalweg_protocol::{TimestampMs, records};
 
 use crate::cli::Global;
-use crate::client::{property, setup_failure};
-use crate::cluster::Cluster;
+use crate::client::{Overrides, property};
+use crate::cluster::{Cluster, check_partitions};
 use crate::encoding::Encoding;
 use crate::failure::Failure;
 use crate::progress::Progress;
 
-use delivery::{Deliveries, Summary};
+use delivery::Summary;
 use record::Record;
-
-/// How long to wait for room in librdkafka's queue before asking again.
-const QUEUE_POLL: Duration = Duration::from_millis(100);
 
 /// Records are the VALUEs; or, without any, the lines of stdin or of a file.
 #[derive(Debug, Args)]
@@ -45,7 +39,7 @@ pub(crate) struct Arguments {
     /// The key of every record
     #[arg(short, long)]
     key: Option<String>,
-    /// What stands between key and value on each line; \t is a tab
+    /// The separator between key and value on each line; \t is a tab
     #[arg(short = 'K', long, value_name = "TEXT", conflicts_with = "key", value_parser = separator)]
     key_separator: Option<String>,
     /// A header for every record; may be repeated
@@ -57,19 +51,19 @@ pub(crate) struct Arguments {
     /// Keys and values are given in this encoding
     #[arg(long, value_enum, default_value_t)]
     bytes: Encoding,
-    /// An empty value is none at all: a tombstone in a compacted topic
+    /// Write an empty value as null: a tombstone in a compacted topic
     #[arg(long)]
     empty_is_null: bool,
-    /// How batches are compressed
+    /// The compression of batches
     #[arg(short = 'z', long, value_enum, default_value_t = Compression::None)]
     compression: Compression,
-    /// Who must have a record before it counts as written
+    /// The replicas that must acknowledge a record
     #[arg(short, long, value_enum, default_value_t = Acks::All)]
     acks: Acks,
-    /// Say nothing when all went well
+    /// Print no summary
     #[arg(short, long)]
     quiet: bool,
-    /// A property for librdkafka; may be repeated
+    /// A client property, with librdkafka's name; may be repeated
     #[arg(short = 'X', long, value_name = "KEY=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
 }
@@ -90,19 +84,9 @@ enum Acks {
     /// The leader
     #[value(name = "1")]
     Leader,
-    /// Nobody: nothing is known of the record's fate
+    /// None: the broker sends no response
     #[value(name = "0")]
     Nobody,
-}
-
-impl Acks {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::All => "all",
-            Self::Leader => "1",
-            Self::Nobody => "0",
-        }
-    }
 }
 
 fn separator(text: &str) -> Result<String, String> {
@@ -111,58 +95,48 @@ fn separator(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
-    check_target(global, arguments)?;
+    let overrides = Overrides::parse(&arguments.property)?;
+    let mut cluster = Cluster::connect_with(global, &overrides)?;
+    let topic = cluster.topic(&arguments.topic)?;
+    check_partitions(&topic, arguments.partition.as_slice())?;
     let input = input::open(arguments)?;
-    let producer = producer(global, arguments)?;
+    let mut producer = Producer::start(cluster.into_client(), &topic, overrides.producer(&config(global, arguments))?);
     let mut progress = Progress::new("records", input.size_bytes, !arguments.quiet && input.from_file);
-    let sent = send_all(&producer, arguments, input, &mut progress);
-    let flushed = producer.flush(global.timeout() + Duration::from_secs(1));
+    let sent = send_all(&mut producer, arguments, input, &mut progress);
+    let deliveries = producer.finish();
     drop(progress);
-    let deliveries = producer.context();
-    let summary = deliveries.summary(&arguments.topic);
-    if !arguments.quiet && (summary.records > 0 || (sent.is_ok() && !deliveries.failed())) {
+    let outcome = sent.and(delivery::check(&deliveries, &arguments.topic, global));
+    let summary = Summary::new(&deliveries, &arguments.topic);
+    if !arguments.quiet && (summary.records > 0 || outcome.is_ok()) {
         global.output().emit(&summary, Summary::text)?;
     }
-    sent?;
-    deliveries.failure(&arguments.topic, global)?;
-    flushed.map_err(|error| Failure::new(format!("not every record was acknowledged: {error}")))
+    outcome
 }
 
-/// A topic or partition that does not exist is better refused here than after librdkafka's retries.
-fn check_target(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
-    let topic = Cluster::connect(global)?.topic(&arguments.topic)?;
-    match arguments.partition {
-        Some(wanted) if topic.partitions.iter().all(|partition| partition.index != wanted) => {
-            let last = topic.partitions.len().saturating_sub(1);
-            Err(Failure::new(format!("topic `{}` has no partition {wanted}", topic.name))
-                .with_code(ErrorCode::UnknownTopicOrPartition)
-                .hint(format!("its partitions are 0 to {last}")))
-        }
-        _ => Ok(()),
+fn config(global: &Global, arguments: &Arguments) -> Config {
+    let compression = match arguments.compression {
+        Compression::None => records::Compression::None,
+        Compression::Gzip => records::Compression::Gzip,
+        Compression::Snappy => records::Compression::Snappy,
+        Compression::Lz4 => records::Compression::Lz4,
+        Compression::Zstd => records::Compression::Zstd,
+    };
+    Config {
+        acks: match arguments.acks {
+            Acks::All => -1,
+            Acks::Leader => 1,
+            Acks::Nobody => 0,
+        },
+        is_idempotent: arguments.acks == Acks::All,
+        codec: compression.into(),
+        request_timeout: global.timeout(),
+        delivery_timeout: global.timeout(),
+        ..Config::default()
     }
-}
-
-fn producer(global: &Global, arguments: &Arguments) -> Result<BaseProducer<Deliveries>, Failure> {
-    let compression =
-        arguments.compression.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned());
-    let base = [
-        ("acks", arguments.acks.name().to_owned()),
-        ("compression.type", compression),
-        // As Kafka's producer: no record twice, and keys in the partition that Java clients choose.
-        ("enable.idempotence", (arguments.acks == Acks::All).to_string()),
-        ("partitioner", "murmur2_random".to_owned()),
-        ("message.timeout.ms", global.timeout().as_millis().to_string()),
-        ("request.timeout.ms", global.timeout().as_millis().to_string()),
-        // What is too large is for the topic to say.
-        ("message.max.bytes", "1000000000".to_owned()),
-    ];
-    crate::client::config(global, &base, &arguments.property)?
-        .create_with_context(Deliveries::default())
-        .map_err(|error| setup_failure(&error))
 }
 
 fn send_all(
-    producer: &BaseProducer<Deliveries>,
+    producer: &mut Producer,
     arguments: &Arguments,
     mut input: input::Input,
     progress: &mut Progress,
@@ -171,9 +145,8 @@ fn send_all(
     while let Some(record) = input.next(arguments)? {
         size_bytes += record.size_bytes();
         count += 1;
-        send(producer, &arguments.topic, &record)?;
-        producer.poll(Duration::ZERO);
-        if producer.context().failed() {
+        send(producer, &record).map_err(|error| delivery::refusal(&arguments.topic, &error))?;
+        if producer.has_failed() {
             break;
         }
         progress.at(count, size_bytes);
@@ -181,31 +154,14 @@ fn send_all(
     Ok(())
 }
 
-fn send(producer: &BaseProducer<Deliveries>, topic: &str, record: &Record) -> Result<(), Failure> {
-    let mut message = BaseRecord::<[u8], [u8]>::to(topic);
-    message.key = record.key.as_deref();
-    message.payload = record.value.as_deref();
-    message.partition = record.partition;
-    message.timestamp = record.timestamp;
-    message.headers = headers(record);
-    loop {
-        match producer.send(message) {
-            Ok(()) => return Ok(()),
-            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), back)) => {
-                message = back;
-                producer.poll(QUEUE_POLL);
-            }
-            Err((error, _)) => return Err(delivery::refusal(topic, &error)),
-        }
-    }
-}
-
-fn headers(record: &Record) -> Option<OwnedHeaders> {
-    let headers = OwnedHeaders::new_with_capacity(record.headers.len());
-    (!record.headers.is_empty()).then(|| {
-        record
-            .headers
-            .iter()
-            .fold(headers, |headers, (key, value)| headers.insert(Header { key, value: value.as_deref() }))
+fn send(producer: &mut Producer, record: &Record) -> thalweg_client::Result<()> {
+    let headers: Vec<_> = record.headers.iter().map(|(key, value)| (key.as_bytes(), value.as_deref())).collect();
+    producer.send(&NewRecord {
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: &headers,
+        partition: record.partition,
+        // 0 means the current time, as in librdkafka.
+        timestamp: record.timestamp.filter(|ms| *ms != 0).map(TimestampMs),
     })
 }

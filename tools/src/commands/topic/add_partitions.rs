@@ -2,11 +2,13 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::is_ready;
+use thalweg_client::topic_name;
 use thalweg_protocol::messages::CreatePartitionsRequest;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, is_ready, topic_name};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]

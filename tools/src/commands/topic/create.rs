@@ -2,6 +2,8 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::{is_ready, known};
+use thalweg_client::{text, topic_name};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::CreateTopicsRequest;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -9,7 +11,7 @@ use thalweg_protocol::messages::create_topics_response::CreatableTopicResult;
 use thalweg_protocol::uuid_text;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, is_ready, known, text, topic_name};
+use crate::cluster::Cluster;
 use crate::commands::config::keys;
 use crate::failure::Failure;
 use crate::output::count;

@@ -2,12 +2,13 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::DeleteTopicsRequest;
 use thalweg_protocol::messages::delete_topics_request::DeleteTopicState;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, topic_name};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// From this version on, the request names topics in `topics` (KIP-516); before, in `topic_names`.
@@ -30,7 +31,7 @@ struct Deleted {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let version = cluster.any().version::<DeleteTopicsRequest>()?;
+    let version = cluster.any()?.version::<DeleteTopicsRequest>()?;
     let answer = cluster.call_controller(&request(version, global, &arguments.topics))?;
     let mut done = Deleted { deleted: Vec::new(), missing: Vec::new() };
     let mut failed = None;

@@ -4,14 +4,16 @@ use std::collections::HashMap;
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::{Partition, Topic, known};
+use thalweg_client::offsets::Moment;
+use thalweg_client::topic_name;
 use thalweg_protocol::messages::DescribeLogDirsRequest;
 use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
 use crate::cli::Global;
-use crate::cluster::{Cluster, Partition, Topic, known, topic_name};
+use crate::cluster::Cluster;
 use crate::commands::config::{Entry, Resource, describe};
 use crate::failure::Failure;
-use crate::offsets::{self, EARLIEST, LATEST, by_leader};
 use crate::output::{Table, bytes, commas, count, or_dash};
 
 #[derive(Debug, Args)]
@@ -54,17 +56,17 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut cluster = Cluster::connect(global)?;
     let mut topics = Vec::new();
     for name in &arguments.topics {
-        topics.push(describe_topic(&mut cluster, global, name)?);
+        topics.push(describe_topic(&mut cluster, name)?);
     }
     global
         .output()
         .emit(&Described { topics }, |described| described.topics.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }
 
-fn describe_topic(cluster: &mut Cluster, global: &Global, name: &str) -> Result<DescribedTopic, Failure> {
+fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, Failure> {
     let topic = cluster.topic(name)?;
-    let starts = offsets::at(cluster, global, &topic, EARLIEST)?;
-    let ends = offsets::at(cluster, global, &topic, LATEST)?;
+    let starts = cluster.offsets(&topic, Moment::Earliest)?;
+    let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
     let sizes = sizes(cluster, &topic)?;
     let config = describe(cluster, &Resource::Topic(name.to_owned()), &[])?;
     let partition = |partition: &Partition| DescribedPartition {
@@ -82,15 +84,15 @@ fn describe_topic(cluster: &mut Cluster, global: &Global, name: &str) -> Result<
         replication_factor: topic.replication_factor(),
         partitions: topic.partitions.iter().map(partition).collect(),
         config: config.into_iter().filter(Entry::is_set_on_topic).collect(),
+        id: topic.id_text(),
         name: topic.name,
-        id: topic.id,
         internal: topic.internal,
     })
 }
 
 fn sizes(cluster: &mut Cluster, topic: &Topic) -> Result<HashMap<i32, i64>, Failure> {
     let mut found = HashMap::new();
-    for (leader, partitions) in by_leader(topic) {
+    for (leader, partitions) in topic.by_leader() {
         let wanted =
             DescribableLogDirTopic::default().with_topic(topic_name(&topic.name)).with_partitions(partitions.clone());
         let request = DescribeLogDirsRequest::default().with_topics(Some(vec![wanted]));

@@ -40,7 +40,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         .map(|topic| Row {
             partitions: topic.partitions.len(),
             replication_factor: topic.replication_factor(),
-            id: topic.id,
+            id: topic.id_text(),
             internal: topic.internal,
             name: topic.name,
         })

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use thalweg_client::coordinator::Key;
+use thalweg_client::{text, topic_name};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_producers_response::ProducerState;
 use thalweg_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -18,8 +20,7 @@ use thalweg_protocol::messages::{
 
 use super::{find, producers};
 use crate::cli::Global;
-use crate::cluster::{Cluster, text, topic_name};
-use crate::coordinator::{self, Coordinates};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// While the transaction is being aborted, the coordinator asks to come back.
@@ -63,7 +64,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 /// A producer with the same id is initialised; nobody ever uses it.
 fn by_id(cluster: &mut Cluster, global: &Global, id: &str) -> Result<Aborted, Failure> {
     // Without this, the id would come into being by the attempt.
-    let before = find::describe(cluster, global, id)?;
+    let before = find::describe(cluster, id)?;
     let was_running = matches!(&*before.transaction_state, "Ongoing" | "PrepareAbort");
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(TransactionalId(text(id))))
@@ -73,7 +74,7 @@ fn by_id(cluster: &mut Cluster, global: &Global, id: &str) -> Result<Aborted, Fa
     let deadline = Instant::now() + global.timeout();
     loop {
         let code_of = |answer: &InitProducerIdResponse| answer.error_code;
-        let answer = coordinator::call_of(Coordinates::Transaction, cluster, global, id, &request, code_of)?;
+        let answer = cluster.call_coordinator(Key::Transaction(id), &request, code_of)?;
         match ErrorCode::from_code(answer.error_code) {
             Some(ErrorCode::None) => break,
             Some(ErrorCode::ConcurrentTransactions) if Instant::now() < deadline => thread::sleep(PAUSE),

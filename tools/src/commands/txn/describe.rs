@@ -2,10 +2,11 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::known;
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, known};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{commas, or_dash};
 use crate::time::{format_ms, now_ms};
@@ -44,15 +45,15 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut cluster = Cluster::connect(global)?;
     let mut transactions = Vec::new();
     for id in &arguments.ids {
-        transactions.push(describe(&mut cluster, global, id)?);
+        transactions.push(describe(&mut cluster, id)?);
     }
     global.output().emit(&Described { transactions }, |described| {
         described.transactions.iter().map(text_of).collect::<Vec<_>>().join("\n")
     })
 }
 
-fn describe(cluster: &mut Cluster, global: &Global, id: &str) -> Result<Transaction, Failure> {
-    let state = find::describe(cluster, global, id)?;
+fn describe(cluster: &mut Cluster, id: &str) -> Result<Transaction, Failure> {
+    let state = find::describe(cluster, id)?;
     let started_ms = known(state.transaction_start_time_ms);
     let is_over = state.transaction_state.starts_with("Complete");
     let partitions = state.topics.into_iter().map(|topic| {

@@ -1,14 +1,14 @@
 //! The transactions of a cluster: every broker lists those that it coordinates.
 
+use thalweg_client::coordinator::{Key, retry_while_moving};
+use thalweg_client::text;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 use thalweg_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
 };
 
-use crate::cli::Global;
-use crate::cluster::{Cluster, text};
-use crate::coordinator::{self, Coordinates, patiently};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// A transactional id as its coordinator lists it.
@@ -21,15 +21,11 @@ pub(crate) struct Listed {
 }
 
 /// Every transactional id that passes the request's filters, by name.
-pub(crate) fn all(
-    cluster: &mut Cluster,
-    global: &Global,
-    request: &ListTransactionsRequest,
-) -> Result<Vec<Listed>, Failure> {
+pub(crate) fn all(cluster: &mut Cluster, request: &ListTransactionsRequest) -> Result<Vec<Listed>, Failure> {
     let brokers: Vec<i32> = cluster.metadata(Some(&[]))?.brokers.iter().map(|broker| broker.node_id.0).collect();
     let mut listed = Vec::new();
     for broker in brokers {
-        let (code, answer) = patiently(global, || {
+        let (code, answer) = retry_while_moving(cluster.timeout(), || {
             let answer = cluster.node(broker)?.call(request)?;
             Ok((answer.error_code, answer))
         })?;
@@ -53,12 +49,12 @@ pub(crate) fn all(
 const STATES_HINT: &str = "states are Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit and CompleteAbort";
 
 /// One transactional id, as its coordinator describes it.
-pub(crate) fn describe(cluster: &mut Cluster, global: &Global, id: &str) -> Result<TransactionState, Failure> {
+pub(crate) fn describe(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failure> {
     let code_of = |answer: &DescribeTransactionsResponse| {
         answer.transaction_states.first().map_or(ErrorCode::UnknownServerError.code(), |state| state.error_code)
     };
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-    let answer = coordinator::call_of(Coordinates::Transaction, cluster, global, id, &request, code_of)?;
+    let answer = cluster.call_coordinator(Key::Transaction(id), &request, code_of)?;
     let code = code_of(&answer);
     match answer.transaction_states.into_iter().next() {
         Some(state) if code == ErrorCode::None.code() => Ok(state),

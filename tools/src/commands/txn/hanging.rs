@@ -60,15 +60,9 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         let is_old = |producer: &ProducerState| producer.last_timestamp < before_ms;
         let suspects: Vec<_> =
             open.into_iter().filter(|producer| producer.current_txn_start_offset >= 0 && is_old(producer)).collect();
-        let owners = owners(&mut cluster, global, &suspects)?;
+        let owners = owners(&mut cluster, &suspects)?;
         for suspect in suspects {
-            if !is_looked_after(
-                &mut cluster,
-                global,
-                owners.get(&suspect.producer_id.0),
-                (&topic, partition),
-                &suspect,
-            )? {
+            if !is_looked_after(&mut cluster, owners.get(&suspect.producer_id.0), (&topic, partition), &suspect)? {
                 transactions.push(row(topic.clone(), partition, &suspect));
             }
         }
@@ -104,30 +98,25 @@ fn partitions(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<(Strin
 }
 
 /// The transactional id of each producer, where a coordinator knows it.
-fn owners(
-    cluster: &mut Cluster,
-    global: &Global,
-    suspects: &[ProducerState],
-) -> Result<BTreeMap<i64, String>, Failure> {
+fn owners(cluster: &mut Cluster, suspects: &[ProducerState]) -> Result<BTreeMap<i64, String>, Failure> {
     if suspects.is_empty() {
         return Ok(BTreeMap::new());
     }
     let ids = suspects.iter().map(|producer| ProducerId(producer.producer_id.0)).collect();
     let request = ListTransactionsRequest::default().with_producer_id_filters(ids).with_duration_filter(-1);
-    let listed = find::all(cluster, global, &request)?;
+    let listed = find::all(cluster, &request)?;
     Ok(listed.into_iter().map(|listed| (listed.producer_id, listed.id)).collect())
 }
 
 /// Whether a coordinator will end the transaction in this partition.
 fn is_looked_after(
     cluster: &mut Cluster,
-    global: &Global,
     owner: Option<&String>,
     (topic, partition): (&str, i32),
     suspect: &ProducerState,
 ) -> Result<bool, Failure> {
     let Some(owner) = owner else { return Ok(false) };
-    let state = find::describe(cluster, global, owner)?;
+    let state = find::describe(cluster, owner)?;
     let has_partition =
         state.topics.iter().any(|known| known.topic.0.as_str() == topic && known.partitions.contains(&partition));
     Ok(has_partition && i32::from(state.producer_epoch) >= suspect.producer_epoch)

@@ -2,11 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::text;
 use thalweg_protocol::messages::{ListTransactionsRequest, ProducerId};
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, text};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::Table;
 use crate::time::parse_duration;
@@ -48,7 +49,7 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let wanted = arguments.filter.as_deref().unwrap_or_default();
-    let listed = find::all(&mut Cluster::connect(global)?, global, &request(arguments))?;
+    let listed = find::all(&mut Cluster::connect(global)?, &request(arguments))?;
     let transactions = listed
         .into_iter()
         .filter(|listed| listed.id.contains(wanted))

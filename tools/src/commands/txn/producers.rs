@@ -1,11 +1,12 @@
 //! The producers that a partition knows, from its leader.
 
+use thalweg_client::topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::DescribeProducersRequest;
 use thalweg_protocol::messages::describe_producers_request::TopicRequest;
 use thalweg_protocol::messages::describe_producers_response::ProducerState;
 
-use crate::cluster::{Cluster, topic_name};
+use crate::cluster::Cluster;
 use crate::failure::Failure;
 
 /// The leader of a partition.
