@@ -11,14 +11,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use thalweg_client::frame::decode;
+use thalweg_client::{Connection, check, topic_name};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::ProduceRequest;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::records::BatchBuilder;
 
-use crate::client::Target;
-use crate::client::cluster::{PRODUCE_VERSION, check, metadata, single_leader, topic_name};
-use crate::client::wire::Connection;
+use crate::client::{PRODUCE_VERSION, Target, frame, metadata, single_leader};
 use crate::load::Payload;
 use crate::probe::FloorTrips;
 use crate::summary::{Output, Timings, print};
@@ -27,6 +27,8 @@ use crate::summary::{Output, Timings, print};
 const TURN: u64 = 20;
 /// The first of a turn, which do not count: they find everything cold.
 const TURN_WARMUP: u64 = 2;
+/// One request is in flight, so one id is enough.
+const CORRELATION: i32 = 1;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
@@ -59,12 +61,12 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let timeout = Duration::from_secs(30);
-    let mut connection = Connection::open(&args.target.bootstrap, timeout)?;
+    let mut connection = args.target.access.open(&args.target.bootstrap, timeout)?;
     let answer = metadata(&mut connection, Some(&args.target.topic))?;
     let (count, leader) = single_leader(&answer).with_context(|| format!("topic {}", args.target.topic))?;
     let partitions = parse_partitions(&args.partitions, count)?;
     // The leader itself, by its advertised address, as any client would.
-    let mut connection = Connection::open(&leader, timeout)?;
+    let mut connection = args.target.access.open(&leader, timeout)?;
     let mut payload = Payload::new(args.size as usize, 0, 1);
     let value = payload.next(args.size as usize, &[0; 16]);
     let deadline = Instant::now() + Duration::from_secs(args.seconds);
@@ -101,11 +103,11 @@ fn one(connection: &mut Connection, args: &Args, partition: i32, value: &[u8]) -
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(value)?));
     let topic = TopicProduceData::default().with_name(topic_name(&args.target.topic)).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(args.acks).with_timeout_ms(30_000).with_topic_data(vec![topic]);
-    let frame = connection.frame(&request, PRODUCE_VERSION)?;
+    let frame = frame(&request, PRODUCE_VERSION, CORRELATION)?;
     let began = Instant::now();
-    let answer = connection.exchange(&frame)?;
+    let answer = connection.exchange(&frame).with_context(|| format!("no answer came from {}", connection.peer()))?;
     let took = began.elapsed();
-    let answer = connection.open_answer::<ProduceRequest>(answer, PRODUCE_VERSION)?;
+    let answer = decode::<ProduceRequest>(answer, PRODUCE_VERSION, CORRELATION)?;
     let partition_answer = answer
         .responses
         .first()
@@ -172,7 +174,7 @@ mod tests {
                 assert!(stream.read(&mut [0; 1024]).unwrap() > 0);
                 stream.write_all(answer).unwrap();
             });
-            let mut connection = Connection::open(&peer, Duration::from_secs(5)).unwrap();
+            let mut connection = crate::client::Access::default().open(&peer, Duration::from_secs(5)).unwrap();
             let error = metadata(&mut connection, None).unwrap_err();
             server.join().unwrap();
             assert!(format!("{error:#}").contains(said), "{error:#}");

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
 
-use crate::client::cluster::metadata;
-use crate::client::wire::Connection;
+use crate::client::{Access, metadata};
 
 const POLL: Duration = Duration::from_millis(2);
 const ANSWER: Duration = Duration::from_secs(2);
@@ -75,7 +74,8 @@ impl Sign {
     fn shows(&self) -> bool {
         match self {
             Self::Http(address) => answers_ready(address).unwrap_or(false),
-            Self::Metadata(address) => Connection::open(address, ANSWER)
+            Self::Metadata(address) => Access::default()
+                .open(address, ANSWER)
                 .and_then(|mut connection| metadata(&mut connection, None))
                 .is_ok_and(|answer| !answer.brokers.is_empty()),
         }

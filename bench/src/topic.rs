@@ -3,11 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::{Connection, NewTopics};
 
-use crate::client::Target;
-use crate::client::cluster::metadata;
-use crate::client::creation::NewTopics;
-use crate::client::wire::Connection;
+use crate::client::{Target, metadata};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
@@ -41,12 +39,12 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
 pub(crate) fn create(args: &Args) -> Result<Created> {
     let limit = Duration::from_secs(args.seconds);
-    let mut connection = Connection::open(&args.target.bootstrap, limit)?;
+    let mut connection = args.target.access.open(&args.target.bootstrap, limit)?;
     let new = NewTopics {
         partitions: args.partitions,
         replication: args.replication,
         config: args.config.iter().map(|text| config(text)).collect::<Result<_>>()?,
-        patience: limit,
+        timeout: limit,
     };
     let began = Instant::now();
     new.create(&mut connection, &[args.target.topic.as_str()], false)?;

@@ -3,6 +3,9 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
+use thalweg_client::fetch::FetchedTopic;
+use thalweg_client::offsets::{Moment, list_offsets};
+use thalweg_client::{Connection, check, topic_name};
 use thalweg_protocol::messages::delete_topics_request::DeleteTopicState;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{
@@ -12,9 +15,7 @@ use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::interrupt::Interrupt;
-use crate::client::cluster::{PRODUCE_VERSION, check, topic_name};
-use crate::client::fetch::{FetchedTopic, Moment, list_offsets};
-use crate::client::wire::Connection;
+use crate::client::{Access, PRODUCE_VERSION};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Kafka's number for a topic among the resources that have settings.
@@ -27,8 +28,8 @@ const RETRY: Duration = Duration::from_millis(2);
 pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
     let states = topics.iter().map(|topic| DeleteTopicState::default().with_name(Some(topic_name(topic))));
     let request = DeleteTopicsRequest::default().with_topics(states.collect()).with_timeout_ms(60_000);
-    let answer = Connection::open(bootstrap, LIMIT)?.call(&request, DELETE_TOPICS_VERSION)?;
-    answer.responses.iter().try_for_each(|topic| check("deleting a topic", topic.error_code))
+    let answer = Access::default().open(bootstrap, LIMIT)?.call_in(&request, DELETE_TOPICS_VERSION)?;
+    Ok(answer.responses.iter().try_for_each(|topic| check("deleting a topic", topic.error_code))?)
 }
 
 pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &str) -> Result<()> {
@@ -39,9 +40,9 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
         .with_resource_name(text(topic))
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = Connection::open(bootstrap, LIMIT)?.call(&request, ALTER_CONFIGS_VERSION)?;
+    let answer = Access::default().open(bootstrap, LIMIT)?.call_in(&request, ALTER_CONFIGS_VERSION)?;
     let answer = answer.responses.first().context("the broker's answer names no resource")?;
-    check(&format!("{key} of topic {topic}"), answer.error_code)
+    Ok(check(&format!("{key} of topic {topic}"), answer.error_code)?)
 }
 
 /// The records ever written to a topic's partitions; none while one of them is not led by this broker yet: Kafka says in
@@ -49,7 +50,7 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
 pub(super) fn records(bootstrap: &str, topic: &str, partitions: u64) -> Result<Option<i64>> {
     let topics = [FetchedTopic { name: topic_name(topic), id: uuid::Uuid::nil() }];
     let asked: Vec<(usize, i32)> = (0..i32::try_from(partitions)?).map(|partition| (0, partition)).collect();
-    let mut connection = Connection::open(bootstrap, LIMIT)?;
+    let mut connection = Access::default().open(bootstrap, LIMIT)?;
     let ends = list_offsets(&mut connection, &topics, &asked, Moment::Latest { read_committed: false })?;
     if ends.len() != asked.len() {
         return Ok(None);
@@ -90,7 +91,7 @@ pub(super) fn await_acknowledged(bootstrap: &str, topic: &str, limit: Duration, 
 }
 
 fn write_one(bootstrap: &str, topic: &str) -> Result<()> {
-    write_to(&mut Connection::open(bootstrap, LIMIT)?, topic, 0)
+    write_to(&mut Access::default().open(bootstrap, LIMIT)?, topic, 0)
 }
 
 /// One record of 100 B with acks=all to the broker that is connected.
@@ -101,10 +102,10 @@ pub(super) fn write_to(connection: &mut Connection, topic: &str, partition: i32)
     let partition = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build()?.freeze()));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
-    let answer = connection.call(&request, PRODUCE_VERSION)?;
+    let answer = connection.call_in(&request, PRODUCE_VERSION)?;
     let answer = answer.responses.first().and_then(|topic| topic.partition_responses.first());
     match answer {
-        Some(partition) => check("a record", partition.error_code),
+        Some(partition) => Ok(check("a record", partition.error_code)?),
         None => bail!("the broker's answer names no partition"),
     }
 }

@@ -20,7 +20,7 @@ use super::scenario::{keyed, plain};
 use super::sizes::Sizes;
 use super::stalls::Watch;
 use super::systems::{Kind, Source, System};
-use crate::client::Target;
+use crate::client::{Access, Target};
 use crate::load::scenario::{Produce, Scenario, Topics};
 use crate::result::Role;
 use crate::topic;
@@ -187,7 +187,11 @@ impl<'a> Session<'a> {
         let topic = self.topic(name);
         let began = Instant::now();
         let created = topic::create(&topic::Args {
-            target: Target { bootstrap: self.broker.bootstrap.clone(), topic: topic.clone() },
+            target: Target {
+                bootstrap: self.broker.bootstrap.clone(),
+                topic: topic.clone(),
+                access: Access::default(),
+            },
             partitions: i32::try_from(partitions)?,
             // Of a cluster, a replica on each broker.
             replication: i16::try_from(1 + self.others.len())?,

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::error_name;
+use thalweg_client::frame::decode;
 use thalweg_protocol::messages::OffsetCommitRequest;
 
-use crate::client::answer;
-use crate::client::cluster::error_name;
-use crate::client::wire::frame;
+use crate::client::frame;
 use crate::summary::{Summary, Timings};
 
 use super::Args;
@@ -95,7 +95,7 @@ fn correlation(number: u64) -> i32 {
 }
 
 fn check(frame: bytes::Bytes, number: u64) -> Result<()> {
-    let answer = answer::open::<OffsetCommitRequest>(frame, COMMIT_VERSION, correlation(number))?;
+    let answer = decode::<OffsetCommitRequest>(frame, COMMIT_VERSION, correlation(number))?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
     let code = partition.context("an answer to a commit names no partition")?.error_code;
     error_name(code).map_or(Ok(()), |error| bail!("a commit: the broker answered {error}"))

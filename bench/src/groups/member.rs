@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail};
 use bytes::{BufMut as _, Bytes, BytesMut};
+use thalweg_client::topic_name;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -10,8 +11,6 @@ use thalweg_protocol::messages::{
     SyncGroupRequest, SyncGroupResponse,
 };
 use thalweg_protocol::{ErrorCode, StrBytes};
-
-use crate::client::cluster::topic_name;
 
 /// Flexible, with the member id required (KIP-394), and served by every Kafka from 2.4 on.
 pub(super) const JOIN_VERSION: i16 = 6;

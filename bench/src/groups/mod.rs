@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use thalweg_client::error_name;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::FindCoordinatorRequest;
 
-use crate::client::cluster::error_name;
-use crate::client::wire::Connection;
+use crate::client::Access;
 use crate::summary::{Output, print};
 use crate::topic;
 
@@ -36,6 +36,8 @@ pub(crate) struct Args {
     /// host:port of a broker
     #[arg(long)]
     bootstrap: String,
+    #[command(flatten)]
+    access: Access,
     /// What the groups read; created, with a partition for each member of a group, unless it is there
     #[arg(long, default_value = "bench-groups")]
     topic: String,
@@ -80,7 +82,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     for (group, name) in names.iter().enumerate() {
         let coordinator = coordinators.get(name).with_context(|| format!("group {name} has no coordinator"))?;
         for _ in 0..args.members {
-            poll.connect(coordinator, args.patience())?;
+            poll.connect(&args.access, coordinator, args.patience())?;
             members.push(Member::new(group, name.clone(), &args.topic, args.members));
         }
     }
@@ -115,7 +117,11 @@ fn allow_files(needed: u64) -> Result<()> {
 }
 
 fn prepare_topic(args: &Args) -> Result<()> {
-    let target = crate::client::Target { bootstrap: args.bootstrap.clone(), topic: args.topic.clone() };
+    let target = crate::client::Target {
+        bootstrap: args.bootstrap.clone(),
+        topic: args.topic.clone(),
+        access: args.access.clone(),
+    };
     let partitions = i32::try_from(args.members)?;
     let created =
         topic::create(&topic::Args { target, partitions, replication: 1, config: Vec::new(), seconds: args.patience });
@@ -127,13 +133,13 @@ fn prepare_topic(args: &Args) -> Result<()> {
 
 /// Where each group's coordinator is. Asking makes the topic of the groups, which takes a moment.
 fn find_coordinators(names: &[StrBytes], args: &Args) -> Result<HashMap<StrBytes, String>> {
-    let mut connection = Connection::open(&args.bootstrap, args.patience())?;
+    let mut connection = args.access.open(&args.bootstrap, args.patience())?;
     let deadline = std::time::Instant::now() + args.patience();
     let mut found = HashMap::new();
     for keys in names.chunks(KEYS_PER_REQUEST) {
         let request = FindCoordinatorRequest::default().with_coordinator_keys(keys.to_vec());
         loop {
-            let answer = connection.call(&request, FIND_COORDINATOR_VERSION)?;
+            let answer = connection.call_in(&request, FIND_COORDINATOR_VERSION)?;
             let problem = answer.coordinators.iter().find_map(|coordinator| error_name(coordinator.error_code));
             let Some(problem) = problem else {
                 let places = answer.coordinators.into_iter();

@@ -1,7 +1,6 @@
 //! Many connections turned by one thread: what is to be sent goes out as the sockets take it, and whole answers come back.
 
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::{TcpStream, ToSocketAddrs as _};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -9,8 +8,9 @@ use anyhow::{Context, Result, bail};
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, Event, EventData, EventFlags};
+use thalweg_client::Transport;
 
-use crate::client::answer::split_frame;
+use crate::client::Access;
 
 /// Events taken at once.
 const EVENTS_MAX: usize = 1024;
@@ -24,7 +24,7 @@ pub(super) struct Poll {
 }
 
 struct Line {
-    stream: TcpStream,
+    stream: Transport,
     peer: String,
     input: BytesMut,
     output: BytesMut,
@@ -45,13 +45,9 @@ impl Poll {
     }
 
     /// Adds a connection.
-    pub(super) fn connect(&mut self, peer: &str, timeout: Duration) -> Result<()> {
-        let address = peer.to_socket_addrs().with_context(|| format!("{peer} is not a usable host:port"))?.next();
-        let address = address.with_context(|| format!("{peer} has no address"))?;
-        let stream =
-            TcpStream::connect_timeout(&address, timeout).with_context(|| format!("cannot connect to {peer}"))?;
-        stream.set_nodelay(true)?;
-        stream.set_nonblocking(true)?;
+    pub(super) fn connect(&mut self, access: &Access, peer: &str, timeout: Duration) -> Result<()> {
+        let stream = access.open(peer, timeout)?.into_transport();
+        stream.socket().set_nonblocking(true)?;
         let data = EventData::new_u64(self.lines.len() as u64);
         epoll::add(&self.epoll, &stream, data, EventFlags::IN).context("epoll")?;
         let (input, output) = (BytesMut::new(), BytesMut::new());
@@ -79,7 +75,8 @@ impl Poll {
                 Err(error) => return Err(error).with_context(|| format!("cannot send to {}", found.peer)),
             }
         }
-        let wants_room = !found.output.is_empty();
+        found.stream.try_flush().with_context(|| format!("cannot send to {}", found.peer))?;
+        let wants_room = !found.output.is_empty() || found.stream.has_buffered_output();
         if wants_room != found.wants_room {
             found.wants_room = wants_room;
             let flags = if wants_room { EventFlags::IN | EventFlags::OUT } else { EventFlags::IN };
@@ -123,7 +120,7 @@ impl Poll {
                 Err(error) => return Err(error).with_context(|| format!("the connection to {}", found.peer)),
             }
         }
-        while let Some(frame) = split_frame(&mut found.input)? {
+        while let Some(frame) = thalweg_client::frame::split(&mut found.input)? {
             arrived.push(Arrived { line, frame });
         }
         // What came before the end counts first: the next look finds the end again.
@@ -164,7 +161,7 @@ mod tests {
         let peer = listener.local_addr().unwrap().to_string();
         let server = echo(listener, 3);
         let mut poll = Poll::new().unwrap();
-        poll.connect(&peer, Duration::from_secs(10)).unwrap();
+        poll.connect(&Access::default(), &peer, Duration::from_secs(10)).unwrap();
         let sizes = [5, 4 << 20, 7];
         for size in sizes {
             let mut frame = u32::try_from(size).unwrap().to_be_bytes().to_vec();

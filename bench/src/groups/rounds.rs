@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use thalweg_client::frame::decode;
 use thalweg_protocol::messages::{HeartbeatRequest, JoinGroupRequest, SyncGroupRequest};
 
-use crate::client::answer;
-use crate::client::wire::frame;
+use crate::client::frame;
 use crate::summary::Timings;
 
 use super::member::{HEARTBEAT_VERSION, JOIN_VERSION, Member, Next, SYNC_VERSION};
@@ -105,11 +105,9 @@ impl Round<'_> {
         };
         let state = std::mem::replace(waiting, Waiting::Nothing);
         let next = match state {
-            Waiting::Joined => member.joined(answer::open::<JoinGroupRequest>(frame, JOIN_VERSION, CORRELATION)?)?,
-            Waiting::Synced => member.synced(&answer::open::<SyncGroupRequest>(frame, SYNC_VERSION, CORRELATION)?)?,
-            Waiting::Heartbeat => {
-                member.heard(&answer::open::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?
-            }
+            Waiting::Joined => member.joined(decode::<JoinGroupRequest>(frame, JOIN_VERSION, CORRELATION)?)?,
+            Waiting::Synced => member.synced(&decode::<SyncGroupRequest>(frame, SYNC_VERSION, CORRELATION)?)?,
+            Waiting::Heartbeat => member.heard(&decode::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?,
             Waiting::Nothing => bail!("a member was answered that asked nothing"),
         };
         self.under_way -= 1;

@@ -6,6 +6,7 @@ use anyhow::Result;
 use thalweg_protocol::records::Compression;
 
 use super::scenario::{Acks, Consume, Keys, Produce, Scenario, Size, Spread};
+use crate::client::Access;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct Args {
@@ -17,6 +18,8 @@ pub(crate) struct Args {
     /// host:port of a broker
     #[arg(long)]
     bootstrap: Option<String>,
+    #[command(flatten)]
+    access: Access,
     /// Seconds before what is measured
     #[arg(long, value_name = "SECONDS")]
     warmup: Option<u64>,
@@ -183,6 +186,7 @@ impl Args {
         };
         set(&mut scenario.name, self.name.as_ref());
         set(&mut scenario.bootstrap, self.bootstrap.as_ref());
+        scenario.access = self.access.clone();
         set(&mut scenario.warmup_s, self.warmup.as_ref());
         set(&mut scenario.settle_s, self.settle.as_ref());
         set(&mut scenario.duration_s, self.duration.as_ref());

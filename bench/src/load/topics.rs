@@ -4,16 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::metadata::address;
+use thalweg_client::{Connection, NewTopics, check};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
+use thalweg_protocol::messages::MetadataResponse;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
-use thalweg_protocol::messages::{ApiKey, MetadataRequest, MetadataResponse};
 
 use super::scenario::Scenario;
-use crate::client::cluster::{address, check, topic_name};
-use crate::client::creation::NewTopics;
-use crate::client::versions::Versions;
-use crate::client::wire::Connection;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Ten thousand new partitions take a while to find their leaders.
@@ -40,14 +37,14 @@ impl Cluster {
     /// Asks one broker for the scenario's topics as they are now.
     pub(crate) fn find(scenario: &Scenario, bootstrap: &str) -> Result<Self> {
         let names = scenario.topics.names();
-        describe(&Asking::open(bootstrap)?.metadata(&names)?, &names)
+        describe(&metadata(&mut scenario.access.open(bootstrap, TIMEOUT)?, &names)?, &names)
     }
 
     /// Finds the scenario's topics; creates those that are missing, if it says so.
     pub(crate) fn prepare(scenario: &Scenario) -> Result<Self> {
-        let mut asking = Asking::open(&scenario.bootstrap)?;
+        let mut connection = scenario.access.open(&scenario.bootstrap, TIMEOUT)?;
         let names = scenario.topics.names();
-        let answer = asking.metadata(&names)?;
+        let answer = metadata(&mut connection, &names)?;
         let missing: Vec<&str> = answer.topics.iter().filter(|topic| is_missing(topic)).filter_map(name_of).collect();
         if missing.is_empty() {
             return describe(&answer, &names);
@@ -60,12 +57,12 @@ impl Cluster {
             partitions: topics.partitions,
             replication: topics.replication,
             config: topics.config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect(),
-            patience: TIMEOUT,
+            timeout: TIMEOUT,
         };
-        new.create(&mut asking.connection, &missing, true)?;
+        new.create(&mut connection, &missing, true)?;
         let began = Instant::now();
         loop {
-            match describe(&asking.metadata(&names)?, &names) {
+            match describe(&metadata(&mut connection, &names)?, &names) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) if began.elapsed() > CREATED_WITHIN => {
                     return Err(error.context("after creating the topics"));
@@ -76,25 +73,9 @@ impl Cluster {
     }
 }
 
-/// A connection for what is asked seldom.
-struct Asking {
-    connection: Connection,
-    versions: Versions,
-}
-
-impl Asking {
-    fn open(bootstrap: &str) -> Result<Self> {
-        let mut connection = Connection::open(bootstrap, TIMEOUT)?;
-        let versions = Versions::ask(&mut connection)?;
-        Ok(Self { connection, versions })
-    }
-
-    fn metadata(&mut self, names: &[String]) -> Result<MetadataResponse> {
-        let topics = names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
-        let request =
-            MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
-        self.connection.call(&request, self.versions.pick(ApiKey::Metadata, 4..=13)?)
-    }
+fn metadata(connection: &mut Connection, names: &[String]) -> Result<MetadataResponse> {
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    Ok(connection.call(&thalweg_client::metadata::request(Some(&names)))?)
 }
 
 fn is_missing(topic: &MetadataResponseTopic) -> bool {

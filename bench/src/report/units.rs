@@ -1,5 +1,7 @@
 //! Figures as people read them: three digits and a unit.
 
+use jiff::Timestamp;
+
 /// Microseconds, in the unit that keeps the number short.
 pub(crate) fn duration(us: f64) -> String {
     match us.abs() {
@@ -33,23 +35,7 @@ pub(crate) fn digits(value: f64) -> String {
 
 /// Milliseconds since 1970 as `2026-11-24 20:40:35 UTC`.
 pub(crate) fn moment(ms: i64) -> String {
-    let (days, seconds) = (ms.div_euclid(86_400_000), ms.rem_euclid(86_400_000) / 1000);
-    let (year, month, day) = civil(days);
-    format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02} UTC", seconds / 3600, seconds / 60 % 60, seconds % 60)
-}
-
-/// Year, month and day of a number of days since 1970, in the Gregorian calendar.
-///
-/// Years are counted from 1 March, so that the leap day is the last of its year; 400 of them have 146 097 days.
-fn civil(days: i64) -> (i64, i64, i64) {
-    let days = days.saturating_add(719_468);
-    let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    (era * 400 + year_of_era + i64::from(month <= 2), month, day)
+    Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |time| time.strftime("%F %T UTC").to_string())
 }
 
 #[cfg(test)]

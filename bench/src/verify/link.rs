@@ -1,23 +1,21 @@
 //! A producer's connection to a leader: several requests under way, answered in order.
 
 use std::collections::VecDeque;
-use std::io::{BufReader, Write as _};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use thalweg_client::Connection;
+use thalweg_client::frame::decode;
 use thalweg_protocol::messages::{ProduceRequest, ProduceResponse};
 
-use crate::client::answer;
-use crate::client::cluster::PRODUCE_VERSION;
-use crate::client::wire::{Connection, frame};
+use super::places::Places;
+use crate::client::{PRODUCE_VERSION, frame};
 
 /// A broker that answers later than this is given up, and the request is sent again.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
 pub(crate) struct Link {
-    stream: TcpStream,
-    input: BufReader<TcpStream>,
+    connection: Connection,
     correlation_id: i32,
     requests: VecDeque<Sent>,
 }
@@ -32,10 +30,8 @@ pub(crate) struct Sent {
 }
 
 impl Link {
-    pub(crate) fn open(peer: &str) -> Result<Self> {
-        let stream = Connection::open(peer, ANSWER_WITHIN)?.into_stream();
-        let input = BufReader::with_capacity(16 << 10, stream.try_clone()?);
-        Ok(Self { stream, input, correlation_id: 0, requests: VecDeque::new() })
+    pub(crate) fn open(places: &Places, peer: &str) -> Result<Self> {
+        Ok(Self { connection: places.open(peer, ANSWER_WITHIN)?, correlation_id: 0, requests: VecDeque::new() })
     }
 
     pub(crate) fn under_way(&self) -> usize {
@@ -56,14 +52,14 @@ impl Link {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let frame = frame(request, PRODUCE_VERSION, self.correlation_id)?;
         self.requests.push_back(Sent { correlation_id: self.correlation_id, at, batches });
-        self.stream.write_all(&frame).context("sending a request")
+        self.connection.send_bytes(&frame).context("sending a request")
     }
 
     /// The answer to the oldest request.
     pub(crate) fn receive(&mut self) -> Result<(Sent, ProduceResponse)> {
-        let frame = answer::read_frame(&mut self.input)?;
+        let frame = self.connection.receive_frame().context("no answer came")?;
         let request = self.requests.pop_front().context("an answer to no request")?;
-        let answer = answer::open::<ProduceRequest>(frame, PRODUCE_VERSION, request.correlation_id)?;
+        let answer = decode::<ProduceRequest>(frame, PRODUCE_VERSION, request.correlation_id)?;
         Ok((request, answer))
     }
 }

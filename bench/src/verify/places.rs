@@ -3,13 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use thalweg_client::metadata::address;
+use thalweg_client::{Connection, NewTopics, check};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::MetadataResponse;
 
-use crate::client::Target;
-use crate::client::cluster::{address, check, metadata};
-use crate::client::creation::NewTopics;
-use crate::client::wire::Connection;
+use crate::client::{Access, Target, metadata};
 
 /// For what is asked on the side: an answer that takes longer is asked for again, from another broker if there is one.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,6 +17,7 @@ const CREATED_WITHIN: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub(crate) struct Places {
     topic: String,
+    access: Access,
     /// As it was given, `host:port` and more of them between commas, and then every broker that was told of.
     brokers: Vec<String>,
     /// Of each partition, where one is known.
@@ -36,7 +36,8 @@ impl Places {
     /// Finds the topic, or creates it, and waits until each partition has a leader.
     pub(crate) fn prepare(target: &Target, partitions: Option<u16>, replication: i16) -> Result<Self> {
         let brokers = target.bootstrap.split(',').map(|broker| broker.trim().to_owned()).collect();
-        let mut places = Self { topic: target.topic.clone(), brokers, leaders: Vec::new() };
+        let mut places =
+            Self { topic: target.topic.clone(), access: target.access.clone(), brokers, leaders: Vec::new() };
         let answer = places.ask()?;
         if answer.topics.first().is_some_and(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
             places.create(partitions.unwrap_or(1), replication)?;
@@ -85,7 +86,7 @@ impl Places {
     /// what was true before; no broker promises more.
     pub(crate) fn is_replaced(&self, partition: usize) -> bool {
         let newer = |broker: &String| -> Result<bool> {
-            let answer = metadata(&mut Connection::open(broker, TIMEOUT)?, Some(&self.topic))?;
+            let answer = metadata(&mut self.open(broker, TIMEOUT)?, Some(&self.topic))?;
             let mut told = answer.topics.iter().flat_map(|topic| &topic.partitions);
             let index = i32::try_from(partition)?;
             Ok(told.any(|told| told.partition_index == index && told.leader_epoch > self.epoch(partition)))
@@ -93,11 +94,15 @@ impl Places {
         self.brokers.iter().any(|broker| newer(broker).unwrap_or(false))
     }
 
+    pub(crate) fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
+        self.access.open(peer, timeout)
+    }
+
     /// A connection to any broker.
     pub(crate) fn any(&self) -> Result<Connection> {
         let mut last = anyhow!("--bootstrap names no broker");
         for broker in &self.brokers {
-            match Connection::open(broker, TIMEOUT) {
+            match self.open(broker, TIMEOUT) {
                 Ok(connection) => return Ok(connection),
                 Err(error) => last = error,
             }
@@ -145,8 +150,8 @@ impl Places {
             partitions: i32::from(partitions),
             replication,
             config: Vec::new(),
-            patience: Duration::from_secs(30),
+            timeout: Duration::from_secs(30),
         };
-        new.create(&mut self.any()?, &[self.topic.as_str()], false)
+        Ok(new.create(&mut self.any()?, &[self.topic.as_str()], false)?)
     }
 }

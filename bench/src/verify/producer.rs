@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::{check as no_error, error_name, topic_name};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::produce_response::PartitionProduceResponse;
 use thalweg_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
@@ -18,7 +19,6 @@ use super::link::{Link, Sent};
 use super::places::Places;
 use super::queue::{Queue, Waiting};
 use super::shared::{Backoff, Shared};
-use crate::client::cluster::{check as no_error, error_name, topic_name};
 
 /// The oldest flexible version; every Kafka from 2.4 on serves it.
 const INIT_PRODUCER_ID_VERSION: i16 = 2;
@@ -96,15 +96,24 @@ impl Producer {
         let began = self.shared.now();
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         loop {
-            let asked =
-                self.places.any().and_then(|mut connection| connection.call(&request, INIT_PRODUCER_ID_VERSION));
+            let asked = self
+                .places
+                .any()
+                .and_then(|mut connection| Ok(connection.call_in(&request, INIT_PRODUCER_ID_VERSION)?));
             let refused = match asked {
                 Ok(answer) => match ErrorCode::from_code(answer.error_code) {
                     Some(ErrorCode::None) => {
                         return Ok((ProducerId(answer.producer_id.0), ProducerEpoch(answer.producer_epoch)));
                     }
-                    Some(error) if error.is_retriable() => no_error("a producer id", answer.error_code),
-                    _ => return Err(no_error("a producer id", answer.error_code).err().context("no producer id")?),
+                    Some(error) if error.is_retriable() => {
+                        no_error("a producer id", answer.error_code).map_err(Into::into)
+                    }
+                    _ => {
+                        return Err(no_error("a producer id", answer.error_code)
+                            .err()
+                            .context("no producer id")?
+                            .into());
+                    }
                 },
                 Err(error) => Err(error),
             };
@@ -186,7 +195,7 @@ impl Producer {
 
     fn send(&mut self, leader: &str, batches: Vec<(usize, Waiting)>) -> Result<()> {
         if !self.links.contains_key(leader) {
-            self.links.insert(leader.to_owned(), Link::open(leader)?);
+            self.links.insert(leader.to_owned(), Link::open(&self.places, leader)?);
         }
         let link = self.links.get_mut(leader).context("a connection")?;
         {

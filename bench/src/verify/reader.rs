@@ -5,6 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use thalweg_client::fetch::FetchedTopic;
+use thalweg_client::offsets::{Moment, list_offsets};
+use thalweg_client::{Connection, error_name, topic_name};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::messages::fetch_response::PartitionData;
@@ -16,9 +19,6 @@ use super::check::Pass;
 use super::places::Places;
 use super::record::{Format, Name, Unreadable};
 use super::shared::{Backoff, Shared};
-use crate::client::cluster::{error_name, topic_name};
-use crate::client::fetch::{FetchedTopic, Moment, list_offsets};
-use crate::client::wire::Connection;
 
 /// The last version with topics by name; every Kafka from 2.7 on serves it.
 const FETCH_VERSION: i16 = 12;
@@ -198,10 +198,10 @@ impl Reader {
             .with_topics(vec![topic]);
         let open = match self.connection.take().filter(|(peer, _)| *peer == leader) {
             Some((_, connection)) => connection,
-            None => Connection::open(&leader, ANSWER_WITHIN)?,
+            None => self.places.open(&leader, ANSWER_WITHIN)?,
         };
         let (_, connection) = self.connection.insert((leader, open));
-        let answer = connection.call(&request, FETCH_VERSION)?;
+        let answer = connection.call_in(&request, FETCH_VERSION)?;
         if let Some(error) = error_name(answer.error_code) {
             bail!("the broker answered {error}");
         }
@@ -287,7 +287,7 @@ const SERVED_WITHIN: Duration = Duration::from_secs(30);
 
 fn end_of(places: &Places, partition: usize) -> Result<i64> {
     let leader = places.leader(partition).context("no leader is known")?;
-    let mut connection = Connection::open(leader, ANSWER_WITHIN)?;
+    let mut connection = places.open(leader, ANSWER_WITHIN)?;
     let topic = FetchedTopic { name: topic_name(places.topic()), id: Uuid::nil() };
     let asked = [(0, i32::try_from(partition)?)];
     let ends = list_offsets(&mut connection, &[topic], &asked, Moment::Latest { read_committed: false })?;

@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
+#[path = "../../../broker/tests/tls/certificates.rs"]
+#[expect(unreachable_pub, reason = "another program's")]
+mod certificates;
 mod compare;
 mod groups;
 mod harness;
@@ -10,6 +13,9 @@ mod latency;
 mod program;
 #[path = "../../../tools/tests/support/running.rs"]
 mod running;
+#[path = "../../../tools/tests/support/secured.rs"]
+mod secured;
+mod security;
 mod verify;
 
 /// The program under test.

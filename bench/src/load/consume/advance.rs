@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use thalweg_client::fetch::next_offset;
 use thalweg_protocol::{ErrorCode, FetchedPartition, KafkaOffset};
 
 use super::lane::Lane;
-use crate::client::fetch::next_offset;
 use crate::result::Role;
 
 /// Before a request that was refused as a whole is made again.
@@ -26,7 +26,7 @@ struct Said {
 impl Lane {
     /// Moves the position of each partition behind what the answer holds, and notes from where that is wanted.
     pub(super) fn advance(&mut self, correlation_id: i32) -> Result<()> {
-        let answer = self.answers.view(correlation_id)?;
+        let answer = self.fetcher.view(correlation_id)?;
         let error_code = answer.error_code;
         self.session.answered(error_code, answer.session_id);
         if error_code != 0 {

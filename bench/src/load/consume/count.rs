@@ -22,7 +22,7 @@ impl Lane {
     /// Looks at the records that [`advance`](Self::advance) found to be wanted. They arrived at `now_ns`, when the last
     /// byte of their answer did.
     pub(super) fn count(&mut self, correlation_id: i32, sent_ns: u64, now_ns: u64) -> Result<()> {
-        let answer = self.answers.view(correlation_id)?;
+        let answer = self.fetcher.view(correlation_id)?;
         let (role, shared) = (self.manner.role, &self.shared);
         let mut fetched = false;
         let mut arrived = 0;
@@ -44,7 +44,7 @@ impl Lane {
                     reading.values(&partition, from, |value| {
                         records += 1;
                         bytes += value.unwrap_or_default().len() as u64;
-                        Ok(())
+                        anyhow::Ok(())
                     })?;
                     tally.at(now_ns, now_ns)?;
                     tally.records(records, bytes);

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use thalweg_client::fetch::Session;
+use thalweg_client::offsets::{Moment, list_offsets};
 
 use super::lane::Lane;
-use crate::client::fetch::{Moment, Session, list_offsets};
-use crate::client::wire::Connection;
 
 /// What has not come by then is said to have never arrived.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ impl Lane {
         let deadline = Instant::now() + WITHIN;
         let fetched = self.fetched();
         let partitions: Vec<_> = fetched.keys().copied().collect();
-        let mut connection = Connection::open(self.requests.peer(), WITHIN)?;
+        let mut connection = self.shared.scenario.access.open(self.fetcher.peer(), WITHIN)?;
         let end = Moment::Latest { read_committed: false };
         let offsets = list_offsets(&mut connection, &self.manner.topics, &partitions, end)
             .context("asking where the partitions end")?;

@@ -7,12 +7,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use thalweg_client::fetch::{FetchLimits, FetchedTopic, Fetcher, Reading, Session};
 
 use super::drain::Drain;
 use super::moved::Moved;
 use super::peers::Peers;
 use super::{Partition, TIMEOUT};
-use crate::client::fetch::{Answers, FetchLimits, FetchedTopic, Reading, Requests, Session};
 use crate::load::recorder::Meter;
 use crate::load::shared::Shared;
 use crate::result::Role;
@@ -36,8 +36,7 @@ pub(super) struct Lane {
     pub(super) peers: Arc<Peers>,
     pub(super) leader: i32,
     pub(super) meter: Arc<Meter>,
-    pub(super) requests: Requests,
-    pub(super) answers: Answers,
+    pub(super) fetcher: Fetcher,
     pub(super) session: Session,
     pub(super) reading: Reading,
     /// By slot: where the records that an answer holds are wanted from; `None` if they are not.
@@ -63,7 +62,7 @@ impl Lane {
         peer: &str,
     ) -> Result<Self> {
         let ids = manner.topics.iter().all(|topic| !topic.id.is_nil());
-        let (requests, answers) = Requests::open(peer, ids, &manner.limits, TIMEOUT)?;
+        let fetcher = Fetcher::new(shared.scenario.access.open(peer, TIMEOUT)?, ids, &manner.limits)?;
         peers.join(leader);
         Ok(Self {
             meter: shared.recorder.meter(manner.role),
@@ -77,8 +76,7 @@ impl Lane {
             manner,
             peers,
             leader,
-            requests,
-            answers,
+            fetcher,
         })
     }
 
@@ -104,7 +102,7 @@ impl Lane {
 
     fn named(&self) -> String {
         let who = if self.manner.role == Role::Tail { "a consumer at the tail" } else { "a consumer that catches up" };
-        format!("{who}, reading from {}", self.requests.peer())
+        format!("{who}, reading from {}", self.fetcher.peer())
     }
 
     fn run(&mut self) -> Result<()> {
@@ -136,7 +134,7 @@ impl Lane {
 
     fn receive(&mut self) -> Result<bool> {
         let (shared, role, drain) = (&self.shared, self.manner.role, &self.drain);
-        self.answers.receive(|| wants_a_look(shared, role, drain.as_ref()))
+        Ok(self.fetcher.receive(|| wants_a_look(shared, role, drain.as_ref()))?)
     }
 
     /// Takes an answer to pieces. Where each partition goes on is seen first, so that the broker can work on what comes
@@ -146,17 +144,17 @@ impl Lane {
         self.advance(request.correlation_id)?;
         let next = if wants_a_look(&self.shared, self.manner.role, self.drain.as_ref()) { None } else { self.send()? };
         self.count(request.correlation_id, request.sent_ns, now_ns)?;
-        self.answers.clear();
+        self.fetcher.clear();
         Ok(next)
     }
 
     fn send(&mut self) -> Result<Option<UnderWay>> {
-        if self.session.len() == 0 {
+        if self.session.is_empty() {
             return Ok(None);
         }
-        let request = self.session.request(self.requests.version(), &self.manner.limits);
+        let request = self.session.request(self.fetcher.version(), &self.manner.limits);
         let sent_ns = self.shared.now_ns();
-        Ok(Some(UnderWay { correlation_id: self.requests.send(&request)?, sent_ns }))
+        Ok(Some(UnderWay { correlation_id: self.fetcher.send(&request)?, sent_ns }))
     }
 
     /// Takes over partitions that this lane's leader leads now.
@@ -183,7 +181,7 @@ impl Lane {
     pub(super) fn refused(&self, code: i16, what: &str) -> Result<()> {
         let error = thalweg_protocol::ErrorCode::from_code(code);
         let out_of_range = thalweg_protocol::ErrorCode::OffsetOutOfRange;
-        let name = crate::client::cluster::error_name(code).unwrap_or_default();
+        let name = thalweg_client::error_name(code).unwrap_or_default();
         if !error.is_some_and(|error| error.is_retriable() || error == out_of_range) {
             bail!("{what}: the broker answered {name}");
         }

@@ -19,6 +19,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::fetch::{FetchLimits, FetchedTopic};
+use thalweg_client::offsets::{Moment, list_offsets};
+use thalweg_client::{error_name, topic_name};
 
 pub(crate) use self::arrivals::Arrivals;
 use self::lane::{Lane, Manner};
@@ -26,9 +29,7 @@ use self::peers::Peers;
 use super::scenario::Consume;
 use super::shared::Shared;
 use super::topics::Cluster;
-use crate::client::cluster::{error_name, topic_name};
-use crate::client::fetch::{FetchLimits, FetchedTopic, Moment, list_offsets};
-use crate::client::wire::Connection;
+use crate::client::Access;
 use crate::result::{Role, Step};
 
 /// Among what was refused: acknowledged records that did not come before the limit at the end.
@@ -82,7 +83,7 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
         Role::Tail => Moment::Latest { read_committed: consume.read_committed },
         Role::Produce | Role::CatchUp => Moment::Earliest,
     };
-    let offsets = offsets(cluster, &manner.topics, begin)?;
+    let offsets = offsets(&shared.scenario.access, cluster, &manner.topics, begin)?;
     let mut lanes = Vec::new();
     for consumer in 0..consume.consumers as usize {
         let peers = Arc::new(Peers::default());
@@ -131,12 +132,17 @@ fn address(cluster: &Cluster, leader: i32) -> Result<&str> {
 }
 
 /// An offset in every partition. A partition that is new may refuse at first, so it is asked again for a while.
-fn offsets(cluster: &Cluster, topics: &[FetchedTopic], moment: Moment) -> Result<BTreeMap<Partition, i64>> {
+fn offsets(
+    access: &Access,
+    cluster: &Cluster,
+    topics: &[FetchedTopic],
+    moment: Moment,
+) -> Result<BTreeMap<Partition, i64>> {
     let deadline = Instant::now() + TIMEOUT;
     let mut known = BTreeMap::new();
     for (leader, mut wanted) in dealt(cluster, 0, 1) {
         let peer = address(cluster, leader)?;
-        let mut connection = Connection::open(peer, TIMEOUT)?;
+        let mut connection = access.open(peer, TIMEOUT)?;
         while !wanted.is_empty() {
             let mut refused = None;
             for (partition, offset) in list_offsets(&mut connection, topics, &wanted, moment)? {

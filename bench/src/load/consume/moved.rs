@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use thalweg_client::offsets::{Moment, list_offsets};
 
 use super::lane::Lane;
 use super::{Partition, TIMEOUT, address};
-use crate::client::fetch::{Moment, list_offsets};
-use crate::client::wire::Connection;
 use crate::load::topics::Cluster;
 
 /// Before the brokers are asked again: an election takes a moment.
@@ -82,7 +81,7 @@ impl Lane {
     }
 
     fn start_of(&self, peer: &str, partition: Partition) -> Result<Option<i64>> {
-        let mut connection = Connection::open(peer, TIMEOUT)?;
+        let mut connection = self.shared.scenario.access.open(peer, TIMEOUT)?;
         let offsets = list_offsets(&mut connection, &self.manner.topics, &[partition], Moment::Earliest)?;
         Ok(offsets.into_iter().find_map(|(_, offset)| offset.ok()))
     }

@@ -2,6 +2,8 @@
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
+use thalweg_client::error_name;
+use thalweg_client::frame::decode;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::ProduceRequest;
 use thalweg_protocol::messages::produce_response::TopicProduceResponse;
@@ -9,8 +11,6 @@ use thalweg_protocol::messages::produce_response::TopicProduceResponse;
 use super::Producer;
 use super::backlog::Batch;
 use super::lane::{InFlight, Lane};
-use crate::client::answer::open;
-use crate::client::cluster::error_name;
 
 /// Before something is sent again, as in Kafka's client (`retry.backoff.ms`).
 const BACKOFF_NS: u64 = 100_000_000;
@@ -54,7 +54,7 @@ impl Producer {
     fn answered(&mut self, lane: usize, request: InFlight, frame: Bytes, now_ns: u64) -> Result<()> {
         let version = self.produce_version(lane)?;
         let peer = self.lanes.get(lane).map_or("", Lane::peer);
-        let answer = open::<ProduceRequest>(frame, version, request.correlation_id)
+        let answer = decode::<ProduceRequest>(frame, version, request.correlation_id)
             .with_context(|| format!("the connection to {peer}"))?;
         // In the order of their partitions; answers may come in any other.
         let mut batches: Vec<(usize, Option<Batch>)> =

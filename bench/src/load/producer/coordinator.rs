@@ -7,17 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::coordinator::{self, Key};
+use thalweg_client::{Connection, check};
 use thalweg_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use thalweg_protocol::messages::{
-    AddPartitionsToTxnRequest, ApiKey, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest, ProducerId,
-    TransactionalId,
+    AddPartitionsToTxnRequest, ApiKey, EndTxnRequest, InitProducerIdRequest, ProducerId, TransactionalId,
 };
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
 
 use super::backlog::Identity;
-use crate::client::cluster::check;
-use crate::client::versions::Versions;
-use crate::client::wire::Connection;
 use crate::load::shared::Shared;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,13 +25,11 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const BACKOFF: Duration = Duration::from_millis(100);
 const BACKOFF_CONCURRENT: Duration = Duration::from_millis(20);
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
-/// Of FindCoordinator's key.
-const TRANSACTION: i8 = 1;
 
 pub(super) struct Coordinator {
     shared: Arc<Shared>,
     transactional_id: Option<TransactionalId>,
-    connection: Option<(Connection, Versions)>,
+    connection: Option<Connection>,
     /// Produce requests add their partitions themselves, and each transaction has an epoch of its own (KIP-890).
     v2: bool,
 }
@@ -128,34 +124,24 @@ impl Coordinator {
         if self.connection.is_none() {
             self.connection = Some(self.find()?);
         }
-        let (connection, versions) = self.connection.as_mut().context("there is no connection")?;
-        let version = versions.pick(api, ours).context(NotServed)?;
-        connection.call(request, version)
+        let connection = self.connection.as_mut().context("there is no connection")?;
+        let version = connection.versions()?.pick(api, ours).context(NotServed)?;
+        Ok(connection.call_in(request, version)?)
     }
 
     /// A connection to whom these calls go: with transactions their coordinator, otherwise any broker.
-    fn find(&mut self) -> Result<(Connection, Versions)> {
-        let mut connection = Connection::open(&self.shared.scenario.bootstrap, TIMEOUT)?;
-        let versions = Versions::ask(&mut connection)?;
-        let Some(id) = &self.transactional_id else { return Ok((connection, versions)) };
-        let version = versions.pick(ApiKey::FindCoordinator, 1..=6).context(NotServed)?;
+    fn find(&mut self) -> Result<Connection> {
+        let scenario = &self.shared.scenario;
+        let mut connection = scenario.access.open(&scenario.bootstrap, TIMEOUT)?;
+        let versions = connection.versions()?;
+        let Some(id) = &self.transactional_id else { return Ok(connection) };
+        versions.pick(ApiKey::FindCoordinator, 1..=6).context(NotServed)?;
         // Before the coordinator is looked for: that alone creates a topic, and then says nothing about what is missing.
         versions.pick(ApiKey::EndTxn, 0..=5).context(NotServed)?;
-        let request = FindCoordinatorRequest::default().with_key_type(TRANSACTION);
-        let request = match version {
-            4.. => request.with_coordinator_keys(vec![id.0.clone()]),
-            _ => request.with_key(id.0.clone()),
-        };
-        let answer = connection.call(&request, version)?;
-        let (code, host, port) = match answer.coordinators.first() {
-            Some(found) if version >= 4 => (found.error_code, &found.host, found.port),
-            _ => (answer.error_code, &answer.host, answer.port),
-        };
-        check("the coordinator of the transactions", code)?;
-        let mut connection = Connection::open(&format!("{}:{port}", host.as_str()), TIMEOUT)?;
-        let versions = Versions::ask(&mut connection)?;
-        self.v2 = versions.transactions_v2();
-        Ok((connection, versions))
+        let found = coordinator::find(&mut connection, Key::Transaction(id))?;
+        let mut connection = scenario.access.open(&found.address, TIMEOUT)?;
+        self.v2 = connection.versions()?.transactions_v2();
+        Ok(connection)
     }
 }
 

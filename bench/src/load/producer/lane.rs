@@ -2,17 +2,15 @@
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustix::event::PollFlags;
+use thalweg_client::{Transport, Versions};
 
 use super::backlog::Batch;
-use crate::client::answer::split_frame;
-use crate::client::versions::Versions;
-use crate::client::wire::Connection;
+use crate::client::Access;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const READ_BYTES: usize = 64 << 10;
@@ -32,7 +30,7 @@ pub(super) struct Lane {
     pub(super) versions: Versions,
     peer: String,
     /// `None` while the connection is lost.
-    stream: Option<TcpStream>,
+    stream: Option<Transport>,
     out: VecDeque<Bytes>,
     queued: u64,
     written: u64,
@@ -43,11 +41,11 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    pub(super) fn open(broker: i32, peer: &str) -> Result<Self> {
-        let mut connection = Connection::open(peer, TIMEOUT)?;
-        let versions = Versions::ask(&mut connection)?;
-        let stream = connection.into_stream();
-        stream.set_nonblocking(true)?;
+    pub(super) fn open(access: &Access, broker: i32, peer: &str) -> Result<Self> {
+        let mut connection = access.open(peer, TIMEOUT)?;
+        let versions = connection.versions()?.clone();
+        let stream = connection.into_transport();
+        stream.socket().set_nonblocking(true)?;
         Ok(Self {
             broker,
             versions,
@@ -62,7 +60,7 @@ impl Lane {
         })
     }
 
-    pub(super) const fn stream(&self) -> Option<&TcpStream> {
+    pub(super) const fn stream(&self) -> Option<&Transport> {
         self.stream.as_ref()
     }
 
@@ -72,7 +70,7 @@ impl Lane {
 
     /// What is worth waking up for.
     pub(super) fn interest(&self) -> PollFlags {
-        if self.out.is_empty() { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT }
+        if self.out.is_empty() && !self.has_buffered_output() { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT }
     }
 
     /// Queues a request; [`flush`](Self::flush) sends it.
@@ -100,12 +98,18 @@ impl Lane {
                 Err(error) => return Err(error).with_context(|| format!("the connection to {}: sending", self.peer)),
             }
         }
-        Ok(())
+        stream.try_flush().with_context(|| format!("the connection to {}: sending", self.peer))
+    }
+
+    fn has_buffered_output(&self) -> bool {
+        self.stream.as_ref().is_some_and(Transport::has_buffered_output)
     }
 
     /// The next request that is written whole: where nobody answers, all there is to wait for.
     pub(super) fn next_written(&mut self) -> Option<InFlight> {
         let written = self.under_way.front().is_some_and(|request| request.ends_at <= self.written);
+        // The last request counts only once TLS has passed all of it to the socket.
+        let written = written && (self.under_way.len() > 1 || !self.has_buffered_output());
         if written { self.under_way.pop_front() } else { None }
     }
 
@@ -117,7 +121,7 @@ impl Lane {
                 Ok(0) => bail!("the connection to {}: no answer came, it was closed", self.peer),
                 Ok(read) => {
                     self.came.extend_from_slice(self.buffer.get(..read).unwrap_or_default());
-                    if read < self.buffer.len() {
+                    if read < self.buffer.len() && !stream.has_buffered_input() {
                         return Ok(());
                     }
                 }
@@ -132,7 +136,8 @@ impl Lane {
 
     /// The next answer that has come whole, and the request it is to.
     pub(super) fn next_answer(&mut self) -> Result<Option<(InFlight, Bytes)>> {
-        let frame = split_frame(&mut self.came).with_context(|| format!("the connection to {}", self.peer))?;
+        let frame =
+            thalweg_client::frame::split(&mut self.came).with_context(|| format!("the connection to {}", self.peer))?;
         let Some(frame) = frame else { return Ok(None) };
         let request = self.under_way.pop_front();
         let request = request.with_context(|| format!("{} answers what it was not asked", self.peer))?;

@@ -18,9 +18,11 @@ impl Producer {
             match place.and_then(|place| self.lanes.get_mut(place)) {
                 Some(lane) if lane.stream().is_some() && lane.peer() == peer => {}
                 // Nothing is under way on it: what was, went into what is to be sent again.
-                Some(lane) if lane.stream().is_none() => *lane = Lane::open(broker, &peer)?,
+                Some(lane) if lane.stream().is_none() => {
+                    *lane = Lane::open(&self.shared.scenario.access, broker, &peer)?
+                }
                 Some(lane) => return Err(anyhow!("broker {broker} was at {} and is at {peer}", lane.peer())),
-                None => self.lanes.push(Lane::open(broker, &peer)?),
+                None => self.lanes.push(Lane::open(&self.shared.scenario.access, broker, &peer)?),
             }
         }
         for (index, (topic, partition)) in self.partitions.iter().enumerate() {

@@ -1,14 +1,14 @@
 //! Batches that are ready become requests.
 
 use anyhow::{Context as _, Result};
+use thalweg_client::topic_name;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{ApiKey, ProduceRequest, TransactionalId};
 
 use super::Producer;
 use super::backlog::Batch;
-use crate::client::cluster::topic_name;
-use crate::client::wire;
+use crate::client::frame;
 
 /// Kafka's `max.request.size`.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -48,7 +48,7 @@ impl Producer {
         let version = self.produce_version(lane)?;
         let request = self.request(&batches, version);
         self.requests = self.requests.wrapping_add(1);
-        let frame = wire::frame(&request, version, self.requests)?;
+        let frame = frame(&request, version, self.requests)?;
         let sent_ns = self.shared.now_ns();
         if let Some(lane) = self.lanes.get_mut(lane) {
             lane.send(frame, self.requests, sent_ns, batches);
@@ -62,7 +62,7 @@ impl Producer {
         // Where the broker did not say a topic's id, it goes by its name.
         let most = if self.topics_by_id.contains_key(&uuid::Uuid::nil()) { most.min(TOPIC_IDS - 1) } else { most };
         let lane = self.lanes.get(lane).context("there is no such connection")?;
-        lane.versions.pick(ApiKey::Produce, least..=most)
+        Ok(lane.versions.pick(ApiKey::Produce, least..=most)?)
     }
 
     fn request(&self, batches: &[Batch], version: i16) -> ProduceRequest {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use thalweg_client::topic_name;
 use thalweg_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 
 use super::backlog::{Batch, Identity};
 use super::coordinator::Coordinator;
-use crate::client::cluster::topic_name;
 use crate::load::records::Random;
 use crate::load::shared::Shared;
 

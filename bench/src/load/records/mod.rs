@@ -9,7 +9,9 @@ mod zipf;
 
 use std::sync::Arc;
 
-use self::keys::{KeySource, partition_for_key};
+use thalweg_client::producer::partition_for_key;
+
+use self::keys::KeySource;
 pub(crate) use self::payload::Payload;
 pub(crate) use self::random::Random;
 use self::schedule::Schedule;

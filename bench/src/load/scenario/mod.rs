@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::produce::{Acks, Keys, Produce, Size, Spread};
+use crate::client::Access;
 
 /// The steps of one run: each has histograms of its own.
 pub(crate) const STEPS_MAX: usize = 100;
@@ -22,6 +23,9 @@ pub(crate) struct Scenario {
     pub(crate) name: String,
     /// `host:port` of a broker.
     pub(crate) bootstrap: String,
+    /// Set by a flag only. Results include the scenario, and must not include credentials.
+    #[serde(skip)]
+    pub(crate) access: Access,
     pub(crate) warmup_s: u64,
     /// Of each further step, what is not counted.
     pub(crate) settle_s: u64,
@@ -52,6 +56,7 @@ impl Default for Scenario {
             ramp_s: 0,
             start_at_ms: 0,
             run: 0,
+            access: Access::default(),
             topics: Topics::default(),
             produce: None,
             tail: None,

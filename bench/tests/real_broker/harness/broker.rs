@@ -18,32 +18,40 @@ pub(crate) struct Broker {
     /// What clients are told to connect to.
     advertised: String,
     admin: String,
-    properties: &'static [&'static str],
+    protocol: &'static str,
+    properties: Vec<String>,
 }
 
 impl Broker {
     pub(crate) fn start() -> Self {
-        Self::start_with(None, &[])
+        Self::start_with("PLAINTEXT", None, &[])
     }
 
     /// A broker that gives a new group to the first member that asks, and to all others a moment later.
     pub(crate) fn start_hasty() -> Self {
-        Self::start_with(None, &["group.initial.rebalance.delay.ms=0"])
+        Self::start_with("PLAINTEXT", None, &["group.initial.rebalance.delay.ms=0".to_owned()])
     }
 
     /// A broker that sends clients to another address: that of a proxy.
     pub(crate) fn start_behind(advertised: Option<&str>) -> Self {
-        Self::start_with(advertised, &[])
+        Self::start_with("PLAINTEXT", advertised, &[])
     }
 
-    fn start_with(advertised: Option<&str>, properties: &'static [&'static str]) -> Self {
+    pub(crate) fn start_with(protocol: &'static str, advertised: Option<&str>, properties: &[String]) -> Self {
         let [port, admin] = free_ports();
         let listener = format!("127.0.0.1:{port}");
         let advertised = advertised.unwrap_or(&listener).to_owned();
         // On the target directory's file system, because the system's temporary directory may know no direct I/O.
         let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut broker =
-            Self { child: None, dir, listener, advertised, admin: format!("127.0.0.1:{admin}"), properties };
+        let mut broker = Self {
+            child: None,
+            dir,
+            listener,
+            advertised,
+            admin: format!("127.0.0.1:{admin}"),
+            protocol,
+            properties: properties.to_vec(),
+        };
         broker.launch();
         broker
     }
@@ -68,8 +76,8 @@ impl Broker {
 
     fn launch(&mut self) {
         let mut settings = vec![
-            format!("listeners=PLAINTEXT://{}", self.listener),
-            format!("advertised.listeners=PLAINTEXT://{}", self.advertised),
+            format!("listeners={}://{}", self.protocol, self.listener),
+            format!("advertised.listeners={}://{}", self.protocol, self.advertised),
             format!("log.dirs={}", self.dir.path().join("data").display()),
             "thalweg.cores=2".to_owned(),
             // Small files, so that a short run goes through rolling, checkpoints and recycling.
@@ -78,7 +86,7 @@ impl Broker {
             "thalweg.wal.files.max=3".to_owned(),
             "thalweg.wal.block.bytes=65536".to_owned(),
         ];
-        settings.extend(self.properties.iter().map(|line| (*line).to_owned()));
+        settings.extend(self.properties.iter().cloned());
         let child = program::launch(thalwegd(BENCH), self.dir.path(), &self.admin, &settings, READY_WITHIN);
         self.child = Some(child);
     }

@@ -7,9 +7,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use thalweg_client::Connection;
 
 use super::replicas;
-use crate::client::wire::Connection;
+use crate::client::Access;
 use crate::compare::admin::write_to;
 use crate::compare::interrupt::Interrupt;
 
@@ -121,7 +122,7 @@ fn probe(shared: &Shared, mut brokers: Vec<String>, topic: &str, partition: u16)
 
 fn write(leader: &mut Option<Connection>, brokers: &[String], topic: &str, partition: i32) -> Result<()> {
     if leader.is_none() {
-        *leader = Some(Connection::open(&replicas::leader(brokers, topic, partition)?, ANSWER)?);
+        *leader = Some(Access::default().open(&replicas::leader(brokers, topic, partition)?, ANSWER)?);
     }
     match leader {
         Some(connection) => write_to(connection, topic, partition),

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use thalweg_client::check;
+use thalweg_client::metadata::address;
 use thalweg_protocol::messages::MetadataResponse;
 
-use crate::client::cluster::{address, check, metadata};
-use crate::client::wire::Connection;
+use crate::client::{Access, metadata};
 use crate::compare::interrupt::Interrupt;
 
 /// One that is stopped hangs up; one that hangs is not waited for.
@@ -17,7 +18,7 @@ const POLL: Duration = Duration::from_millis(10);
 pub(super) fn ask(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
     let mut last = None;
     for broker in brokers {
-        match Connection::open(broker, ANSWER).and_then(|mut connection| metadata(&mut connection, Some(topic))) {
+        match Access::default().open(broker, ANSWER).and_then(|mut connection| metadata(&mut connection, Some(topic))) {
             Ok(answer) => return Ok(answer),
             Err(error) => last = Some(error),
         }

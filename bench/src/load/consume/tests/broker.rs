@@ -7,6 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_client::topic_name;
 use thalweg_protocol::messages::fetch_response::PartitionData;
 use thalweg_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use thalweg_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
@@ -22,7 +23,6 @@ use thalweg_protocol::{
 };
 use uuid::Uuid;
 
-use crate::client::cluster::topic_name;
 use crate::load::tests::speech::{api_versions, broker, read, talk_garbage};
 
 pub(super) const PARTITIONS: i32 = 3;

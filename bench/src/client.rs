@@ -1,0 +1,84 @@
+//! The flags and defaults with which all commands use `thalweg-client`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use thalweg_client::metadata::address;
+use thalweg_client::security::{Properties, Security};
+use thalweg_client::{Connection, Connector, check};
+use thalweg_protocol::messages::MetadataResponse;
+use thalweg_protocol::{Request, StrBytes};
+
+const CLIENT_ID: &str = "thalweg-bench";
+/// Served by every Kafka from 2.8 on.
+const METADATA_VERSION: i16 = 9;
+/// The oldest flexible version; every Kafka from 2.4 to 4 serves it.
+pub(crate) const PRODUCE_VERSION: i16 = 9;
+
+/// Which topic of which broker, as every command asks for it.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct Target {
+    /// host:port of a broker
+    #[arg(long)]
+    pub(crate) bootstrap: String,
+    #[arg(long)]
+    pub(crate) topic: String,
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+/// The security settings of all connections. The default is plain TCP.
+#[derive(clap::Args, Clone, PartialEq, Debug, Default)]
+pub(crate) struct Access {
+    /// A client properties file with TLS and SASL settings, as for `thalweg`
+    #[arg(long, value_name = "FILE", value_parser = load)]
+    command_config: Option<ConfigFile>,
+}
+
+#[derive(Clone, Debug)]
+struct ConfigFile {
+    path: PathBuf,
+    security: Security,
+}
+
+impl PartialEq for ConfigFile {
+    fn eq(&self, other: &Self) -> bool {
+        self.path == other.path
+    }
+}
+
+fn load(path: &str) -> thalweg_client::Result<ConfigFile> {
+    Ok(ConfigFile { path: path.into(), security: Security::read(&Properties::load(Path::new(path))?)? })
+}
+
+impl Access {
+    /// Connects to `host:port`. `timeout` also limits every later read and write.
+    pub(crate) fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
+        let security = self.command_config.as_ref().map(|file| file.security.clone()).unwrap_or_default();
+        Ok(Connector::new(CLIENT_ID, security).open(peer, timeout)?)
+    }
+}
+
+/// A request with its size and header, ready to send.
+pub(crate) fn frame<Q: Request>(request: &Q, version: i16, correlation_id: i32) -> Result<Bytes> {
+    Ok(thalweg_client::frame::encode(request, version, correlation_id, &StrBytes::from_static_str(CLIENT_ID))?)
+}
+
+/// Brokers, and the topic if one is named.
+pub(crate) fn metadata(connection: &mut Connection, topic: Option<&str>) -> Result<MetadataResponse> {
+    Ok(connection.call_in(&thalweg_client::metadata::request(Some(topic.as_slice())), METADATA_VERSION)?)
+}
+
+/// How many partitions the topic has, all of them led by the one broker whose `host:port` is given too.
+pub(crate) fn single_leader(answer: &MetadataResponse) -> Result<(i32, String)> {
+    let topic = answer.topics.first().context("the broker says nothing about the topic")?;
+    check("the topic", topic.error_code)?;
+    let leader = topic.partitions.first().context("the topic has no partitions")?.leader_id;
+    if topic.partitions.iter().any(|partition| partition.leader_id != leader || partition.error_code != 0) {
+        bail!("not every partition is led by one and the same broker: this measures a single connection");
+    }
+    let broker = answer.brokers.iter().find(|broker| broker.node_id == leader).context("the leader is not known")?;
+    Ok((i32::try_from(topic.partitions.len())?, address(broker)))
+}

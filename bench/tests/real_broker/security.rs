@@ -1,0 +1,29 @@
+//! `thalweg-bench` with a broker that requires TLS and SCRAM.
+
+use crate::harness::{Broker, start};
+use crate::secured::Secured;
+
+#[test]
+fn every_load_runs_over_tls_with_scram() {
+    let secured = Secured::new();
+    let broker = Broker::start_with("SASL_SSL", None, &secured.settings);
+    let login = secured.scram_login(broker.address());
+    let run = |line: &str| {
+        let arguments: Vec<&str> =
+            line.split(' ').chain(["--bootstrap", broker.address(), "--command-config", &login]).collect();
+        let outcome = start(&arguments).wait();
+        assert_eq!(outcome.code, Some(0), "{line}: {outcome}");
+        outcome
+    };
+    run("topic --topic t");
+    run("latency --topic t --warmup 0 --records 20");
+    run("groups --groups 2 --members 2 --rounds 0 --commits 0");
+    assert_eq!(run("verify --topic v --records 500 --json").json()["passed"], true);
+
+    // Each record is larger than the buffers of TLS.
+    let outcome = run("run --topic t --warmup 0 --duration 1 --rate 20 --size 200000 --idempotent --tail 1 --json");
+    let result = outcome.json();
+    let flows = result["steps"][0]["flows"].as_array().unwrap();
+    assert_eq!(flows.iter().map(|flow| flow["records"].as_u64().unwrap()).collect::<Vec<_>>(), [20, 20], "{outcome}");
+    assert!(!outcome.stdout.contains("secret"), "{outcome}");
+}
