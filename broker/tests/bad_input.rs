@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::support::{Broker, Options, Stopwatch};
-use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
+use crate::wire::{Client, PATIENCE, Reply, request_frame};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -77,7 +77,7 @@ fn members_that_wait_keep_nobody_waiting() {
         .with_rebalance_timeout_ms(60_000)
         .with_protocol_type(StrBytes::from_static_str("consumer"))
         .with_protocols(vec![protocol]);
-    let join = frame(&request_bytes(3, &request));
+    let join = request_frame(3, &request);
     let mut members: Vec<Client> = (0..MEMBERS).map(|_| Client::connect(broker.bootstrap())).collect();
     for member in &mut members {
         assert!(member.send(&join));
@@ -104,7 +104,7 @@ fn clients_that_leave_while_they_wait_take_no_place() {
         .with_protocols(vec![JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"))]);
     assert_eq!(crate::records::create(&mut Client::connect(broker.bootstrap()), "quiet"), 0);
     let fetch = crate::records::fetch("quiet").with_min_bytes(1).with_max_wait_ms(600_000);
-    let requests = [frame(&request_bytes(3, &join)), frame(&request_bytes(12, &fetch))];
+    let requests = [request_frame(3, &join), request_frame(12, &fetch)];
     for request in requests.iter().cycle().take(CONNECTIONS) {
         assert!(Client::connect(broker.bootstrap()).send(request));
     }
@@ -289,8 +289,7 @@ fn too_many_connections_by_a_limit_of_today() {
 
 fn recovers(broker: &Broker) {
     let deadline = Instant::now() + PATIENCE;
-    let request =
-        crate::wire::frame(&crate::wire::request_bytes(3, &thalweg_protocol::messages::ApiVersionsRequest::default()));
+    let request = request_frame(3, &thalweg_protocol::messages::ApiVersionsRequest::default());
     loop {
         let mut client = Client::connect(broker.bootstrap());
         if client.send(&request) && matches!(client.reply(PATIENCE), Reply::Answer(_)) {

@@ -4,7 +4,7 @@ use thalweg_protocol::records::{Compression, batches};
 
 use crate::records::{batch, create, fetch, produce, produced};
 use crate::support::{Broker, Options};
-use crate::wire::{Client, PATIENCE, frame, request_bytes};
+use crate::wire::{Client, PATIENCE};
 
 const CORRUPT_MESSAGE: i16 = 2;
 
@@ -16,7 +16,7 @@ fn pipelined_batches_keep_their_order_and_bad_ones_are_refused() {
     let values: Vec<Vec<u8>> = (0..12).map(|at| vec![at; if at % 2 == 0 { 10 } else { 500_000 }]).collect();
     assert_eq!(produced(&mut client, "topic", batch(&values[0])), (0, 0));
     for value in &values[1..] {
-        assert!(client.send(&frame(&request_bytes(8, &produce("topic", batch(value))))));
+        assert!(client.request(8, &produce("topic", batch(value))));
     }
     for _ in &values[1..] {
         client.reply(PATIENCE);

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::share_member::{coordinator, create_group, create_topic, string};
 use crate::support::{Broker, Options};
-use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
+use crate::wire::{Client, PATIENCE, Reply, request_frame};
 
 const STATE_BYTES: u64 = 16 << 20;
 /// Resident at most: the budgets for state and for everything else (64 MiB), and what a broker takes that serves nobody.
@@ -244,7 +244,7 @@ fn sessions_and_requests_that_wait() {
     small.is_well();
 
     // Who finds no memory to wait with is answered at once.
-    let waiting = frame(&request_bytes(12, &fetch(-1).with_min_bytes(1).with_max_wait_ms(60_000)));
+    let waiting = request_frame(12, &fetch(-1).with_min_bytes(1).with_max_wait_ms(60_000));
     let mut consumers: Vec<Client> = (0..40).map(|_| Client::connect(small.broker.bootstrap())).collect();
     consumers.iter_mut().for_each(|consumer| assert!(consumer.send(&waiting)));
     let deadline = Instant::now() + PATIENCE;

@@ -7,7 +7,7 @@ use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest, MetadataRequest};
 use thalweg_protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
-use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
+use crate::wire::{Client, PATIENCE, Reply};
 
 pub struct Asker {
     bootstrap: String,
@@ -77,17 +77,14 @@ impl Asker {
     where
         R::Response: Decodable + HeaderVersion,
     {
-        assert!(self.client.send(&frame(&request_bytes(version, request))));
-        match self.client.reply(PATIENCE) {
-            Reply::Answer(mut answer) => {
-                drop(answer.split_to(if R::Response::header_version(version) >= 1 { 5 } else { 4 }));
-                Some(R::Response::decode(&mut answer, version).unwrap())
-            }
-            Reply::Closed => {
+        assert!(self.client.request(version, request));
+        match self.client.response::<R>(version, PATIENCE) {
+            Ok(answer) => Some(answer),
+            Err(Reply::Closed) => {
                 self.client = Client::connect(&self.bootstrap);
                 None
             }
-            Reply::Silence => panic!("neither an answer nor an end to API {} version {version}", R::KEY),
+            Err(_) => panic!("neither an answer nor an end to API {} version {version}", R::KEY),
         }
     }
 

@@ -1,15 +1,15 @@
 //! More members, topics and expressions than there may be. `group.max.size` and `group.consumer.max.size` are 2 here.
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, GroupId, JoinGroupResponse, LeaveGroupRequest,
     OffsetCommitRequest, leave_group_request, sync_group_request,
 };
-use thalweg_protocol::{Decodable as _, StrBytes};
 
 use crate::answers::zombies::{Member, join_request, subscription};
 use crate::asker::{Asker, string, topic_name};
-use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
+use crate::wire::{Client, PATIENCE};
 
 const TOPIC: &str = "crowded";
 const JOIN: i16 = 7;
@@ -25,13 +25,7 @@ pub fn ask(asker: &mut Asker) {
 }
 
 fn joined(client: &mut Client) -> JoinGroupResponse {
-    match client.reply(PATIENCE) {
-        Reply::Answer(mut answer) => {
-            drop(answer.split_to(5));
-            JoinGroupResponse::decode(&mut answer, JOIN).unwrap()
-        }
-        other => panic!("{other:?} where a join should be answered"),
-    }
+    client.response::<thalweg_protocol::messages::JoinGroupRequest>(JOIN, PATIENCE).unwrap()
 }
 
 /// Two members fill the group; a third is sent away.
@@ -44,7 +38,7 @@ fn classic(asker: &mut Asker) {
     request.member_id = answer.member_id;
     // Nobody is answered before all have joined: the second one asks on a connection of its own.
     let mut other = Client::connect(asker.bootstrap());
-    assert!(other.send(&frame(&request_bytes(JOIN, &request))));
+    assert!(other.request(JOIN, &request));
     let again = join_request(&first.group, &first.id, mine.clone());
     await_rebalance(asker, &first);
     let answer = asker.quietly(JOIN, &again).unwrap();

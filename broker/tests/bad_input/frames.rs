@@ -6,7 +6,7 @@ use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse
 use thalweg_protocol::{Decodable as _, StrBytes};
 
 use crate::support::Broker;
-use crate::wire::{Client, PATIENCE, Reply, frame, header, request_bytes};
+use crate::wire::{Client, PATIENCE, Reply, frame, header, request_bytes, request_frame};
 
 /// `socket.request.max.bytes` of the broker under test.
 pub const REQUEST_MAX_BYTES: usize = 4 << 20;
@@ -91,7 +91,7 @@ pub fn api_versions_of_the_future(broker: &Broker) {
 /// A client that sends one byte at a time is served.
 pub fn slow_frames(broker: &Broker) {
     let mut client = Client::connect(broker.bootstrap());
-    for byte in frame(&request_bytes(12, &MetadataRequest::default())) {
+    for byte in request_frame(12, &MetadataRequest::default()) {
         assert!(client.send(&[byte]));
         std::thread::sleep(Duration::from_millis(5));
     }

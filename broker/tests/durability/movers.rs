@@ -1,7 +1,5 @@
 //! Has replicas move between the data directories all the time, also while the broker is away.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,12 +62,6 @@ fn request(dir: &std::path::Path, topic: &str, partition: i32) -> AlterReplicaLo
     AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])
 }
 
-fn ask(bootstrap: &str, request: &AlterReplicaLogDirsRequest) -> std::io::Result<()> {
-    let mut stream = TcpStream::connect(bootstrap)?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    stream.write_all(&wire::frame(&wire::request_bytes(2, request)))?;
-    let mut size = [0; 4];
-    stream.read_exact(&mut size)?;
-    let mut answer = vec![0; u32::from_be_bytes(size) as usize];
-    stream.read_exact(&mut answer)
+fn ask(bootstrap: &str, request: &AlterReplicaLogDirsRequest) -> Option<()> {
+    wire::Client::try_connect(bootstrap).ok()?.ask_within(2, request, Duration::from_secs(5)).ok().map(drop)
 }

@@ -5,9 +5,13 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Buf as _;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ProtocolVersion, RootCertStore, StreamOwned, SupportedProtocolVersion};
+use thalweg_client::frame;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::ApiVersionsRequest;
 
 use crate::certificates::{Authority, Identity};
 
@@ -27,19 +31,12 @@ pub fn tcp(address: &str) -> TcpStream {
 
 /// ApiVersions version 0, whose answer begins with the same number.
 pub fn request(correlation: i32) -> Vec<u8> {
-    let mut request = vec![0, 0, 0, 10, 0, 18, 0, 0];
-    request.extend(correlation.to_be_bytes());
-    request.extend([0xff, 0xff]);
-    request
+    frame::encode(&ApiVersionsRequest::default(), 0, correlation, &StrBytes::default()).unwrap().into()
 }
 
 /// The correlation id of the next answer.
 pub fn answer(stream: &mut impl Read) -> io::Result<i32> {
-    let mut word = [0; 4];
-    stream.read_exact(&mut word)?;
-    let mut rest = vec![0; u32::from_be_bytes(word) as usize];
-    stream.read_exact(&mut rest)?;
-    Ok(i32::from_be_bytes(rest[..4].try_into().unwrap()))
+    Ok(frame::read(stream)?.get_i32())
 }
 
 impl Client {

@@ -25,7 +25,7 @@ use thalweg_protocol::{ProducerEpoch, StrBytes, TimestampMs};
 
 use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
 use crate::support::{Cluster, Options};
-use crate::wire::{Client, PATIENCE, Reply, frame, request_bytes};
+use crate::wire::{Client, PATIENCE, Reply};
 
 const TOPIC: &str = "next";
 const ID: &str = "goes-on";
@@ -177,16 +177,6 @@ fn produced(answer: &ProduceResponse) -> (i16, i64) {
     (partition.error_code, partition.base_offset)
 }
 
-fn answer<R: thalweg_protocol::Decodable>(client: &mut Client, version: i16) -> R {
-    match client.reply(PATIENCE) {
-        Reply::Answer(mut answer) => {
-            drop(answer.split_to(5));
-            R::decode(&mut answer, version).unwrap()
-        }
-        other => panic!("{other:?} where there should be an answer"),
-    }
-}
-
 pub(crate) fn records_wait_for_the_marker() {
     let mut producer = Producer::start(600_000);
     let first = producer.record();
@@ -194,11 +184,11 @@ pub(crate) fn records_wait_for_the_marker() {
     producer.let_markers_in(TOPIC, false);
     producer.end(true);
     let mut other = Client::connect(producer.cluster.node(1).bootstrap());
-    assert!(other.send(&frame(&request_bytes(PRODUCE, &producer.record()))));
+    assert!(other.request(PRODUCE, &producer.record()));
     producer.watch_silence(&mut other);
     producer.let_markers_in(TOPIC, true);
     // The marker has offset 1.
-    assert_eq!(produced(&answer(&mut other, PRODUCE)), (NONE, 2));
+    assert_eq!(produced(&other.response::<ProduceRequest>(PRODUCE, PATIENCE).unwrap()), (NONE, 2));
     let more = producer.record();
     assert_eq!(produced(&producer.client.ask(PRODUCE, &more)), (NONE, 3));
     producer.end(true);
@@ -213,10 +203,10 @@ pub(crate) fn offsets_wait_for_the_marker() {
     producer.let_markers_in("__consumer_offsets", false);
     producer.end(true);
     let mut other = Client::connect(producer.cluster.node(1).bootstrap());
-    assert!(other.send(&frame(&request_bytes(TXN_OFFSET_COMMIT, &producer.offset(2)))));
+    assert!(other.request(TXN_OFFSET_COMMIT, &producer.offset(2)));
     producer.watch_silence(&mut other);
     producer.let_markers_in("__consumer_offsets", true);
-    assert_eq!(code(&answer(&mut other, TXN_OFFSET_COMMIT)), NONE);
+    assert_eq!(code(&other.response::<TxnOffsetCommitRequest>(TXN_OFFSET_COMMIT, PATIENCE).unwrap()), NONE);
     // The offset of the first transaction is what the group has if the second one is aborted.
     producer.end(false);
     assert_eq!(producer.committed(), 1);
