@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::{RequestHeader, ResponseHeader};
-use thalweg_protocol::{Decodable, Encodable, FrameLimits, HeaderVersion, Request, StrBytes, frame_len};
+use thalweg_protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use crate::error::{Error, Result, api_name};
 
@@ -74,8 +74,9 @@ pub fn split(input: &mut BytesMut) -> io::Result<Option<Bytes>> {
     Ok(Some(input.split_to(size).freeze()))
 }
 
+/// An empty frame is valid: after SaslHandshake version 0, it carries an empty token.
 pub(crate) fn size(prefix: [u8; PREFIX_BYTES], limit_bytes: usize) -> io::Result<usize> {
-    frame_len(prefix, &FrameLimits { request_size_max_bytes: limit_bytes }).map_err(|_| not_kafka())
+    usize::try_from(i32::from_be_bytes(prefix)).ok().filter(|size| *size <= limit_bytes).ok_or_else(not_kafka)
 }
 
 pub(crate) fn not_kafka() -> io::Error {
