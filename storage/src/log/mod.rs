@@ -1,8 +1,8 @@
-//! One partition's log on one core: the newest entries in memory, everything committed in Kafka's own segment files.
+//! One partition's log on one core: the newest entries in memory, and committed batches in Kafka-format segment files.
 //!
-//! This file says what a log is; what it does is one file per flow, each with its own `impl PartitionLog`.
+//! This file defines the log's state. Each operation has its own module with an `impl PartitionLog`.
 //!
-//! - **Invariant:** segments hold committed entries only. A file may have more after the segment's end ([`direct`]).
+//! - **Invariant:** segments hold committed entries only. A file may extend past the segment's end ([`direct`]).
 //! - **Invariant:** Raft-only entries take no Kafka offset.
 //! - **Invariant:** positions are ordered: `compacted <= flushed <= commit <= last`.
 
@@ -57,7 +57,7 @@ pub(crate) use self::direct::{Direct, Held, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
 pub use self::flush::{FlushMode, flush};
 pub(crate) use self::flush::{sync_files, write_committed_so_far};
-// Public for the microbenchmarks alone: readers come to them through `read` and `lookup_timestamp`, and then the disk.
+// Public only for the microbenchmarks. Readers use `read` and `lookup_timestamp`, which also access the disk.
 #[doc(hidden)]
 pub use self::index::lookup::offset_before as index_lookup_by_timestamp;
 pub use self::index::lookup::position_before as index_lookup_by_offset;
@@ -85,7 +85,7 @@ use self::transactions::Transactions;
 pub use self::transactions::control::Control;
 pub use self::transactions::lookup::aborted_transactions;
 
-/// A log is shared by the partition, the flusher and readers of its core; nobody holds a borrow across an `.await`.
+/// A log shared by the partition, the flusher and the readers of its core. Never hold a borrow across an `.await`.
 pub type LogRef = Rc<RefCell<PartitionLog>>;
 
 /// One replica's log. Belongs to the core that owns the group.
@@ -96,7 +96,7 @@ pub struct PartitionLog {
     pub(crate) shared: Rc<CoreShared>,
     pub(crate) hard_state: HardState,
     pub(crate) log_start: KafkaOffset,
-    /// What was removed or replaced by a snapshot: the last such entry. Its term is still known to Raft.
+    /// The last entry that was removed or replaced by a snapshot. Raft can still query its term.
     pub(crate) compacted: LogPoint,
     /// The last entry that is in segments (or, if Raft-only, in `offset_map`).
     pub(crate) flushed: LogPoint,
@@ -105,29 +105,29 @@ pub struct PartitionLog {
     tail: Tail,
     pub(crate) terms: Terms,
     pub(crate) producers: ProducerState,
-    /// Producers as of `flushed`, each with its newest batch: for the `.snapshot` files beside the segments.
+    /// The producer state at `flushed`, with each producer's newest batch, for the `.snapshot` files.
     flushed_producers: ProducerState,
-    /// As of `commit`.
+    /// The transaction state at `commit`.
     transactions: Transactions,
-    /// The same as of `flushed`: what a checkpoint begins with.
+    /// The transaction state at `flushed`, which checkpoints store.
     flushed_transactions: Transactions,
     pub(crate) offset_map: OffsetMap,
     pub(crate) members: Members,
     /// In order; the last may be active.
     pub(crate) segments: VecDeque<Segment>,
-    /// Bytes of batches behind `flushed` and at or before `commit`.
+    /// Bytes of the batches after `flushed`, up to and including `commit`.
     flushable_bytes: usize,
     /// One flush, roll or deletion at a time.
     pub(crate) writing: Gate,
     pub(crate) disk_state: DiskState,
     pub(crate) direct: Direct,
     compaction: compact::CompactionState,
-    /// Held by whoever ships this log's segments to a replica.
+    /// Each shipment in progress holds a clone.
     shipped: Rc<()>,
 }
 
 impl PartitionLog {
-    /// An empty log, which begins behind `descriptor.start`.
+    /// Creates an empty log that starts after `descriptor.start`.
     pub(crate) fn new(
         group: GroupId,
         descriptor: LogDescriptor,
@@ -188,7 +188,7 @@ impl PartitionLog {
         self.hard_state
     }
 
-    /// Producers as of the last appended entry.
+    /// The producer state after the last appended entry.
     pub fn producers(&self) -> &ProducerState {
         &self.producers
     }
@@ -200,7 +200,7 @@ impl PartitionLog {
         self.compacted.index.next()
     }
 
-    /// The first entry from which on all are in memory; one behind the last if none is.
+    /// The first entry of the in-memory tail, or the last index plus one if the tail is empty.
     pub fn first_index_in_memory(&self) -> RaftIndex {
         self.tail.first_index().unwrap_or_else(|| self.last_index().next())
     }
@@ -213,7 +213,7 @@ impl PartitionLog {
         self.terms.last().unwrap_or(Term::ZERO)
     }
 
-    /// Of an entry that can be read, or of the one before the first such; `None` for others.
+    /// The term of a readable entry, or of the entry just before the first one. Otherwise `None`.
     pub fn term_at(&self, index: RaftIndex) -> Option<Term> {
         if index == self.compacted.index {
             return Some(self.compacted.term);
@@ -224,7 +224,7 @@ impl PartitionLog {
         self.terms.at(index)
     }
 
-    /// Where terms begin, oldest first; the first may have begun before the first entry that is left.
+    /// The start of each term, oldest first. The first term may start before the first retained entry.
     pub fn term_starts(&self) -> &[TermStart] {
         self.terms.starts()
     }
@@ -257,8 +257,8 @@ impl PartitionLog {
         self.high_watermark
     }
 
-    /// Behind the last record that a reader of committed records may see: before the first open transaction, if there is
-    /// one (`UnifiedLog.lastStableOffset`).
+    /// The limit for `read_committed` consumers: the first offset of the oldest open transaction, or the high watermark
+    /// (`UnifiedLog.lastStableOffset`).
     pub fn last_stable_offset(&self) -> KafkaOffset {
         let first_open = self.transactions.first_open().unwrap_or(self.high_watermark);
         first_open.min(self.high_watermark).max(self.log_start)
@@ -275,12 +275,12 @@ impl PartitionLog {
         }
     }
 
-    /// The log end offset: what the next batch begins with.
+    /// The log end offset, which is the base offset of the next batch.
     pub fn next_offset(&self) -> KafkaOffset {
         self.tail.back().map_or(self.flushed.next_offset, |last| last.next_offset)
     }
 
-    /// Bytes of all batches: in segments and not yet there.
+    /// Bytes of all batches, flushed and unflushed.
     pub fn size_bytes(&self) -> u64 {
         let segments: u64 = self.segments.iter().map(|segment| segment.content.size_bytes).sum();
         let tail = self.tail.from(self.flushed.index.next()).filter(|entry| entry.is_batch());
@@ -301,7 +301,7 @@ impl PartitionLog {
         self.terms.epochs(self.log_start)
     }
 
-    /// `LeaderEpochFileCache.endOffsetFor`; (-1, -1) when the answer is unknown.
+    /// `LeaderEpochFileCache.endOffsetFor`. Returns (-1, -1) if the end offset is unknown.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, KafkaOffset) {
         self.terms.end_offset_for(epoch, self.log_start, self.next_offset())
     }
@@ -312,7 +312,7 @@ impl PartitionLog {
         epochs.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
     }
 
-    /// What must hold after every change.
+    /// Checks the invariants that hold after every change.
     fn assert_order(&self) {
         assert!(self.compacted.index <= self.flushed.index, "{}: compacted beyond what is flushed", self.group);
         assert!(self.flushed.index <= self.commit, "{}: an uncommitted entry is in a segment", self.group);

@@ -1,7 +1,7 @@
-//! Old segments go: by time, by size, and below the log's start. Whole segments, committed entries only.
+//! Deletes whole segments by age, by size, and below the log start offset. Only committed entries are deleted.
 //!
-//! The order matters: the log start is recorded in the write-ahead log first, and only once that is durable are files
-//! touched (the store does both). A crash in between leaves files that nobody refers to.
+//! The store makes the new log start durable in the write-ahead log before it deletes any file. A crash between the two
+//! steps leaves only unreferenced files.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
@@ -11,15 +11,15 @@ use super::{LogPoint, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
 use crate::types::Term;
 
-/// Applies the topic's retention. Gives the new log start if that moved: the caller records it.
+/// Applies the topic's retention. Returns the new log start, if it moved, for the caller to record.
 ///
 /// # Errors
-/// When flushing what is committed fails: without that the age of the active segment is not known.
+/// When flushing committed entries fails for a reason other than a full disk. The active segment's age depends on them.
 pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<KafkaOffset>, StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
-    // What is committed but not flushed belongs to the active segment, and may make it young. On a full disk that one stays, and the others
-    // make room.
+    // Unflushed committed batches belong to the active segment and may keep it from expiring. On a full disk the active
+    // segment stays, and older ones are still deleted to free space.
     match write_committed(log).await {
         Err(error) if !error.is_disk_full() => return Err(error),
         _ => {}
@@ -38,13 +38,13 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
 }
 
 impl PartitionLog {
-    /// How many of the oldest segments may go (`UnifiedLog.deleteOldSegments`).
+    /// The number of oldest segments that can be deleted (`UnifiedLog.deleteOldSegments`).
     fn deletable_segments(&self, now: TimestampMs) -> usize {
         let by_policy = if self.config.delete_enabled {
             let old = self.count_deletable(0, |segment| self.is_expired(segment, now));
             let mut excess = self.excess_bytes(old);
             self.count_deletable(old, |segment| {
-                // Compaction leaves segments without any record: they go with those around them, and never on their own.
+                // Compaction can leave empty segments. They are deleted only while the log exceeds its limit.
                 let fits = excess > 0 && segment.content.size_bytes <= excess;
                 excess = excess.saturating_sub(segment.content.size_bytes);
                 fits
@@ -56,8 +56,8 @@ impl PartitionLog {
         by_policy.max(below_start)
     }
 
-    /// Segments from the front that the predicate lets go, `already` of them without asking. The active one only when
-    /// nothing lies behind it, committed or not.
+    /// Counts the first `already` segments plus the following run that satisfies `may_go`. The active segment counts
+    /// only if no entry follows it, committed or not.
     fn count_deletable(&self, already: usize, mut may_go: impl FnMut(&Segment) -> bool) -> usize {
         let is_whole_log = self.flushed.index == self.last_index();
         let more = self.segments.iter().skip(already).take_while(|segment| {
@@ -72,7 +72,7 @@ impl PartitionLog {
         retention_ms >= 0 && now.0.saturating_sub(segment.largest_timestamp().0) > retention_ms
     }
 
-    /// Bytes beyond `retention.bytes` that are left when `deleted` segments are gone.
+    /// The bytes above `retention.bytes` after the first `deleted` segments are removed.
     fn excess_bytes(&self, deleted: usize) -> u64 {
         let Ok(limit) = u64::try_from(self.config.retention_bytes) else { return 0 };
         let kept: u64 = self.segments.iter().skip(deleted).map(|segment| segment.content.size_bytes).sum();
@@ -83,8 +83,8 @@ impl PartitionLog {
         segment.active.is_none() && segment.content.next_offset <= self.log_start
     }
 
-    /// At recovery: segments that hold nothing readable any more are given up. So is the one that was active when the checkpoint was
-    /// taken: it may have been sealed and deleted since.
+    /// Drops the segments entirely below the log start, during recovery. This includes the checkpoint's active segment,
+    /// which may have been sealed and deleted after the checkpoint.
     pub(super) fn drop_segments_below_start(&mut self) {
         let is_gone = |segment: &&Segment| {
             let next_offset = segment.content.next_offset;
@@ -96,7 +96,7 @@ impl PartitionLog {
 
     fn drop_segments(&mut self, count: usize) {
         let doomed = |segment: Segment| {
-            // Compaction and readers may be in the middle of it.
+            // Compaction and readers may still be using the segment.
             segment.identity.retire(Files::Replaced);
             (segment.base_offset, segment.rewritten.waiting())
         };
@@ -113,7 +113,7 @@ impl PartitionLog {
         self.compact_to_first_segment();
     }
 
-    /// Raft's view begins with the first segment too.
+    /// Advances Raft's first index to the first remaining segment.
     fn compact_to_first_segment(&mut self) {
         let first = self.segments.front().map(|segment| (segment.base_index, segment.base_offset));
         let (first_index, next_offset) = first.unwrap_or((self.flushed.index.next(), self.flushed.next_offset));
@@ -123,7 +123,7 @@ impl PartitionLog {
             self.compacted = LogPoint { index, term, next_offset };
             self.forget_raft_only_before(first_index);
         }
-        // Also where Raft's view began further on already, because what follows is compacted.
+        // Needed even if compaction has already advanced Raft's first index further.
         self.terms.compact(index);
     }
 }

@@ -1,4 +1,4 @@
-//! Files of a segment are copied, at the pace that a move has.
+//! Copies a segment's files, throttled to the move rate.
 
 use std::io;
 use std::path::Path;
@@ -16,20 +16,20 @@ use crate::log::{FileKind, file_path};
 
 /// Bytes read and written at once.
 const CHUNK_SIZE_BYTES: usize = 1 << 20;
-/// Rests that are shorter are not worth a timer.
+/// Shorter pauses are not worth a timer.
 const PAUSE_LEAST: Duration = Duration::from_millis(1);
-/// After which it is looked again whether the copy is still wanted, and how fast.
+/// The longest pause before the copy checks for cancellation or a changed rate.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// How a file's copy went.
+/// The outcome of copying one file.
 pub(super) enum FileCopy {
     Done,
-    /// It is not there, or shorter than it was said to be: retention or compaction came first.
+    /// The source is missing or shorter than expected, as after retention or compaction.
     Changed,
 }
 
 impl LogCopy {
-    /// A sealed segment's index. One that is missing, or was replaced meanwhile, is made anew when it is next read.
+    /// Copies a sealed segment's index. A missing or replaced index is skipped, and rebuilt on its next read.
     pub(super) async fn copy_index(&self, place: &FilePlace, to: &Path) -> Result<(), StorageError> {
         if let Some(file) = self.open_source(place).await? {
             let len = file.len().await.map_err(StorageError::io("inspect", &place.path))?;
@@ -63,7 +63,7 @@ impl LogCopy {
         Ok(None)
     }
 
-    /// `range` begins at a whole block.
+    /// `range` starts at a block boundary.
     async fn copy_bytes(
         &self,
         from: &Rc<dyn DiskFile>,
@@ -93,7 +93,7 @@ impl LogCopy {
         Ok(FileCopy::Done)
     }
 
-    /// The core's other tasks get their turns, and the disk its rest.
+    /// Yields to the core's other tasks and applies the throttle.
     async fn pause(&self, bytes: usize) {
         yield_now().await;
         if self.hurries {

@@ -1,8 +1,7 @@
-//! A log's files are copied into another directory while it goes on being written, and then it changes over to them.
+//! Copies a live log's files to another directory, then switches the log to the copy.
 //!
-//! What segments hold never changes, so a pass copies what is new since the last one; passes are repeated until little is
-//! left, and the rest is copied while nothing is written. The copy ends where the files end: the fragments are in memory,
-//! and go on from there.
+//! Segments are append-only, so each pass copies the bytes added after the previous pass. Passes repeat until little is
+//! left, and the last one runs with writes paused. Fragments stay in memory and need no copy.
 
 mod file;
 
@@ -20,43 +19,43 @@ use super::{FileKind, LogRef, PartitionLog, Segment, Unsynced, file_path};
 use crate::error::StorageError;
 use crate::io::Disk;
 
-/// What can be made anew from a segment's log.
+/// The files that can be rebuilt from a segment's `.log` file.
 const INDEXES: [FileKind; 3] = [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TransactionIndex];
 
-/// A log on its way to another directory.
+/// The progress of a move to another directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Moving {
-    /// Where it will be.
+    /// The destination.
     pub dir: PathBuf,
-    /// What has been copied of its segments.
+    /// Segment bytes copied so far.
     pub copied_bytes: u64,
-    /// Everything before this offset has.
+    /// All records before this offset are copied.
     pub copied_offset: KafkaOffset,
-    /// Tells this move from another that was begun since.
+    /// Distinguishes this move from later ones.
     pub(crate) token: u64,
 }
 
-/// The copy while it is made.
+/// A copy in progress.
 pub(crate) struct LogCopy {
     log: LogRef,
     disk: Rc<dyn Disk>,
     dir: PathBuf,
     token: u64,
     copied: BTreeMap<KafkaOffset, Copied>,
-    /// Everybody waits for it: no rests.
+    /// Disables the throttle for the last pass, which blocks writes.
     hurries: bool,
 }
 
-/// How far a segment is copied.
+/// The copy progress of one segment.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 struct Copied {
     generation: u32,
     log_bytes: u64,
-    /// All of its files: nothing will be added to it.
+    /// The segment is sealed and all its files are copied.
     sealed: bool,
 }
 
-/// A segment as it is to be copied.
+/// A segment's state at the start of a pass.
 struct Source {
     base: KafkaOffset,
     next_offset: KafkaOffset,
@@ -64,26 +63,26 @@ struct Source {
     sealed: bool,
     log_bytes: u64,
     index_bytes: [u64; 3],
-    /// Only then it has a transaction index.
+    /// Only a segment with aborted transactions has a transaction index.
     has_aborted: bool,
     places: [FilePlace; 4],
 }
 
 impl LogCopy {
-    /// Begins in `dir`, which is empty or not there.
+    /// Starts a copy in `dir`, which must be empty or absent.
     pub(crate) async fn begin(log: LogRef, dir: PathBuf, token: u64) -> Result<Self, StorageError> {
         let disk = Rc::clone(&log.borrow().shared.disk);
         disk.create_dir_all(&dir).await.map_err(StorageError::io("create", &dir))?;
         Ok(Self { log, disk, dir, token, copied: BTreeMap::new(), hurries: false })
     }
 
-    /// Nobody wants it any more: the replica was removed, or is to go elsewhere.
+    /// Whether the replica was removed, or the move was cancelled or superseded.
     pub(crate) fn is_called_off(&self) -> bool {
         let log = self.log.borrow();
         log.disk_state.removed || log.disk_state.moving.as_ref().is_none_or(|moving| moving.token != self.token)
     }
 
-    /// Copies what is new, and gives its size.
+    /// Copies the data added after the previous pass, and returns its size in bytes.
     pub(crate) async fn pass(&mut self) -> Result<u64, StorageError> {
         let sources = self.log.borrow().sources();
         let mut bytes = 0;
@@ -124,7 +123,7 @@ impl LogCopy {
         Ok(source.log_bytes - from)
     }
 
-    /// A segment whose files were not as they should be: it must have gone or have been replaced, else it is damaged.
+    /// Handles a missing or short source file. This is damage unless the segment was deleted or replaced.
     fn changed(&mut self, source: &Source, path: &Path) -> Result<(), StorageError> {
         self.copied.remove(&source.base);
         if self.is_called_off() {
@@ -149,8 +148,8 @@ impl LogCopy {
         }
     }
 
-    /// The rest, and the change over to `to`; false if it was called off. Nothing may write into the log, compact it or
-    /// take a checkpoint meanwhile: the caller is through all three gates.
+    /// Copies the remainder and switches the log to `to`. Returns false if the move was cancelled. The caller holds the
+    /// gates for writes, compaction and checkpoints.
     pub(crate) async fn finish(mut self, to: &Path) -> Result<bool, StorageError> {
         self.hurries = true;
         self.pass().await?;
@@ -174,7 +173,7 @@ impl LogCopy {
         Ok(true)
     }
 
-    /// Gives up: the log is as it was.
+    /// Discards the copy and leaves the log unchanged.
     pub(crate) async fn abandon(self) -> Result<(), StorageError> {
         self.forget();
         remove_dir(self.disk.as_ref(), &self.dir).await
@@ -187,19 +186,19 @@ impl LogCopy {
         }
     }
 
-    /// The indexes of the segment that is being written, as far as they are in files.
+    /// Copies the written part of the active segment's indexes.
     async fn copy_active_indexes(&self) -> Result<(), StorageError> {
         let sources = self.log.borrow().sources();
         let Some(active) = sources.iter().find(|source| !source.sealed) else { return Ok(()) };
         let [_, indexes @ ..] = &active.places;
         for ((place, kind), bytes) in indexes.iter().zip(INDEXES).zip(active.index_bytes) {
-            // One that is missing or too short is made anew when it is next written.
+            // A missing or short index is rebuilt on its next write.
             self.copy_file(place, &file_path(&self.dir, active.base, kind), 0..bytes).await?;
         }
         Ok(())
     }
 
-    /// Copies of segments that have gone since.
+    /// Removes the copies of segments that were deleted during the move.
     async fn remove_strays(&mut self) -> Result<(), StorageError> {
         let gone: Vec<KafkaOffset> = {
             let log = self.log.borrow();
@@ -226,7 +225,7 @@ impl LogCopy {
         }
     }
 
-    /// What lies beside the segments for other programs. Doing without is possible.
+    /// Copies the auxiliary files for Kafka's tools, on a best-effort basis.
     async fn copy_aids(&self) -> Result<(), StorageError> {
         let dir = self.log.borrow().descriptor.dir.clone();
         let names = self.disk.read_dir(&dir).await.map_err(StorageError::io("list", &dir))?;
@@ -248,7 +247,7 @@ impl LogCopy {
 }
 
 impl PartitionLog {
-    /// The move that is under way.
+    /// The move in progress.
     pub fn moving(&self) -> Option<&Moving> {
         self.disk_state.moving.as_ref()
     }
@@ -271,14 +270,14 @@ impl PartitionLog {
         }
     }
 
-    /// The files are in `dir` now, durably, as far as segments say they are written.
+    /// Switches to `dir`, where all written segment bytes must be durable.
     fn change_directory(&mut self, dir: &Path) {
         let old = self.descriptor.dir.clone();
         let mut descriptor = self.descriptor.as_ref().clone();
         descriptor.dir = dir.to_path_buf();
         self.descriptor = Rc::new(descriptor);
         for segment in &mut self.segments {
-            // Whoever reads the old files looks again, and finds the new.
+            // Readers of the old files retry and find the new ones.
             std::mem::take(&mut segment.identity).retire(Files::Replaced);
             segment.rewritten.in_place = segment.rewritten.generation > 0;
             if let Some(active) = &mut segment.active {
@@ -290,7 +289,7 @@ impl PartitionLog {
         self.shared.indexes.forget(self.group, |_| true);
         self.forget_merged();
         self.direct.moved();
-        // What was to be deleted goes with the old directory.
+        // Files pending deletion are removed with the old directory.
         self.disk_state.doomed.clear();
         self.disk_state.unsynced = Unsynced::default();
         self.disk_state.tidy = false;

@@ -1,9 +1,11 @@
-//! Direct appends: a large batch is written once, to its place in the active segment, and the write-ahead log gets a reference
-//! (docs/adr/0025).
+//! Direct appends: a large batch is written once, to its position in the active segment, and the write-ahead log gets a
+//! reference (docs/adr/0025).
 //!
-//! Such bytes lie past the segment's logical end until they are committed. A flush then skips the blocks that are there.
+//! These bytes are past the segment's logical end until they are committed. A flush then skips the blocks already
+//! written.
 //!
-//! - **Invariant:** a reference is written after its bytes are durable, so a mismatch at recovery is damage, never a torn write.
+//! - **Invariant:** a reference is written after its bytes are durable, so a mismatch at recovery is damage, never a
+//!   torn write.
 //! - **Invariant:** a reference covers only blocks that end within its batch. Later entries never rewrite those.
 //! - **Invariant:** referenced bytes stay until a checkpoint covers the reference, or their entry is durably replaced.
 
@@ -21,12 +23,12 @@ mod write;
 pub(crate) use self::recover::load_referenced;
 pub(crate) use self::write::{Held, write_direct};
 
-/// Where a log may take direct appends.
+/// The drives on which a log may use direct appends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum DirectAppends {
     #[default]
     Never,
-    /// Only on the drive of the core's write-ahead log, where a dead drive takes a batch and its reference together.
+    /// Only on the drive of the core's write-ahead log, so a drive failure loses a batch and its reference together.
     BesideWal,
     OnAnyDrive,
 }
@@ -45,7 +47,7 @@ pub(crate) struct Direct {
     replacement: RaftIndex,
     /// The last checkpoint names another directory, and recovery would look there.
     has_moved: bool,
-    /// Entries whose bytes could not be read back after a start. The tail has zeros in their place, which nobody may be given.
+    /// Entries whose bytes were unreadable at startup. The tail holds zeros in their place, which must never be served.
     unread: BTreeMap<RaftIndex, BatchReference>,
 }
 
@@ -53,7 +55,7 @@ pub(crate) struct Direct {
 struct Ahead {
     index: RaftIndex,
     segment: KafkaOffset,
-    /// The segment's file is durable and right up to here.
+    /// The segment's file is durable and valid up to this position.
     file_bytes: u64,
 }
 
@@ -74,7 +76,8 @@ impl Direct {
         self.last_in(segment).map_or(0, |ahead| ahead.file_bytes)
     }
 
-    /// Whether a batch rolls the active segment, where direct appends have settled that: settings and clock may say otherwise by now.
+    /// Whether a batch rolls the active segment, if direct appends have already decided that. The decision overrides
+    /// the current settings and clock.
     pub(super) fn rolls(&self, active: KafkaOffset, index: RaftIndex, base_offset: KafkaOffset) -> Option<bool> {
         if base_offset != active && self.last_in(base_offset).is_some() {
             return Some(true);
@@ -82,7 +85,7 @@ impl Direct {
         self.last_in(active).is_some_and(|last| index <= last.index).then_some(false)
     }
 
-    /// Whether a segment's file must be neither cut nor deleted.
+    /// Whether a segment's file must be neither truncated nor deleted.
     pub(crate) fn pins(&self, segment: KafkaOffset) -> bool {
         self.referenced.contains_key(&segment) || self.last_in(segment).is_some()
     }
@@ -98,25 +101,25 @@ impl Direct {
         self.ahead.drain(..self.ahead.partition_point(|ahead| ahead.index <= index));
     }
 
-    /// A checkpoint has the unflushed entries, and the file is cut to its logical end.
+    /// Called when a checkpoint holds the unflushed entries and the file is truncated to its logical end.
     pub(super) fn forget_ahead(&mut self) {
         self.ahead.clear();
     }
 
-    /// The log went to another directory, with its files up to their logical ends.
+    /// Called after a move, which copies files only up to their logical ends.
     pub(super) fn moved(&mut self) {
         self.ahead.clear();
         self.referenced.clear();
         self.has_moved = true;
     }
 
-    /// For a log that goes on from this one's state. Held entries stay with their writer.
+    /// Takes the state for a log that succeeds this one. Held entries stay with their writer.
     pub(crate) fn hand_on(&mut self) -> Self {
         let held = std::mem::take(&mut self.held);
         std::mem::replace(self, Self { held, ..Self::default() })
     }
 
-    /// A durable checkpoint has this log, and covers the write-ahead log up to `covered`.
+    /// Called when a durable checkpoint includes this log and covers the write-ahead log up to `covered`.
     pub(crate) fn checkpointed(&mut self, covered: WalSequence) {
         self.referenced.retain(|_, last| *last > covered);
         self.has_moved = false;
@@ -128,7 +131,7 @@ impl PartitionLog {
         self.direct.allowed = allowed;
     }
 
-    /// Compacted logs take none: shipping one seals its active segment at the commit index.
+    /// False for compacted logs, because shipping one seals its active segment at the commit index.
     pub(crate) fn takes_direct_appends(&self) -> bool {
         self.is_append_only() && self.commit >= self.direct.replacement
     }
@@ -142,7 +145,7 @@ impl PartitionLog {
         is_usable && stays && !is_compacted
     }
 
-    /// Whether the active segment's file has nothing of use past its logical end.
+    /// Whether the bytes past the active segment's logical end can be discarded.
     pub(super) fn may_seal(&self) -> bool {
         let direct = &self.direct;
         direct.ahead.is_empty() && (direct.referenced.is_empty() || self.commit >= direct.replacement)

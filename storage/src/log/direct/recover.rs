@@ -1,4 +1,5 @@
-//! References at recovery. Replay needs only a batch's header; the entries that survive it are read from their segments afterwards.
+//! Recovery of direct appends. Replay needs only a batch's header. The entries that survive replay are then read from
+//! their segments.
 
 use std::rc::Rc;
 
@@ -13,17 +14,18 @@ use crate::wal::BatchReference;
 
 const READS_IN_FLIGHT_MAX: usize = 8;
 
-/// Reads the referenced batches back, and gives their size. A batch that is missing or wrong stays unread, and the log is damaged.
+/// Reads the referenced batches and returns their total size. A missing or corrupt batch stays unread and marks the log
+/// as damaged.
 ///
 /// # Errors
-/// When the disk fails in a way that says nothing about this log.
+/// When an I/O error does not indicate damage to this log.
 pub(crate) async fn load_referenced(log: &LogRef) -> Result<u64, StorageError> {
     let references: Vec<_> = log.borrow().direct.unread.values().cloned().collect();
     let reads = stream::iter(&references).map(async |reference| (reference, read(log, reference).await));
     let mut reads = reads.buffered(READS_IN_FLIGHT_MAX);
     while let Some((reference, read)) = reads.next().await {
         let mut log = log.borrow_mut();
-        // Every checkpoint from now on covers what was replayed.
+        // Every later checkpoint covers the replayed records.
         log.direct.note(reference, WalSequence::ZERO);
         match read {
             Ok(batch) => log.fill_in(reference.index, batch),

@@ -14,7 +14,7 @@ use crate::log::{FileKind, LogRef, PartitionLog};
 use crate::types::{RaftIndex, WalSequence};
 use crate::wal::BatchReference;
 
-/// The core's write-ahead log waits meanwhile, and rebuilding an index holds a log's gate for seconds.
+/// Limits the stall of the core's write-ahead log: an index rebuild can hold a log's gate for seconds.
 const GATE_WAIT_MAX: Duration = Duration::from_millis(50);
 
 /// An entry, and its record in the write-ahead log's queue.
@@ -32,11 +32,11 @@ struct Plan {
     references: References,
 }
 
-/// Makes held entries durable in the active segment, as far as they belong there, and gives their references. The others go into the
-/// write-ahead log whole.
+/// Makes durable the held entries that belong in the active segment, and returns their references. The other entries go
+/// into the write-ahead log in full.
 ///
 /// # Errors
-/// When the disk fails or is full. Nothing relies on the bytes written then.
+/// When the disk fails or is full. Any bytes already written stay unreferenced.
 pub(crate) async fn write_direct(log: &LogRef, held: &[Held]) -> Result<References, StorageError> {
     let (gate, shared) = (log.borrow().writing.clone(), Rc::clone(&log.borrow().shared));
     let _passage = match select(pin!(gate.pass()), shared.disk.sleep(GATE_WAIT_MAX)).await {
@@ -45,7 +45,7 @@ pub(crate) async fn write_direct(log: &LogRef, held: &[Held]) -> Result<Referenc
     };
     let plan = log.borrow().plan_direct(held);
     let Some(Plan { segment, mut staged, references }) = plan else {
-        // A flush begins the segment that they belong to.
+        // A flush creates the segment for these entries.
         shared.want_flush(log.borrow().group);
         return Ok(Vec::new());
     };
@@ -54,7 +54,7 @@ pub(crate) async fn write_direct(log: &LogRef, held: &[Held]) -> Result<Referenc
     log.borrow_mut().disk_state.unsynced.note(segment);
     sync_files(log).await?;
     let mut log = log.borrow_mut();
-    // Entries may have been replaced meanwhile, or the whole log.
+    // The entries or the whole log may have been replaced during the write.
     if !log.takes_direct_appends() {
         return Ok(Vec::new());
     }

@@ -1,5 +1,5 @@
-//! Files beside the segments that Kafka's tools and a Kafka broker read, and recovery here never does: written without
-//! a sync, and doing without one that cannot be written.
+//! Auxiliary files for Kafka's tools and brokers. Recovery never reads them, so they are written without a sync and a
+//! failed write is only logged.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -9,8 +9,8 @@ use thalweg_protocol::uuid_text;
 
 use crate::log::{LogRef, PartitionLog, SNAPSHOT_SUFFIX, file_name};
 
-/// `<offset>.snapshot`: the producers as of the end of what is flushed. Kafka takes one when a segment is sealed and when
-/// it stops (`UnifiedLog.roll`, `ProducerStateManager.takeSnapshot`); without producers there is nothing to say.
+/// Writes `<offset>.snapshot`, the producer state at the flushed offset, if there are producers. Kafka writes one at
+/// each roll and at shutdown (`UnifiedLog.roll`, `ProducerStateManager.takeSnapshot`).
 pub(super) async fn write_producer_snapshot(log: &LogRef) {
     let snapshot = log.borrow().producer_snapshot();
     if let Some((path, content)) = snapshot {
@@ -26,8 +26,8 @@ pub(super) async fn write_epochs(log: &LogRef) {
     write(log, path, content).await;
 }
 
-/// Kafka's `partition.metadata` (`PartitionMetadataFile`): the topic's id, so that a deleted and created topic of the
-/// same name is not taken for the old one.
+/// Writes Kafka's `partition.metadata` (`PartitionMetadataFile`). Its topic id distinguishes a recreated topic from a
+/// deleted one of the same name.
 pub(super) async fn write_metadata(log: &LogRef) {
     let (path, content) = {
         let log = log.borrow();

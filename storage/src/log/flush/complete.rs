@@ -1,6 +1,7 @@
-//! Completing the files at a clean shutdown, so that Kafka's own tools read every record.
+//! Completes the files at a clean shutdown, so that Kafka's tools can read every record.
 //!
-//! Fragments are in the checkpoint already: a crash in here loses nothing, and the next start writes over them.
+//! The checkpoint already holds the fragments, so a crash here loses nothing. They are overwritten after the next
+//! start.
 
 use super::aids::{write_epochs, write_producer_snapshot};
 use super::prepare::tidy_directory;
@@ -23,7 +24,7 @@ pub(super) async fn complete_files(log: &LogRef) -> Result<(), StorageError> {
     write_producer_snapshot(log).await;
     let mut log = log.borrow_mut();
     log.disk_state.incomplete = false;
-    // What lies behind `written` must be cut again before the next write.
+    // The bytes after `written` must be truncated before the next write.
     if let Some(active) = log.segments.back_mut().and_then(|segment| segment.active.as_mut()) {
         active.prepared = Default::default();
     }
@@ -31,7 +32,7 @@ pub(super) async fn complete_files(log: &LogRef) -> Result<(), StorageError> {
 }
 
 impl PartitionLog {
-    /// Nothing was ever written into a segment: there are no files to complete.
+    /// Whether no segment was ever written, which leaves no files to complete.
     fn is_untouched(&self) -> bool {
         self.segments.is_empty() && self.flushed.next_offset == self.descriptor.start.next_offset
     }

@@ -1,4 +1,4 @@
-//! Batches on their way into one segment: where each lies, and the index entries that they make.
+//! Computes the positions and index entries of batches to be appended to one segment.
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
@@ -11,11 +11,11 @@ use crate::log::transactions::Control;
 use crate::types::LogEntry;
 
 pub(in crate::log) struct Layout {
-    /// With the batches added so far.
+    /// Includes the batches added so far.
     pub(super) segment: Segment,
     parts: Vec<Bytes>,
     indexes: IndexEntries,
-    /// Headers of those that idempotent producers wrote, and what control batches say.
+    /// The batch headers of idempotent producers, with the content of any control batch.
     pub(super) produced: Vec<(BatchHeader, Option<Control>)>,
     pub(super) bytes: usize,
 }
@@ -53,7 +53,7 @@ impl Layout {
             self.segment.content.add_aborted(&aborted, &mut self.indexes);
         }
         if header.has_producer_id() {
-            // It was read when it was appended.
+            // The append already parsed this batch successfully.
             self.produced.push((header, Control::of(&header, &entry.data).unwrap_or(Some(Control::Other))));
         }
         self.bytes += entry.data.len();
@@ -73,7 +73,7 @@ impl Layout {
         active.file(kind)
     }
 
-    /// The blocks of batches that the file lacks.
+    /// Stages the blocks that are not yet in the `.log` file.
     pub(in crate::log) fn stage_log(&self, log: &PartitionLog) -> Staged {
         let present_bytes = log.direct.file_bytes(self.base_offset());
         self.file(FileKind::Log).stage_after(log.shared.disk.as_ref(), &self.parts, present_bytes)

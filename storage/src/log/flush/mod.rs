@@ -1,6 +1,6 @@
-//! Committed entries go into segments: whole blocks to the disk, the rest into the fragment in memory.
+//! Flushes committed entries to segments: whole blocks go to disk, and the remainder stays in memory as the fragment.
 //!
-//! Nothing here changes the log before its writes have succeeded: a full disk leaves it as it was.
+//! The log's state changes only after the writes succeed, so a full disk leaves it unchanged.
 
 use std::rc::Rc;
 
@@ -25,25 +25,25 @@ mod layout;
 mod prepare;
 mod roll;
 
-/// Bytes of batches that are written in one go.
+/// The limit on batch bytes in one flush step.
 const PIECE_SIZE_MAX_BYTES: usize = 4 << 20;
 
 /// How far a flush goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FlushMode {
-    /// Whole blocks are written, nothing is synced.
+    /// Writes whole blocks without a sync.
     FullBlocks,
-    /// And are on the device afterwards.
+    /// Writes whole blocks and syncs them.
     ForCheckpoint,
-    /// And the files are completed, so that other programs can read them whole. A checkpoint that holds the fragments
-    /// must be durable before.
+    /// Also writes the fragments, so that other programs can read complete files. A checkpoint that holds the fragments
+    /// must already be durable.
     Shutdown,
 }
 
-/// Writes what is committed into segments.
+/// Writes committed entries to segments.
 ///
 /// # Errors
-/// When the disk fails or is full. The log is as it was before the failed write; a later flush tries again.
+/// When the disk fails or is full. The failed write leaves the log unchanged, and a later flush retries it.
 pub async fn flush(log: &LogRef, mode: FlushMode) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
@@ -57,13 +57,13 @@ pub async fn flush(log: &LogRef, mode: FlushMode) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Returns at a moment in which nothing committed is left. The caller is through the log's gate.
+/// Writes until no committed entry is unflushed. The caller holds the log's gate.
 pub(super) async fn write_committed(log: &LogRef) -> Result<(), StorageError> {
     write_up_to(log, RaftIndex(u64::MAX)).await
 }
 
-/// Leaves later commits to the next flush: a busy log would be followed in small writes while the others wait. The caller is through
-/// the log's gate.
+/// Writes up to the current commit index. Following later commits would serve a busy log in small writes while other
+/// logs wait. The caller holds the log's gate.
 pub(crate) async fn write_committed_so_far(log: &LogRef) -> Result<(), StorageError> {
     let commit = log.borrow().commit;
     write_up_to(log, commit).await
@@ -71,7 +71,7 @@ pub(crate) async fn write_committed_so_far(log: &LogRef) -> Result<(), StorageEr
 
 async fn write_up_to(log: &LogRef, index: RaftIndex) -> Result<(), StorageError> {
     match write_steps(log, index).await {
-        // Its replica was removed meanwhile, or another log took its place: nothing of it is needed.
+        // The replica was removed or the log replaced during the write, so the failure is harmless.
         Err(_) if log.borrow().disk_state.removed => Ok(()),
         written => written,
     }
@@ -108,8 +108,8 @@ async fn write_piece(log: &LogRef, mut piece: Piece) -> Result<(), StorageError>
     Ok(())
 }
 
-/// Makes durable what was written since the last time. The caller is through the log's gate: a second sync would return before the
-/// first, and Linux reports a failure to only one of them.
+/// Makes all unsynced writes durable. The caller holds the log's gate: a concurrent sync would return before the first,
+/// and Linux reports a failure to only one of them.
 pub(crate) async fn sync_files(log: &LogRef) -> Result<(), StorageError> {
     let shared = Rc::clone(&log.borrow().shared);
     shared.check_trust()?;
@@ -133,14 +133,14 @@ async fn sync_taken(log: &LogRef, unsynced: &Unsynced) -> Result<(), StorageErro
         (Rc::clone(&log.shared), log.descriptor.dir.clone())
     };
     for base in &unsynced.segments {
-        // The other indexes are soon built again where they are missing.
+        // The offset and time indexes need no sync, because they are cheap to rebuild.
         for kind in [FileKind::Log, FileKind::TransactionIndex] {
             if kind == FileKind::TransactionIndex && !log.borrow().has_transaction_index(*base) {
                 continue;
             }
             let path = super::file_path(&dir, *base, kind);
             let file = match shared.files.open(shared.disk.as_ref(), &path).await {
-                // Retention took it meanwhile, or the whole replica was removed.
+                // Retention deleted the segment, or the replica was removed.
                 Err(_) if !log.borrow().has_segment(*base) || log.borrow().disk_state.removed => continue,
                 opened => opened.map_err(StorageError::io("open", &path))?,
             };
@@ -164,9 +164,9 @@ enum Step {
     Write(Box<Piece>),
 }
 
-/// Consecutive committed entries, and what writing them makes of the log.
+/// Consecutive committed entries, and the log's state after they are written.
 struct Piece {
-    /// The segment to begin with it.
+    /// The new segment that this piece starts, if any.
     fresh: Option<Segment>,
     batches: Option<Batches>,
     raft_only: Vec<(LogEntry, KafkaOffset)>,
@@ -176,7 +176,7 @@ struct Piece {
 /// The batches of a piece, laid out for the files.
 struct Batches {
     staged: [Staged; FileKind::ALL.len()],
-    /// Headers of those that idempotent producers wrote, and what control batches say.
+    /// The batch headers of idempotent producers, with the content of any control batch.
     produced: Vec<(BatchHeader, Option<Control>)>,
     content: Content,
     bytes: usize,
@@ -187,11 +187,11 @@ impl PartitionLog {
         self.segments.iter().any(|segment| segment.base_offset == base)
     }
 
-    /// Whether something of the segment's transaction index was written into a file and is perhaps not on the device.
+    /// Whether the segment has a transaction index file that may need a sync.
     fn has_transaction_index(&self, base: KafkaOffset) -> bool {
         self.segment_at(base).is_some_and(|segment| match &segment.active {
             Some(active) => active.file(FileKind::TransactionIndex).written > 0,
-            // Compaction gives a segment its files only when they are on the device.
+            // Compaction syncs its files before it installs them.
             None => segment.content.aborted > 0 && segment.rewritten.generation == 0,
         })
     }

@@ -1,4 +1,4 @@
-//! A file of the active segment, made ready for its first write since the log was opened.
+//! Prepares a file of the active segment for its first write after the log is opened.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -14,9 +14,10 @@ use crate::log::segment::{parse_cleaned_name, parse_snapshot_name};
 use crate::log::transactions::lookup::rebuild_transaction_index;
 use crate::log::{FileKind, LogRef, file_path, parse_file_name};
 
-/// The file, ending where this log believes it to end.
+/// Opens the file and checks its length against the log's state.
 ///
-/// A crash can leave more in it than the checkpoint knew: that is cut, unless direct appends rely on it. Less means that it was damaged.
+/// A crash can leave bytes past the checkpointed length. They are truncated unless direct appends rely on them. A
+/// shorter file is damaged.
 pub(in crate::log) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
     tidy_directory(log).await?;
     let (shared, path, is_pinned) = {
@@ -64,7 +65,7 @@ fn active(log: &mut crate::log::PartitionLog) -> Option<&mut crate::log::Active>
     log.segments.back_mut()?.active.as_deref_mut()
 }
 
-/// How long the file should be, if that was not checked yet.
+/// The file's expected length, or `None` if it was already checked.
 fn unprepared_len(log: &LogRef, kind: FileKind) -> Option<u64> {
     let log = log.borrow();
     let active = log.segments.back()?.active.as_deref()?;
@@ -85,8 +86,8 @@ pub(in crate::log) async fn write_staged(
     })
 }
 
-/// Once per opened log: the directory exists, says whose it is, and holds no segments that this log does not know
-/// (begun after the checkpoint that a crash went back to, or deleted while the broker stopped).
+/// Creates the directory, writes `partition.metadata` and removes unknown segments, once per opened log. Such segments
+/// were created after the recovered checkpoint, or were pending deletion when the broker stopped.
 pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageError> {
     let (shared, dir, tidy) = {
         let log = log.borrow();
@@ -103,13 +104,13 @@ pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageEr
         if !is_known(log, name) {
             let path = dir.join(name);
             match disk.remove_file(&path).await {
-                // Retention deletes beside this.
+                // Retention deletes files concurrently.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 removed => removed.map_err(StorageError::io("remove", &path))?,
             }
         }
     }
-    // Anew each time: a directory of an earlier topic of this name may have been left behind.
+    // Always rewritten, because the directory may be left over from an earlier topic of the same name.
     write_metadata(log).await;
     let mut log = log.borrow_mut();
     log.disk_state.tidy = true;
@@ -118,7 +119,8 @@ pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageEr
     Ok(())
 }
 
-/// Files of segments, and producer snapshots that no segment begins at; nobody else's are touched.
+/// False for stale segment files and for producer snapshots that match no segment's base offset. Unrelated files are
+/// kept.
 fn is_known(log: &LogRef, name: &Path) -> bool {
     if name.extension().is_some_and(|suffix| suffix == "deleted") {
         return false;
@@ -129,11 +131,11 @@ fn is_known(log: &LogRef, name: &Path) -> bool {
     }
     let is_segment = |base| log.segments.iter().any(|segment| segment.base_offset == base);
     if let Some(offset) = parse_snapshot_name(name) {
-        // The last segment is sealed: what comes next begins one here.
+        // If the last segment is sealed, the next segment will start at this offset.
         let begins_next = log.active_segment().is_none() && offset == log.flushed.next_offset;
         return begins_next || is_segment(offset);
     }
-    // What a crash took back may have been the only abort of its segment.
+    // A crash may have rolled back the segment's only abort.
     let has_aborts = |base| log.segment_at(base).is_some_and(|segment| segment.content.aborted > 0);
     parse_file_name(name).is_none_or(|(base, kind)| match kind {
         FileKind::TransactionIndex => has_aborts(base),

@@ -8,7 +8,7 @@ use crate::error::StorageError;
 use crate::log::segment::IndexEntries;
 use crate::log::{FileKind, LogRef, PartitionLog};
 
-/// The caller is through the log's gate, and there is an active segment.
+/// The caller holds the log's gate, and an active segment must exist.
 pub(in crate::log) async fn roll(log: &LogRef) -> Result<(), StorageError> {
     write_fragments(log).await?;
     log.borrow_mut().seal();
@@ -16,7 +16,7 @@ pub(in crate::log) async fn roll(log: &LogRef) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Writes what of the active segment's files fills no block. The caller is through the log's gate.
+/// Writes the fragments of the active segment's files. The caller holds the log's gate.
 pub(super) async fn write_fragments(log: &LogRef) -> Result<(), StorageError> {
     index_newest_timestamp(log).await?;
     let kinds = log.borrow().active_kinds();
@@ -62,7 +62,7 @@ impl PartitionLog {
         (staged.needs_file() || kind == FileKind::Log).then_some(staged)
     }
 
-    /// The files that the active segment has once they are whole: without aborted transactions, no index of them.
+    /// The files of the completed active segment. A transaction index exists only if a transaction was aborted.
     fn active_kinds(&self) -> Vec<FileKind> {
         let Some(segment) = self.active_segment() else { return Vec::new() };
         let has = |kind: &FileKind| *kind != FileKind::TransactionIndex || segment.content.aborted > 0;

@@ -1,4 +1,4 @@
-//! Indexes of segments that were searched lately, whole, within a budget per core.
+//! An LRU cache of whole segment indexes, with a budget per core.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -9,7 +9,7 @@ use thalweg_protocol::KafkaOffset;
 use crate::log::segment::FileKind;
 use crate::types::GroupId;
 
-/// Which index of which segment.
+/// Identifies one index of one segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct IndexKey {
     pub(crate) group: GroupId,
@@ -19,7 +19,7 @@ pub(crate) struct IndexKey {
 
 pub(crate) struct IndexCache {
     budget_bytes: usize,
-    /// The most recently used last. Few: one per segment that somebody reads from behind.
+    /// The most recently used index is last. The list is short: it covers only the segments of lagging readers.
     held: RefCell<VecDeque<(IndexKey, Bytes)>>,
 }
 
@@ -28,7 +28,7 @@ impl IndexCache {
         Self { budget_bytes, held: RefCell::default() }
     }
 
-    /// An index of at least `len` bytes: the active segment's grows.
+    /// Returns a cached index only if it has at least `len` bytes, because the active segment's indexes grow.
     pub(in crate::log) fn get(&self, key: IndexKey, len: u64) -> Option<Bytes> {
         let mut held = self.held.borrow_mut();
         let at = held.iter().rposition(|(other, bytes)| *other == key && bytes.len() as u64 >= len)?;

@@ -1,4 +1,4 @@
-//! Finding a place in a segment through its indexes. An index that is missing or makes no sense is built again.
+//! Index lookups in a segment. A missing or implausible index is rebuilt.
 
 use std::io;
 use std::rc::Rc;
@@ -16,13 +16,13 @@ use crate::log::transactions::aborted::TransactionIndex;
 use crate::log::transactions::lookup::rebuild_transaction_index;
 use crate::log::{LogRef, PartitionLog};
 
-/// Where to begin scanning the segment with this base offset for the batch that contains `offset`.
+/// The position in segment `base` from which to scan for the batch that contains `offset`.
 pub async fn position_before(log: &LogRef, base: KafkaOffset, offset: KafkaOffset) -> Result<u64, StorageError> {
     let bytes = load_index(log, base, FileKind::OffsetIndex).await?;
     Ok(OffsetIndex { base, bytes }.position_before(offset))
 }
 
-/// From which offset on the segment may have records as new as `at`.
+/// The offset in segment `base` from which to scan for timestamps at or after `at`.
 pub async fn offset_before(log: &LogRef, base: KafkaOffset, at: TimestampMs) -> Result<KafkaOffset, StorageError> {
     let bytes = load_index(log, base, FileKind::TimeIndex).await?;
     Ok(TimeIndex { base, bytes }.offset_before(at))
@@ -39,7 +39,7 @@ pub(in crate::log) async fn load_index(log: &LogRef, base: KafkaOffset, kind: Fi
 /// `None` when compaction replaced the segment meanwhile.
 async fn try_load_index(log: &LogRef, base: KafkaOffset, kind: FileKind) -> Result<Option<Bytes>, StorageError> {
     let wanted = log.borrow().wanted_index(base, kind);
-    // Retention took the segment meanwhile: the reader will see that.
+    // Retention deleted the segment. The reader detects that itself.
     let Some(wanted) = wanted else { return Ok(Some(Bytes::new())) };
     if wanted.file_len == Some(0) {
         return Ok(Some(wanted.fragment));
@@ -61,7 +61,7 @@ async fn try_load_index(log: &LogRef, base: KafkaOffset, kind: FileKind) -> Resu
     if wanted.is_replaced()? {
         return Ok(None);
     }
-    // One that was sealed meanwhile has more.
+    // If the segment was sealed during the read, these bytes are incomplete and must not be cached.
     let is_whole = |segment: &Segment| segment.active.is_none() == wanted.file_len.is_none();
     if log.borrow().segment_at(base).is_some_and(is_whole) {
         wanted.shared.indexes.put(wanted.key, bytes.clone());
@@ -81,12 +81,12 @@ async fn rebuild(log: &LogRef, base: KafkaOffset, kind: FileKind, active: bool) 
     Ok(Bytes::from(if kind == FileKind::TimeIndex { entries.times } else { entries.offsets }))
 }
 
-/// An index of one segment, as it should be.
+/// The location and expected size of a segment's index.
 struct WantedIndex {
     key: IndexKey,
     place: FilePlace,
     identity: Identity,
-    /// Bytes in the file; `None` for a sealed segment: all of it.
+    /// The valid bytes in the file. `None` for a sealed segment, whose whole file is valid.
     file_len: Option<u64>,
     fragment: Bytes,
     shared: Rc<CoreShared>,
@@ -98,7 +98,7 @@ impl WantedIndex {
     }
 
     /// # Errors
-    /// When the whole log was.
+    /// When the whole log was replaced.
     fn is_replaced(&self) -> Result<bool, StorageError> {
         match self.identity.check(&self.place.path) {
             Err(StorageError::SegmentReplaced { .. }) => Ok(true),
@@ -147,7 +147,7 @@ impl PartitionLog {
         })
     }
 
-    /// `is_whole` says that the segment was sealed when the bytes were asked for.
+    /// `is_whole` is true if the segment was already sealed when the read started.
     fn is_plausible(&self, key: &IndexKey, bytes: &Bytes, is_whole: bool) -> bool {
         let IndexKey { base, kind, .. } = *key;
         let Some(segment) = self.segment_at(base) else { return true };

@@ -1,4 +1,5 @@
-//! Kafka's sparse indexes: by offset (`.index`) and by timestamp (`.timeindex`), big-endian, relative to the base offset.
+//! Kafka's sparse indexes: by offset (`.index`) and by timestamp (`.timeindex`), big-endian, relative to the base
+//! offset.
 
 pub(super) mod cache;
 pub(super) mod lookup;
@@ -47,7 +48,7 @@ impl OffsetIndex {
         self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0.iter().map(|entry| decode_offset(self.base, entry))
     }
 
-    /// Where to begin scanning for `offset`: the last indexed batch that ends at or before it, else the beginning.
+    /// The position from which to scan for `offset`: the last indexed batch that ends at or before it, or 0.
     pub(super) fn position_before(&self, offset: KafkaOffset) -> u64 {
         let entries = self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0;
         let after = entries.partition_point(|entry| decode_offset(self.base, entry).0 <= offset);
@@ -55,7 +56,7 @@ impl OffsetIndex {
         found.map_or(0, |entry| decode_offset(self.base, entry).1)
     }
 
-    /// Whether it can be of a segment with this much in it: offsets and positions strictly increase within bounds.
+    /// Whether offsets and positions increase strictly and stay within the segment's bounds.
     pub(crate) fn is_plausible(&self, next_offset: KafkaOffset, size_bytes: u64) -> bool {
         let mut previous = None;
         self.bytes.len().is_multiple_of(OFFSET_ENTRY_LEN)
@@ -79,7 +80,7 @@ impl TimeIndex {
         self.bytes.as_chunks::<TIME_ENTRY_LEN>().0.iter().map(|entry| decode_time(self.base, entry))
     }
 
-    /// The offset from which to look for `at` (`TimeIndex.lookup`): of the last entry not newer, else the base offset.
+    /// The offset from which to scan for `at`: the last entry at or before it, or the base offset (`TimeIndex.lookup`).
     pub(super) fn offset_before(&self, at: TimestampMs) -> KafkaOffset {
         let entries = self.bytes.as_chunks::<TIME_ENTRY_LEN>().0;
         let after = entries.partition_point(|entry| decode_time(self.base, entry).0 <= at);

@@ -1,4 +1,4 @@
-//! Building the indexes of a segment from its batches. The caller is through the log's gate.
+//! Rebuilds a segment's indexes from its batches. The caller holds the log's gate.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::log::segment::{FileKind, IndexEntries, Segment, file_path};
 
 const SCAN_CHUNK_BYTES: usize = 1 << 20;
 
-/// For a sealed segment: both index files are replaced.
+/// Replaces the offset and time index files of a sealed segment.
 pub(in crate::log) async fn rebuild_sealed_indexes(
     log: &LogRef,
     base: KafkaOffset,
@@ -29,7 +29,7 @@ pub(in crate::log) async fn rebuild_sealed_indexes(
     Ok(entries)
 }
 
-/// For the active segment: whole blocks are in the files, the rest is in memory.
+/// Rebuilds the active segment's indexes: whole blocks go to the files, and the remainder stays in memory.
 pub(in crate::log) async fn rebuild_active_indexes(log: &LogRef) -> Result<IndexEntries, StorageError> {
     let base = log.borrow().segments.back().map(|segment| segment.base_offset);
     let Some(base) = base else { return Ok(IndexEntries::default()) };
@@ -65,7 +65,7 @@ pub(in crate::log) async fn replace(
     replaced.map_err(StorageError::io("write", &path))
 }
 
-/// The entries that appending the segment's batches made.
+/// Recomputes the index entries from the segment's batches.
 async fn scan(log: &LogRef, base: KafkaOffset) -> Result<Option<IndexEntries>, StorageError> {
     let found = {
         let log = log.borrow();

@@ -1,5 +1,5 @@
-//! Judging what comes to a leader, against everything appended before it: clients' batches, the group coordinator's, and
-//! the markers of transaction coordinators (`UnifiedLog.analyzeAndValidateProducerState`, `ProducerAppendInfo`).
+//! The leader's validation of client batches, transactional offset commits and transaction markers against all earlier
+//! appends (`UnifiedLog.analyzeAndValidateProducerState`, `ProducerAppendInfo`).
 
 use thalweg_protocol::records::{BatchHeader, increment_sequence};
 use thalweg_protocol::transaction::EndRequest;
@@ -10,11 +10,11 @@ use super::{ProducerBatch, ProducerEntry, ProducerState};
 /// From this version of `transaction.version` on, each transaction ends with a new epoch (KIP-890).
 const EPOCH_PER_TRANSACTION: i8 = 2;
 
-/// What to do with a batch from a client.
+/// The result of validating a client's batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SequenceCheck {
     Accept,
-    /// It is in the log already; the producer gets its first answer again.
+    /// The batch is already in the log. The producer receives the original response.
     Duplicate {
         base_offset: KafkaOffset,
         timestamp: TimestampMs,
@@ -22,32 +22,32 @@ pub enum SequenceCheck {
     Reject(ErrorCode),
 }
 
-/// What is known beside the log of a producer that wants to write into a transaction (Kafka's `VerificationStateEntry`).
+/// The verification state of a transactional producer, kept outside the log (Kafka's `VerificationStateEntry`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Claim {
-    /// The coordinator said that the partition is in the transaction, or is not to be asked.
+    /// The coordinator confirmed that the partition is in the transaction, or verification is skipped.
     pub verified: bool,
-    /// The lowest sequence number that waits for the coordinator's word: what comes behind it must not go first.
+    /// The lowest sequence number that awaits verification. Later batches must not overtake it.
     pub lowest_sequence: Option<i32>,
-    /// Its client gets an epoch for each transaction, so that it always begins at 0.
+    /// The client gets a new epoch for each transaction, so each transaction starts at sequence 0.
     pub epoch_per_transaction: bool,
 }
 
 impl Claim {
-    /// Nobody asks whether the partition is in the transaction.
+    /// Skips the verification that the partition is in the transaction.
     pub const UNASKED: Self = Self { verified: true, lowest_sequence: None, epoch_per_transaction: false };
 }
 
 impl ProducerState {
-    /// Whether the producer's transaction is open here: then the coordinator knows of the partition already.
+    /// Whether the producer has an open transaction here. If so, the coordinator has already added the partition.
     pub fn has_open_transaction(&self, id: ProducerId, epoch: ProducerEpoch) -> bool {
         self.get(id).is_some_and(|entry| entry.epoch == epoch && entry.transaction_first_offset.is_some())
     }
 
-    /// Judges a batch that a client sent.
+    /// Validates a client's batch.
     ///
-    /// An unknown producer may begin at any sequence: its records may have been deleted, or its state may have expired
-    /// while it was idle (KIP-360), so that expiry breaks nobody who is still writing.
+    /// An unknown producer may start at any sequence: its records may have been deleted, or its state may have expired
+    /// while it was idle (KIP-360). Expiry therefore never breaks a live producer.
     pub fn check(&self, header: &BatchHeader, claim: Claim) -> SequenceCheck {
         if !header.has_producer_id() {
             return SequenceCheck::Accept;
@@ -82,10 +82,10 @@ impl ProducerState {
         check_kind(entry, header)
     }
 
-    /// Judges offsets that the group coordinator writes for a transaction: they have no sequence numbers.
+    /// Validates a transactional offset commit from the group coordinator. Such batches have no sequence numbers.
     ///
     /// # Errors
-    /// As the client is to be told.
+    /// The error code for the client.
     pub fn check_offsets(&self, header: &BatchHeader, claim: Claim) -> Result<(), ErrorCode> {
         if !self.has_open_transaction(header.producer_id, header.producer_epoch) && !claim.verified {
             return Err(ErrorCode::InvalidTxnState);
@@ -95,11 +95,11 @@ impl ProducerState {
         check_kind(entry, header)
     }
 
-    /// Judges a marker. With an epoch per transaction it must come with a later one than the records did, unless it was
-    /// written before and is asked for again.
+    /// Validates a marker. With an epoch per transaction, its epoch must exceed that of the records, unless the request
+    /// is a retry.
     ///
     /// # Errors
-    /// As the coordinator is to be told.
+    /// The error code for the coordinator.
     pub fn check_end(&self, end: &EndRequest) -> Result<(), ErrorCode> {
         let Some(entry) = self.get(end.producer) else { return Ok(()) };
         let is_again = entry.transaction_first_offset.is_none() || end.epoch.0 == i16::MAX;
@@ -119,7 +119,7 @@ fn check_epoch(entry: Option<&ProducerEntry>, header: &BatchHeader) -> Result<()
     if is_fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(()) }
 }
 
-/// Within a transaction, everything its producer writes is part of it.
+/// A producer with an open transaction may write only transactional batches.
 fn check_kind(entry: Option<&ProducerEntry>, header: &BatchHeader) -> Result<(), ErrorCode> {
     let is_open = entry.is_some_and(|entry| entry.transaction_first_offset.is_some());
     if is_open && !header.attributes.is_transactional() { Err(ErrorCode::InvalidTxnState) } else { Ok(()) }
@@ -135,7 +135,7 @@ impl ProducerEntry {
         })
     }
 
-    /// `ProducerAppendInfo.inSequence`; who has no batches of this epoch must begin at 0.
+    /// `ProducerAppendInfo.inSequence`. A producer without batches in this epoch must start at 0.
     fn expects(&self, header: &BatchHeader) -> bool {
         let last = self.batches.back().filter(|_| header.producer_epoch == self.epoch);
         header.base_sequence == last.map_or(0, |last| increment_sequence(last.last_sequence, 1))

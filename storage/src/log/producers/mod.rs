@@ -1,7 +1,7 @@
-//! Idempotent producers of one partition: duplicates are recognised, gaps refused.
+//! The idempotent producers of one partition: detects duplicates and rejects sequence gaps.
 //!
-//! The rules are those of Kafka 4's `ProducerStateManager`, `ProducerStateEntry` and `ProducerAppendInfo`; what is
-//! new is that every change can be undone, since an entry that Raft has not committed may still be replaced.
+//! The rules follow Kafka 4's `ProducerStateManager`, `ProducerStateEntry` and `ProducerAppendInfo`. In addition, every
+//! change can be undone, because Raft may replace an uncommitted entry.
 
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
@@ -16,7 +16,8 @@ mod snapshot;
 
 pub use self::check::{Claim, SequenceCheck};
 
-/// Batches remembered per producer: as many as a client may have in flight (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+/// Batches remembered per producer: as many as a client may have in flight
+/// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const BATCHES_RETAINED: usize = 5;
 
 /// A batch that a producer wrote.
@@ -38,20 +39,20 @@ impl ProducerBatch {
     }
 }
 
-/// What is known of one producer id. All replicas know the same, but for when it was.
+/// The state of one producer id. It is identical on all replicas, except for `written_at`.
 #[derive(Clone, Debug)]
 pub struct ProducerEntry {
     pub epoch: ProducerEpoch,
     /// Oldest first, at most [`BATCHES_RETAINED`], all of `epoch`.
     pub batches: VecDeque<ProducerBatch>,
-    /// When this node appended its last batch: what expiry is counted from. Records may be as old as their producer wants.
+    /// The time of the producer's last append on this node. Expiry uses it because record timestamps can be arbitrary.
     pub written_at: TimestampMs,
     pub coordinator_epoch: i32,
     /// First offset of the open transaction.
     pub transaction_first_offset: Option<KafkaOffset>,
 }
 
-/// How to take a recorded batch back.
+/// The state needed to undo a recorded batch.
 #[derive(Clone, Debug)]
 pub struct ProducerUndo {
     id: ProducerId,
@@ -84,9 +85,9 @@ impl ProducerState {
         ids.into_iter()
     }
 
-    /// An appended batch counts from here on. `None` when its producer is not idempotent.
+    /// Records an appended batch. Returns `None` if the batch does not affect producer state.
     ///
-    /// The header is of a stamped batch: offsets are final. `control` is what it says if it is a control batch.
+    /// The header must be stamped with its final offsets. `control` is the content of a control batch.
     pub fn record(&mut self, header: &BatchHeader, control: Option<Control>, now: TimestampMs) -> Option<ProducerUndo> {
         if !counts(header, control) {
             return None;
@@ -98,7 +99,7 @@ impl ProducerState {
         Some(ProducerUndo { id: header.producer_id, previous })
     }
 
-    /// The same for a batch that is never taken back, where only the newest batch of each producer counts.
+    /// Records a batch that is never undone, and keeps only the producer's newest batch.
     pub(super) fn record_final(&mut self, header: &BatchHeader, control: Option<Control>, now: TimestampMs) {
         if !counts(header, control) {
             return;
@@ -111,13 +112,13 @@ impl ProducerState {
         }
     }
 
-    /// Producers with an open transaction, each with the first offset of that, in order of their ids.
+    /// The producer and first offset of each open transaction, ordered by producer id.
     pub(crate) fn open_transactions(&self) -> Vec<(ProducerId, KafkaOffset)> {
         self.iter().filter_map(|(id, entry)| Some((id, entry.transaction_first_offset?))).collect()
     }
 
-    /// The state as it was when the log ended at `offset`, as far as the batches remembered tell; of each producer the
-    /// newest batch. `open` are the transactions that were open then, in order of their producers.
+    /// Approximates the state at log end offset `offset` from the retained batches, keeping each producer's newest one.
+    /// `open` lists the transactions open at that offset, ordered by producer id.
     pub(super) fn newest_before(&self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) -> Self {
         let entries = self.entries.iter().filter_map(|(id, entry)| {
             let mut before = entry.as_ref().clone();
@@ -134,7 +135,7 @@ impl ProducerState {
         Self { entries: entries.collect() }
     }
 
-    /// Takes back what [`Self::record`] did; the latest first.
+    /// Reverts [`Self::record`]. Batches must be undone newest first.
     pub fn undo(&mut self, undo: ProducerUndo) {
         match undo.previous {
             Some(previous) => self.entries.insert(undo.id, previous),
@@ -158,7 +159,7 @@ impl ProducerState {
     }
 }
 
-/// Whether a batch says anything of a producer.
+/// Whether a batch affects producer state.
 fn counts(header: &BatchHeader, control: Option<Control>) -> bool {
     header.has_producer_id() && matches!(control, None | Some(Control::End { .. }))
 }
@@ -173,12 +174,12 @@ impl PartialEq for ProducerEntry {
 impl Eq for ProducerEntry {}
 
 impl ProducerEntry {
-    /// Of its newest records, as far as there are any.
+    /// The timestamp of the newest batch, or `written_at` if there is none.
     pub fn last_timestamp(&self) -> TimestampMs {
         self.batches.back().map_or(self.written_at, |batch| batch.timestamp)
     }
 
-    /// Before its first batch.
+    /// The state before the producer's first batch.
     fn new(header: &BatchHeader) -> Self {
         Self {
             epoch: header.producer_epoch,

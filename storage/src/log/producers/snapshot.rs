@@ -1,4 +1,4 @@
-//! Producer state as bytes: our own form in checkpoints (all five batches), and Kafka's `.snapshot` files (the last one).
+//! Encodes producer state for checkpoints (five batches per producer) and Kafka's `.snapshot` files (the last batch).
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use crate::codec::{CodecError, Reader, WriteExt as _};
 
 /// `ProducerStateManager.PRODUCER_SNAPSHOT_VERSION`
 const KAFKA_VERSION: u16 = 1;
-/// Version and CRC stand before what the CRC covers.
+/// The checksummed bytes start after the version and the CRC.
 const KAFKA_ENTRIES_AT: usize = 6;
 const KAFKA_ENTRY_LEN: usize = 46;
 const NO_SEQUENCE: i32 = -1;
@@ -70,7 +70,7 @@ impl ProducerState {
     /// Reads a `.snapshot` file.
     ///
     /// # Errors
-    /// When it is damaged or of another version.
+    /// When the file is damaged or has an unknown version.
     pub fn decode_kafka(file: &[u8]) -> Result<Self, CodecError> {
         let mut rest = file;
         let head_len = KAFKA_ENTRIES_AT + 4;

@@ -1,7 +1,6 @@
-//! Pieces of segments that were read from the disk, for whoever reads on and for whoever reads the same again.
+//! A cache of segment ranges, for sequential and repeated reads.
 //!
-//! Direct I/O leaves the host's page cache empty: what consumers read twice is read from the device twice, unless it is
-//! kept here.
+//! Direct I/O bypasses the page cache, so without this cache every repeated read would go to the drive.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,18 +10,18 @@ use thalweg_protocol::KafkaOffset;
 
 use crate::types::GroupId;
 
-/// A piece of one segment that begins with a whole batch.
+/// A range of one segment that starts with a whole batch.
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
     pub(crate) group: GroupId,
     pub(crate) segment: KafkaOffset,
-    /// Of the first byte, in the segment.
+    /// The position of the first byte in the segment.
     pub(crate) position: u64,
     pub(crate) bytes: Bytes,
-    /// Every batch with an offset from here on, before `up_to`, is in it.
+    /// The window holds every batch with an offset in `from..up_to`.
     pub(crate) from: KafkaOffset,
     pub(crate) up_to: KafkaOffset,
-    /// Where in the segment the batch with offset `up_to` begins: a reader who comes for it is reading on.
+    /// The position of the batch at offset `up_to`, where a sequential reader continues.
     pub(crate) next_position: u64,
 }
 
@@ -32,7 +31,7 @@ impl Window {
     }
 }
 
-/// The windows of one core, within a budget: the one used longest ago goes first.
+/// The windows of one core, within a budget. The least recently used window is evicted first.
 pub(crate) struct ReadCache {
     budget_bytes: usize,
     held: RefCell<Held>,
@@ -42,7 +41,7 @@ type Key = (GroupId, KafkaOffset);
 
 #[derive(Default)]
 struct Held {
-    /// By their first offset, each with when it was used last.
+    /// Windows by first offset, each with its last use.
     windows: BTreeMap<Key, (Window, Use)>,
     by_use: BTreeMap<Use, Key>,
     last_use: Use,
@@ -61,7 +60,7 @@ impl ReadCache {
         self.held.borrow_mut().last_from(group, offset, |window| offset < window.up_to)
     }
 
-    /// The window that ends where a reader goes on.
+    /// The window that ends at `offset`, which indicates a sequential reader.
     pub(in crate::log) fn ending_at(&self, group: GroupId, offset: KafkaOffset) -> Option<Window> {
         self.held.borrow_mut().last_from(group, offset, |window| window.up_to == offset)
     }
@@ -96,10 +95,10 @@ impl ReadCache {
 }
 
 impl Held {
-    /// The last window of the group that begins at or before `offset`, if it is what is wanted: used now.
+    /// Finds the group's last window that starts at or before `offset` and satisfies `wanted`, and marks it as used.
     fn last_from(&mut self, group: GroupId, offset: KafkaOffset, wanted: impl Fn(&Window) -> bool) -> Option<Window> {
         let before = self.windows.range_mut((group, KafkaOffset(i64::MIN))..=(group, offset));
-        // A reader who goes on may find a window that begins where he is, empty of what he wants: the one before counts.
+        // Check two windows: one may start at `offset` while a sequential reader needs the one that ends there.
         let (key, (window, used)) = before.rev().take(2).find(|(_, (window, _))| wanted(window))?;
         self.by_use.remove(used);
         self.last_use += 1;

@@ -1,4 +1,4 @@
-//! Entries for Raft that are no longer in memory: read back from segments, for a follower that lags.
+//! Reads evicted Raft entries from segments, for a lagging follower.
 
 use super::piece::Scan;
 use crate::error::StorageError;
@@ -7,8 +7,8 @@ use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
 const SCAN_CHUNK_BYTES: usize = 256 << 10;
 
-/// Entries from `low` on, before `high`: at least one if there is any, then as many as fit into `size_max_bytes`. Empty
-/// when `low` was removed by retention or is behind the log's end.
+/// Reads entries in `low..high` up to `size_max_bytes`, but at least one. The result is empty if retention removed
+/// `low` or `low` is past the log's end.
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
@@ -21,7 +21,7 @@ pub async fn read_entries(
     let (mut entries, mut size_bytes, mut next) = (Vec::new(), 0, low);
     while next < high {
         let found = match read_from(log, next, high, size_max_bytes.saturating_sub(size_bytes)).await {
-            // What is left of these entries is no longer what Raft wrote.
+            // A compacted segment does not hold the original Raft entries.
             Err(StorageError::SegmentReplaced { .. }) => continue,
             Err(error) => {
                 log.borrow().note_damage(&error);
@@ -45,7 +45,7 @@ pub async fn read_entries(
     Ok(entries)
 }
 
-/// What can be had without crossing from one place to another: memory, the Raft-only list, one segment.
+/// Reads entries from a single source: memory, the Raft-only list or one segment.
 async fn read_from(
     log: &LogRef,
     low: RaftIndex,
@@ -98,7 +98,7 @@ impl PartitionLog {
         self.offset_map.get(index).map(|held| held.entry.clone())
     }
 
-    /// The segment that holds the batch at `index`, from its beginning, and the index of its first batch.
+    /// A scan from the start of the segment that holds entry `index`, and the index of that segment's first batch.
     fn scan_from(&self, index: RaftIndex) -> Option<(Scan, RaftIndex)> {
         if index < self.first_index() || index > self.flushed.index {
             return None;

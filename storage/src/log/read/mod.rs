@@ -1,7 +1,7 @@
-//! Reading batches: from memory while they are there, else from a segment, with read-ahead for who reads on.
+//! Reads batches from memory or from a segment, with read-ahead for sequential readers.
 //!
-//! Whole batches are given, from the one that contains the wanted offset: at least one, whatever its size
-//! (`LogSegment.read`, KIP-74). What comes from a segment is one contiguous slice.
+//! A read returns whole batches, starting with the one that contains the requested offset. The first batch is returned
+//! regardless of its size (`LogSegment.read`, KIP-74). Batches from a segment form one contiguous slice.
 
 pub(super) mod cache;
 pub(super) mod entries;
@@ -19,26 +19,26 @@ use super::{LogRef, PartitionLog};
 use crate::error::StorageError;
 use crate::types::GroupId;
 
-/// The least that is read from a segment at once, in bytes.
+/// The minimum size of a segment read.
 const READ_SIZE_MIN_BYTES: usize = 64 << 10;
 
-/// What memory knows of an offset.
+/// The result of a read from memory.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MemoryRead {
     /// Whole batches; none at the high watermark.
     Hit(Vec<Bytes>),
-    /// They are in a segment: [`read`] waits for the disk.
+    /// The batches are in a segment: use [`read`].
     Miss,
-    /// Before the log's start or behind its end.
+    /// The offset is before the log's start or past its end.
     OutOfRange,
 }
 
-/// What [`read`] found.
+/// The result of [`read`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReadResult {
     /// Whole batches, possibly several in one slice.
     pub batches: Vec<Bytes>,
-    /// The offset is before the log's start or behind its end, perhaps only since the caller looked.
+    /// The offset is before the log's start or past its end. The bounds may have moved after the caller checked them.
     pub out_of_range: bool,
 }
 
@@ -49,7 +49,7 @@ impl ReadResult {
 }
 
 impl PartitionLog {
-    /// Batches from the one that contains `from`, before `up_to`, as far as they are in memory.
+    /// Reads in-memory batches, starting with the one that contains `from` and stopping before `up_to`.
     pub fn read_from_memory(&self, from: KafkaOffset, up_to: KafkaOffset, size_max_bytes: usize) -> MemoryRead {
         if from < self.log_start || from > self.next_offset() {
             return MemoryRead::OutOfRange;
@@ -64,14 +64,14 @@ impl PartitionLog {
         if from >= self.next_offset() { MemoryRead::Hit(Vec::new()) } else { MemoryRead::Miss }
     }
 
-    /// The segment that holds `offset`, or the first one behind it.
+    /// The segment that holds `offset`, or the first one after it.
     fn segment_for(&self, offset: KafkaOffset) -> Option<SegmentView> {
         let at = self.segments.partition_point(|segment| segment.content.next_offset <= offset);
         self.segments.get(at).map(|segment| self.view(segment))
     }
 }
 
-/// What a reader wants.
+/// The parameters of a read.
 #[derive(Clone, Copy)]
 struct Wanted {
     group: GroupId,
@@ -80,7 +80,7 @@ struct Wanted {
     size_max_bytes: usize,
 }
 
-/// As [`PartitionLog::read_from_memory`], waiting for the disk where needed.
+/// Like [`PartitionLog::read_from_memory`], but reads from disk on a miss.
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
@@ -109,9 +109,9 @@ pub async fn read(
                     let batches = if batches.is_empty() { Vec::new() } else { vec![batches] };
                     return Ok(ReadResult { batches, out_of_range: false });
                 }
-                // Compaction left nothing between here and the segment's end: on to the next one.
+                // Compaction removed the rest of this segment. Continue with the next one.
                 Ok(None) => from = from.max(segment.next_offset),
-                // Retention or compaction took the segment while it was being read: look again.
+                // Retention or compaction removed the segment during the read. Retry.
                 Err(StorageError::SegmentReplaced { .. }) => {}
                 Err(_) if log.borrow().segment_at(segment.base_offset).is_none() => {}
                 Err(error) => {
@@ -140,15 +140,15 @@ async fn read_segment(log: &LogRef, segment: &SegmentView, wanted: Wanted) -> Re
         }
     };
     let window = read_window(segment, position, len, wanted).await?;
-    // Also where nothing was read: the position may be of other files.
+    // Check even after an empty read: the position may come from the index of other files.
     segment.check()?;
     let Some(window) = window else { return Ok(None) };
     shared.windows.put(window.clone());
     carve(segment, &window, wanted).map(Some)
 }
 
-/// Reads a window that begins with the batch that contains the wanted offset, or the first behind it: compaction leaves
-/// gaps, also at a segment's end. `position` is of a batch at or before it.
+/// Reads a window that starts with the batch containing the requested offset, or with the next batch after a compaction
+/// gap. A gap can extend to the segment's end. `position` is the start of that batch or an earlier one.
 async fn read_window(
     segment: &SegmentView,
     mut position: u64,
@@ -161,7 +161,7 @@ async fn read_window(
             Place::Found { at, size } if at + size <= bytes.len() => {
                 return window(segment, bytes.slice(at..), position + at as u64, wanted).map(Some);
             }
-            // The batch is larger than the window, or cut by its end.
+            // The batch extends past the end of the window.
             Place::Found { at, size } => {
                 position += at as u64;
                 bytes = segment.read(position, size.max(len)).await?;
@@ -178,7 +178,7 @@ async fn read_window(
 }
 
 impl SegmentView {
-    /// The segment's batches ended before the offset: only compaction makes that so.
+    /// Handles a segment that ends before `offset`. This is damage unless the segment was compacted.
     fn nothing_from(&self, offset: KafkaOffset) -> Result<Option<Window>, StorageError> {
         if self.is_rewritten {
             return Ok(None);
@@ -190,7 +190,7 @@ impl SegmentView {
 enum Place {
     /// The batch with the offset begins here.
     Found { at: usize, size: usize },
-    /// It is further on than these bytes; the first batch not looked at begins here.
+    /// The batch is past these bytes. `at` is the start of the first unexamined batch.
     Behind { at: usize },
 }
 
@@ -205,13 +205,13 @@ fn skip_to(segment: &SegmentView, bytes: &[u8], position: u64, offset: KafkaOffs
     Ok(Place::Behind { at })
 }
 
-/// Notes which offsets the bytes hold whole. They begin with the batch that contains the wanted offset or, where compaction
-/// left a gap, with the first behind it.
+/// Builds a window over the whole batches in `bytes`. The first batch contains the requested offset, or follows it
+/// after a compaction gap.
 fn window(segment: &SegmentView, bytes: Bytes, position: u64, wanted: Wanted) -> Result<Window, StorageError> {
     let (mut at, mut from, mut up_to) = (0, wanted.from, wanted.from);
     while let Some(header) = segment.header(&bytes, at, position + at as u64)? {
         let Some(batch) = bytes.get(at..at + header.size_bytes()) else { break };
-        // What rotted on the device must not leave the node. What lies before it can be read.
+        // A corrupt batch must not leave the node. The batches before it stay readable.
         match segment.check_crc(batch, &header, position + at as u64) {
             Err(rotten) if at == 0 => return Err(rotten),
             Err(_) => break,
@@ -226,7 +226,7 @@ fn window(segment: &SegmentView, bytes: Bytes, position: u64, wanted: Wanted) ->
     Ok(Window { group, segment: segment.base_offset, position, bytes: bytes.slice(..at), from, up_to, next_position })
 }
 
-/// The slice of the window that the reader wanted.
+/// The requested slice of the window.
 fn carve(segment: &SegmentView, window: &Window, wanted: Wanted) -> Result<Bytes, StorageError> {
     let (mut start, mut at) = (None, 0);
     while let Some(header) = segment.header(&window.bytes, at, window.position + at as u64)? {

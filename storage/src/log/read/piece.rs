@@ -1,4 +1,4 @@
-//! Reading bytes of one segment: from its file, and behind what is written, from the fragment.
+//! Reads a segment's bytes from its file and, past the written blocks, from its fragment.
 
 use std::io;
 use std::rc::Rc;
@@ -12,17 +12,17 @@ use crate::log::PartitionLog;
 use crate::log::segment::{FileKind, FilePlace, Identity, Segment};
 use crate::log::shared::CoreShared;
 
-/// A segment as it was at one moment. What it says stays readable, since segments only grow, until compaction replaces
-/// the segment: then every read ends with [`StorageError::SegmentReplaced`].
+/// A point-in-time view of a segment. It stays valid because segments only grow. After compaction replaces the segment,
+/// every read fails with [`StorageError::SegmentReplaced`].
 #[derive(Clone)]
 pub(in crate::log) struct SegmentView {
     pub(in crate::log) base_offset: KafkaOffset,
     place: FilePlace,
     identity: Identity,
     pub(in crate::log) size_bytes: u64,
-    /// What lies behind it begins here, whatever its last batch is.
+    /// The first offset after the segment, even if compaction removed its last batches.
     pub(in crate::log) next_offset: KafkaOffset,
-    /// Compaction wrote it: offsets may be missing.
+    /// The segment was compacted, so its offsets may have gaps.
     pub(in crate::log) is_rewritten: bool,
     written: u64,
     fragment: Bytes,
@@ -47,7 +47,7 @@ impl PartitionLog {
 }
 
 impl SegmentView {
-    /// Exactly the bytes at `position`, fewer only at the segment's end.
+    /// Reads `len` bytes at `position`, or fewer at the segment's end.
     pub(in crate::log) async fn read(&self, position: u64, len: usize) -> Result<Bytes, StorageError> {
         let end = (position + len as u64).min(self.size_bytes);
         let from_file = self.read_file(position, end.min(self.written)).await?;
@@ -94,13 +94,13 @@ impl SegmentView {
         missing.map_or_else(|| Ok(Bytes::new()), Err)
     }
 
-    /// Others took the place of these files.
+    /// Whether the segment's files were replaced after this view was created.
     pub(in crate::log) fn is_replaced(&self) -> bool {
         self.identity.is_retired()
     }
 
     /// # Errors
-    /// When what was found in this segment belongs to files that are gone.
+    /// When the segment's files were replaced after this view was created.
     pub(in crate::log) fn check(&self) -> Result<(), StorageError> {
         self.identity.check(&self.place.path)
     }
@@ -110,7 +110,7 @@ impl SegmentView {
     }
 
     /// # Errors
-    /// When the batch at `position` is not what was written.
+    /// When the batch at `position` fails its CRC check.
     pub(in crate::log) fn check_crc(
         &self,
         batch: &[u8],
@@ -124,7 +124,8 @@ impl SegmentView {
         Err(self.damaged(position, problem))
     }
 
-    /// The header of the batch at `position` of the segment, `at` in `bytes`; `None` when more must be read to see it.
+    /// Parses the batch header at index `at` of `bytes`, which is `position` in the segment. Returns `None` if the
+    /// header is incomplete.
     pub(in crate::log) fn header(
         &self,
         bytes: &[u8],
@@ -146,7 +147,7 @@ pub(in crate::log) struct Scan {
     view: SegmentView,
     position: u64,
     chunk: Bytes,
-    /// Of the chunk's first byte.
+    /// The position of the chunk's first byte.
     chunk_at: u64,
     chunk_size: usize,
 }
@@ -199,7 +200,7 @@ impl Scan {
         self.in_chunk()?.ok_or_else(problem)
     }
 
-    /// All bytes of the batch given last, which was at `position`.
+    /// Reads the whole batch whose header and position were returned last.
     pub(in crate::log) async fn batch(&self, header: &BatchHeader, position: u64) -> Result<Bytes, StorageError> {
         let start = position.checked_sub(self.chunk_at).map(|at| at as usize);
         if let Some(start) = start

@@ -1,4 +1,4 @@
-//! Offsets by timestamp, as ListOffsets asks for them.
+//! Offset lookups by timestamp, for ListOffsets.
 
 use bytes::Bytes;
 use thalweg_protocol::records::{BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, Record};
@@ -26,11 +26,11 @@ pub async fn lookup_timestamp(log: &LogRef, at: TimestampMs) -> Result<Option<Ti
         };
         let Some(base) = segment else { return log.borrow().lookup_in_memory(at) };
         match search_segment(log, base, log_start, at).await {
-            // Compaction or retention took the segment meanwhile.
+            // Compaction or retention removed the segment during the search.
             Err(StorageError::SegmentReplaced { .. }) => {}
             Err(_) if log.borrow().segment_at(base).is_none() => {}
             Ok(None) if log.borrow().segment_at(base).is_none() => {}
-            // Its newest record is before the log's start: only younger segments and memory are left.
+            // The segment's matching records are before the log's start. Search later segments and memory.
             Ok(None) => match search_behind(log, base, log_start, at).await {
                 Err(StorageError::SegmentReplaced { .. }) => {}
                 found => return found,
@@ -59,14 +59,14 @@ async fn search_behind(
     log.borrow().lookup_in_memory(at)
 }
 
-/// `LogSegment.findOffsetByTimestamp`: the time index narrows it down, then batches and records are looked at.
+/// Narrows the range with the time index, then scans batches and records (`LogSegment.findOffsetByTimestamp`).
 async fn search_segment(
     log: &LogRef,
     base: KafkaOffset,
     log_start: KafkaOffset,
     at: TimestampMs,
 ) -> Result<Option<TimestampedOffset>, StorageError> {
-    // Looked at first: if compaction replaces the segment, the places that its indexes gave are not of these files.
+    // Create the view first, to detect a compaction that invalidates the positions from the indexes.
     let view = {
         let log = log.borrow();
         let gone = || StorageError::SegmentReplaced { file: file_path(&log.descriptor.dir, base, FileKind::Log) };
@@ -89,7 +89,7 @@ async fn search_segment(
     Ok(None)
 }
 
-/// The first record from `from` on whose timestamp is wanted.
+/// The first record at or after `from` whose timestamp satisfies `wanted`.
 fn first_record(
     header: &BatchHeader,
     batch: &Bytes,
@@ -110,8 +110,8 @@ fn place_of(record: &Record, header: &BatchHeader) -> (TimestampMs, KafkaOffset)
     (record.timestamp, header.base_offset.plus(i64::from(record.offset_delta)))
 }
 
-/// The first committed record with the newest timestamp of those that can be read (`ListOffsetsRequest.MAX_TIMESTAMP`,
-/// KIP-734).
+/// The first record with the largest timestamp among the readable, committed records
+/// (`ListOffsetsRequest.MAX_TIMESTAMP`, KIP-734).
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
@@ -123,7 +123,7 @@ pub async fn lookup_max_timestamp(log: &LogRef) -> Result<Option<TimestampedOffs
         }
         let mut found = lookup_timestamp(log, newest).await?;
         if found.is_none() {
-            // It is of a deleted record, in a segment or a batch of which the rest can be read.
+            // The timestamp belongs to a deleted record in a partly deleted segment or batch.
             found = match newest_left(log, log_start).await {
                 Err(StorageError::SegmentReplaced { .. }) => continue,
                 newest => lookup_timestamp(log, newest?).await?,
@@ -135,7 +135,7 @@ pub async fn lookup_max_timestamp(log: &LogRef) -> Result<Option<TimestampedOffs
     }
 }
 
-/// The newest timestamp from `log_start` on, whose segment is read for it.
+/// The newest timestamp at or after `log_start`. Scans the segment that contains `log_start`.
 async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs, StorageError> {
     let (first, mut newest) = {
         let log = log.borrow();
@@ -164,7 +164,7 @@ async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs
     Ok(newest)
 }
 
-/// The newest timestamp of a batch's records from `from` on; -1 if there are none.
+/// The newest timestamp of a batch's records at or after `from`, or -1 if there are none.
 fn newest_from(header: &BatchHeader, batch: &Bytes, from: KafkaOffset) -> Result<TimestampMs, String> {
     if header.base_offset >= from {
         return Ok(header.max_timestamp);
@@ -181,7 +181,7 @@ fn newest_from(header: &BatchHeader, batch: &Bytes, from: KafkaOffset) -> Result
 }
 
 impl PartitionLog {
-    /// Of all committed records that can be read or are in a segment or a batch with such; -1 if there is none.
+    /// The newest committed timestamp, or -1. Includes the deleted records of a partly deleted segment or batch.
     fn max_timestamp(&self) -> TimestampMs {
         let readable = self.segments.iter().filter(|segment| segment.content.next_offset > self.log_start);
         let in_segments = readable.map(|segment| segment.content.max_timestamp).max();
@@ -205,7 +205,7 @@ impl PartitionLog {
     fn lookup_in_memory(&self, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
         for (header, batch) in self.committed_batches().filter(|(header, _)| header.max_timestamp >= at) {
             self.check_read(header.base_offset)?;
-            // The others were checked before they were appended.
+            // Batches that pass `check_read` were validated before they were appended.
             if let Ok(Some(found)) = first_record(&header, batch, self.log_start, |time| time >= at) {
                 return Ok(Some(found));
             }

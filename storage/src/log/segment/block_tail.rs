@@ -1,7 +1,7 @@
-//! The end of a file that grows by appends: whole blocks are on the disk, the *fragment* behind them is in memory.
+//! The end of an append-only file: whole blocks are on disk, and the *fragment* after them is in memory.
 //!
-//! Segments and both indexes grow like this. A block on the disk is never written again while it is the only copy of
-//! anything: the fragment is in the checkpoint until it has become part of a whole block.
+//! Segments and their indexes grow this way. A block is never overwritten while it holds the only copy of any data:
+//! checkpoints store the fragment until it is part of a whole block.
 
 use std::io;
 use std::rc::Rc;
@@ -15,10 +15,10 @@ use crate::io::{BLOCK_SIZE_BYTES, Disk, DiskFile, DmaBuffer};
 const WRITE_SIZE_MAX_BYTES: usize = 1 << 20;
 const BLOCK: u64 = BLOCK_SIZE_BYTES as u64;
 
-/// How far a file is written, and what comes next.
+/// A file's written length and its fragment.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct BlockTail {
-    /// Bytes in the file that count: a multiple of the block size.
+    /// The valid bytes in the file, a multiple of the block size.
     pub(crate) written: u64,
     /// Less than a block.
     pub(crate) fragment: Bytes,
@@ -33,17 +33,17 @@ pub(in crate::log) struct Staged {
 }
 
 impl BlockTail {
-    /// Bytes of the file as if the fragment were in it.
+    /// The file's logical length, including the fragment.
     pub(crate) fn len(&self) -> u64 {
         self.written + self.fragment.len() as u64
     }
 
-    /// Appends `parts`: whole blocks are to be written, the rest becomes the fragment.
+    /// Stages an append of `parts`: whole blocks become writes, and the remainder becomes the fragment.
     pub(in crate::log) fn stage(&self, disk: &dyn Disk, parts: &[Bytes]) -> Staged {
         self.stage_after(disk, parts, 0)
     }
 
-    /// The same for a file whose first `present_bytes` are right already.
+    /// Like [`Self::stage`], but skips the file's first `present_bytes`, which are already written.
     pub(in crate::log) fn stage_after(&self, disk: &dyn Disk, parts: &[Bytes], present_bytes: u64) -> Staged {
         let total = self.fragment.len() + parts.iter().map(Bytes::len).sum::<usize>();
         let whole = total - total % BLOCK_SIZE_BYTES;
@@ -55,7 +55,7 @@ impl BlockTail {
         Staged { writes, next: BlockTail { written, fragment: source.rest() }, truncate_to: None }
     }
 
-    /// Writes the fragment as well: the block is padded, then the file cut to its exact length.
+    /// Stages the fragment as a padded block, followed by a truncation to the exact length.
     pub(in crate::log) fn stage_fragment(&self, disk: &dyn Disk) -> Staged {
         let mut source = Source { parts: [self.fragment.clone()].into() };
         let writes = buffers(disk, self.written, self.fragment.len().next_multiple_of(BLOCK_SIZE_BYTES), &mut source);
@@ -68,10 +68,10 @@ impl Staged {
         !self.writes.is_empty()
     }
 
-    /// Writes everything; pieces are in flight together.
+    /// Issues all writes concurrently.
     pub(in crate::log) async fn write(&mut self, file: &Rc<dyn DiskFile>) -> io::Result<()> {
         let writes = std::mem::take(&mut self.writes);
-        // All to their ends, also beside one that fails: an abandoned write could land on a later one.
+        // Await every write even if one fails: an abandoned write could overwrite a later one.
         let written = join_all(writes.into_iter().map(|(position, buffer)| file.write_at(position, buffer))).await;
         written.into_iter().collect::<io::Result<()>>()?;
         match self.truncate_to {
@@ -81,7 +81,7 @@ impl Staged {
     }
 }
 
-/// Aligned buffers with the next `len` bytes of `source`, zeros behind its end.
+/// Aligned buffers with the next `len` bytes of `source`, padded with zeros.
 fn buffers(disk: &dyn Disk, position: u64, len: usize, source: &mut Source) -> Vec<(u64, DmaBuffer)> {
     debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");
     let starts = (0..len).step_by(WRITE_SIZE_MAX_BYTES);
@@ -93,7 +93,7 @@ fn buffers(disk: &dyn Disk, position: u64, len: usize, source: &mut Source) -> V
     starts.map(buffer_at).collect()
 }
 
-/// Bytes that lie in pieces.
+/// A byte sequence split over several buffers.
 struct Source {
     parts: std::collections::VecDeque<Bytes>,
 }
@@ -107,7 +107,7 @@ impl Source {
         }
     }
 
-    /// Moves as much as there is, and gives back what of the target is left.
+    /// Moves the available bytes into `target` and returns its unfilled part.
     fn fill<'a>(&mut self, mut target: &'a mut [u8]) -> &'a mut [u8] {
         while !target.is_empty() {
             let Some(part) = self.parts.front_mut() else { break };
@@ -122,7 +122,7 @@ impl Source {
         target
     }
 
-    /// What was not taken, in memory of its own so that it pins nothing larger.
+    /// Copies the remaining bytes, so that they do not pin a larger allocation.
     fn rest(self) -> Bytes {
         let mut rest = BytesMut::with_capacity(self.parts.iter().map(Bytes::len).sum());
         for part in &self.parts {

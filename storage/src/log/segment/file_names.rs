@@ -10,7 +10,7 @@ pub(crate) enum FileKind {
     Log,
     OffsetIndex,
     TimeIndex,
-    /// Only where transactions were aborted.
+    /// Exists only for segments with aborted transactions.
     TransactionIndex,
 }
 
@@ -26,7 +26,7 @@ impl FileKind {
         }
     }
 
-    /// What there is of this kind, where there is one of each in the order of [`Self::ALL`].
+    /// Selects this kind's element from an array in the order of [`Self::ALL`].
     pub(in crate::log) fn of<T>(self, [log, offsets, times, transactions]: &[T; Self::ALL.len()]) -> &T {
         match self {
             Self::Log => log,
@@ -46,7 +46,7 @@ impl FileKind {
     }
 }
 
-/// Of files with the producers as of an offset.
+/// The suffix of producer snapshots.
 pub(crate) const SNAPSHOT_SUFFIX: &str = "snapshot";
 
 /// `<dir>/<base offset, 20 digits>.<suffix>` (`LogFileUtils.filenamePrefixFromOffset`).
@@ -54,8 +54,8 @@ pub(crate) fn file_path(dir: &Path, base_offset: KafkaOffset, kind: FileKind) ->
     dir.join(file_name(base_offset, kind.suffix()))
 }
 
-/// Of files that compaction wrote and that have not yet taken the place of those before them. Kafka removes what it finds
-/// under this suffix when it starts, and so does this log unless its checkpoint names the generation.
+/// The suffix of compaction output that has not yet replaced the original files. Kafka deletes such files at startup.
+/// This log also deletes them, unless its checkpoint names their generation.
 const CLEANED_SUFFIX: &str = "cleaned";
 
 /// `<dir>/<base offset>.<suffix>.<generation>.cleaned`
@@ -63,7 +63,7 @@ pub(crate) fn cleaned_path(dir: &Path, base_offset: KafkaOffset, kind: FileKind,
     dir.join(format!("{:020}.{}.{generation}.{CLEANED_SUFFIX}", base_offset.0, kind.suffix()))
 }
 
-/// Base offset and generation in such a name.
+/// The base offset and generation in a `.cleaned` file's name.
 pub(crate) fn parse_cleaned_name(name: &Path) -> Option<(KafkaOffset, u32)> {
     let (offset, rest) = parse_name(name)?;
     let (rest, suffix) = rest.rsplit_once('.')?;

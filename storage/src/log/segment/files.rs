@@ -1,4 +1,4 @@
-//! Open files of one core, the least recently used closed first: ten thousand partitions have three files each.
+//! An LRU cache of one core's open files. Without a limit, 10 000 partitions would keep 30 000 files open.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::io::{Disk, DiskFile, OpenMode};
 
-/// Files opened for reading and writing. Who uses one holds it: closing is dropping the last holder.
+/// Files opened for reading and writing. An evicted file stays open until its last user drops it.
 pub(crate) struct FileCache {
     limit: usize,
     state: RefCell<State>,
@@ -33,7 +33,7 @@ impl FileCache {
         self.open_while(disk, path, || true).await
     }
 
-    /// A file that was opened while its name was given to another is not kept for the next who asks for the name.
+    /// Caches the file only if `still_wanted` holds after the open, because another file may have taken its name.
     pub(in crate::log) async fn open_while(
         &self,
         disk: &dyn Disk,
@@ -50,7 +50,7 @@ impl FileCache {
         Ok(file)
     }
 
-    /// The second value says whether it was there before.
+    /// The second value is true if the file already existed.
     pub(in crate::log) async fn open_or_create(
         &self,
         disk: &dyn Disk,

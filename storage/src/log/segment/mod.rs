@@ -1,4 +1,4 @@
-//! One segment: its place in the log, its size and timestamps, and for the last one how far its files are written.
+//! A segment's metadata: its position in the log, size, timestamps and, while it is active, write progress.
 
 pub(super) mod block_tail;
 pub(super) mod file_names;
@@ -22,12 +22,12 @@ use super::transactions::AbortedTransaction;
 use crate::error::StorageError;
 use crate::types::RaftIndex;
 
-/// What is in a segment so far. Grows batch by batch.
+/// A summary of a segment's batches, updated on each append.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Content {
     pub(crate) next_offset: KafkaOffset,
     pub(crate) size_bytes: u64,
-    /// Of the first batch: `segment.ms` counts from it.
+    /// The first batch's timestamp, from which `segment.ms` counts.
     pub(crate) first_timestamp: TimestampMs,
     pub(crate) max_timestamp: TimestampMs,
     /// Last offset of the first batch with `max_timestamp`, as Kafka's time index has it.
@@ -36,7 +36,7 @@ pub(crate) struct Content {
     pub(crate) unindexed_bytes: u64,
     /// Timestamp of the time index's last entry.
     pub(crate) indexed_timestamp: TimestampMs,
-    /// Markers of aborts: so many entries the transaction index has.
+    /// The number of entries in the transaction index.
     pub(crate) aborted: u32,
 }
 
@@ -48,49 +48,49 @@ pub(crate) struct Segment {
     pub(crate) base_index: RaftIndex,
     pub(crate) created: TimestampMs,
     pub(crate) content: Content,
-    /// Of the segment that is being written; the others are sealed: their files have their final length.
+    /// `None` for a sealed segment, whose files have their final length.
     pub(crate) active: Option<Box<Active>>,
     pub(crate) rewritten: Rewritten,
     pub(crate) identity: Identity,
 }
 
-/// What compaction did to a segment.
+/// A segment's compaction state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Rewritten {
-    /// How often it was written anew; 0 for never.
+    /// Increases with each rewrite; 0 if the segment was never rewritten.
     pub(crate) generation: u32,
-    /// No record up to its end has a newer one of its key up to its end.
+    /// The log up to this segment's end holds only the newest record of each key.
     pub(crate) cleaned: bool,
-    /// The files have taken the place of those before them. In memory only: false after a start, whatever is so.
+    /// The rewritten files have replaced the originals. Not persisted, so always false after a restart.
     pub(crate) in_place: bool,
 }
 
 impl Rewritten {
-    /// The generation whose files have yet to take the place of those before them.
+    /// The generation whose files have yet to replace the originals.
     pub(crate) fn waiting(self) -> Option<u32> {
         (self.generation > 0 && !self.in_place).then_some(self.generation)
     }
 }
 
-/// Tells the files that a segment had when somebody looked from those that compaction gave it since.
+/// Lets a reader detect that a segment's files were replaced, for example by compaction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Identity {
     files: Rc<Cell<Files>>,
 }
 
-/// What became of the files that somebody looked at.
+/// The state of the files that a reader is using.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Files {
     #[default]
     Same,
-    /// The segment has others now: it is worth looking again.
+    /// The segment's files were replaced or deleted. The reader should retry.
     Replaced,
     /// The whole log was replaced.
     Over,
 }
 
 impl Identity {
-    /// What was found in these files before holds no more.
+    /// Invalidates all earlier lookups in these files.
     pub(crate) fn retire(&self, became: Files) {
         self.files.set(became);
     }
@@ -100,7 +100,7 @@ impl Identity {
     }
 
     /// # Errors
-    /// When what was found in this file is not of the segment's any more.
+    /// When the segment's files or the whole log were replaced.
     pub(crate) fn check(&self, file: &Path) -> Result<(), StorageError> {
         match self.files.get() {
             Files::Same => Ok(()),
@@ -110,7 +110,7 @@ impl Identity {
     }
 }
 
-/// Segments are compared by what they say.
+/// Segment comparisons ignore the identity.
 impl PartialEq for Identity {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -119,7 +119,7 @@ impl PartialEq for Identity {
 
 impl Eq for Identity {}
 
-/// Where a file of a segment lies: under the first of these names that exists.
+/// The candidate paths of a segment file. The first one that exists is used.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct FilePlace {
     pub(crate) cleaned: Option<PathBuf>,
@@ -132,11 +132,11 @@ impl FilePlace {
     }
 }
 
-/// How far the files of the active segment are written.
+/// The write progress of the active segment's files.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Active {
     pub(crate) files: [BlockTail; FileKind::ALL.len()],
-    /// Files that are known to exist and to end at `written`: after a restart more may be in them.
+    /// The files known to exist and to end at `written`. After a restart a file may be longer.
     pub(crate) prepared: [bool; FileKind::ALL.len()],
 }
 
@@ -187,18 +187,18 @@ impl Segment {
         FilePlace { cleaned, path: file_path(dir, self.base_offset, kind) }
     }
 
-    /// What retention by time looks at (`LogSegment.largestTimestamp`).
+    /// The timestamp that time-based retention uses (`LogSegment.largestTimestamp`).
     pub(super) fn largest_timestamp(&self) -> TimestampMs {
         if self.content.max_timestamp.0 >= 0 { self.content.max_timestamp } else { self.created }
     }
 
-    /// Bytes that are in the file for certain; the fragment is behind them.
+    /// The bytes known to be in the file, excluding the fragment.
     pub(super) fn file_bytes(&self) -> u64 {
         self.active.as_ref().map_or(self.content.size_bytes, |active| active.file(FileKind::Log).written)
     }
 }
 
-/// Index entries that appending batches has made.
+/// The index entries created by appending batches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IndexEntries {
     pub(crate) offsets: Vec<u8>,
@@ -207,13 +207,13 @@ pub(crate) struct IndexEntries {
 }
 
 impl Content {
-    /// Appends one batch, as `LogSegment.append` does: an index entry once more than `index.interval.bytes` lie behind
-    /// the last one.
+    /// Appends one batch like `LogSegment.append`. Adds an index entry once more than `index.interval.bytes` follow the
+    /// previous one.
     pub(crate) fn add(&mut self, base: KafkaOffset, header: &BatchHeader, interval: u64, indexes: &mut IndexEntries) {
         if self.size_bytes == 0 {
             self.first_timestamp = header.max_timestamp;
         }
-        // A batch that compaction emptied still says how new its records were.
+        // A batch emptied by compaction keeps the timestamp of its removed records, which must not count.
         if header.max_timestamp > self.max_timestamp && header.records_count > 0 {
             self.max_timestamp = header.max_timestamp;
             self.max_timestamp_offset = header.last_offset();
@@ -228,7 +228,7 @@ impl Content {
         self.next_offset = header.next_offset();
     }
 
-    /// The newest timestamp gets its entry, also when the segment is sealed (`TimeIndex.maybeAppend`).
+    /// Indexes the newest timestamp if it has advanced. Also called on sealing (`TimeIndex.maybeAppend`).
     pub(crate) fn index_time(&mut self, base: KafkaOffset, indexes: &mut IndexEntries) {
         if self.max_timestamp > self.indexed_timestamp {
             indexes.times.extend(time_entry(base, self.max_timestamp, self.max_timestamp_offset));
@@ -236,13 +236,13 @@ impl Content {
         }
     }
 
-    /// The batch just added is the marker that aborted this.
+    /// Indexes the transaction that the batch just added has aborted.
     pub(crate) fn add_aborted(&mut self, aborted: &AbortedTransaction, indexes: &mut IndexEntries) {
         indexes.aborted.extend(aborted.encode());
         self.aborted += 1;
     }
 
-    /// Whether the batch belongs into a new segment (`LogSegment.shouldRoll`).
+    /// Whether the batch must start a new segment (`LogSegment.shouldRoll`).
     pub(super) fn must_roll(
         &self,
         segment: (KafkaOffset, TimestampMs),

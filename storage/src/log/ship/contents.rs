@@ -1,4 +1,4 @@
-//! What a shipment says of itself. Format: `docs/formats/shipment.md`.
+//! A shipment's table of contents. Format: `docs/formats/shipment.md`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
@@ -18,7 +18,7 @@ pub struct ShippedFile {
     pub size_bytes: u64,
 }
 
-/// The files, then the log as a checkpoint would have it.
+/// Encodes the file list, then the log's state in checkpoint format.
 pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a ShippedFile>, state: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(6 + files.len() * FILE_BYTES + state.len());
     out.put_u16_le(VERSION);

@@ -1,4 +1,4 @@
-//! The replica's side of a shipment: files come in beside the log that they will replace.
+//! The receiving side of a shipment. Files are written to the directory of the log that they will replace.
 
 use std::io;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ use crate::log::state::STATE_VERSION;
 use crate::log::{CoreShared, FileKind, LogDescriptor, LogPoint, LogRef, Members, PartitionLog, Segment, cleaned_path};
 use crate::types::{HardState, RaftIndex};
 
-/// Generations that passes of compaction may have taken for the old log's files by the time these are there.
+/// The generations reserved for compaction passes over the old log during the transfer.
 const GENERATIONS_BETWEEN: u32 = 1 << 10;
 
 const SCAN_CHUNK_BYTES: usize = 1 << 20;
@@ -35,7 +35,7 @@ pub struct Delivery {
     fresh: PartitionLog,
 }
 
-/// One of its files while it is written.
+/// A delivered file that is being written.
 pub struct Unloading {
     shared: Rc<CoreShared>,
     path: PathBuf,
@@ -45,12 +45,12 @@ pub struct Unloading {
 }
 
 impl Delivery {
-    /// Makes ready for the files that `contents` names. What another node says is not believed.
+    /// Prepares to receive the files listed in `contents`, which comes from a peer and is validated.
     pub(crate) async fn begin(old: LogRef, contents: Bytes) -> Result<Self, StorageError> {
         {
             let gate = old.borrow().writing.clone();
             let _passage = gate.pass().await;
-            // Later it would take these files for somebody's leftovers.
+            // Tidy first: a later run would delete the delivered files as leftovers.
             tidy_directory(&old).await?;
         }
         let (shared, dir) = {
@@ -77,7 +77,7 @@ impl Delivery {
         Ok(Self { old, shared, dir, generation, files, fresh })
     }
 
-    /// What is to be asked for, in this order.
+    /// The files to request, in order.
     pub fn files(&self) -> &[ShippedFile] {
         &self.files
     }
@@ -87,7 +87,7 @@ impl Delivery {
         self.fresh.flushed
     }
 
-    /// Whether the log that it is to replace is still there, and in the same place.
+    /// Whether the old log still exists, is in the same directory, and has committed less than the shipment holds.
     pub fn is_wanted(&self) -> bool {
         let old = self.old.borrow();
         !old.disk_state.removed && old.descriptor.dir == self.dir && old.commit < self.fresh.flushed.index
@@ -97,13 +97,13 @@ impl Delivery {
         cleaned_path(&self.dir, file.base_offset, file.kind, self.generation)
     }
 
-    /// Begins to write a file.
+    /// Starts writing a file.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When the file cannot be created.
     pub async fn unload(&self, file: &ShippedFile) -> Result<Unloading, StorageError> {
         let path = self.path(file);
-        // Left by a delivery that did not come to its end.
+        // An interrupted delivery may have left this file.
         remove_file(&self.shared, &path).await?;
         let mode = OpenMode { write: true, create_new: true, durable_writes: false };
         let opened = self.shared.disk.open(&path, mode).await.map_err(StorageError::io("create", &path))?;
@@ -111,10 +111,10 @@ impl Delivery {
         Ok(Unloading { shared, path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
     }
 
-    /// All files are there: what is in them is checked, and their names are made durable.
+    /// Verifies the segments and syncs the directory, after all files have arrived.
     ///
     /// # Errors
-    /// When the disk fails, or a segment is not what batches make.
+    /// When the disk fails or a segment holds invalid batches.
     pub async fn finish(&self) -> Result<(), StorageError> {
         for segment in &self.fresh.segments {
             self.check_batches(segment).await?;
@@ -122,7 +122,7 @@ impl Delivery {
         self.shared.disk.sync_dir(&self.dir).await.map_err(StorageError::sync(&self.dir))
     }
 
-    /// A disk that rots must not spread it.
+    /// Keeps corruption on the leader's drive from spreading to this replica.
     async fn check_batches(&self, segment: &Segment) -> Result<(), StorageError> {
         let mut scan = Scan::new(self.fresh.view(segment), 0, SCAN_CHUNK_BYTES);
         let mut next_offset = segment.base_offset;
@@ -139,10 +139,10 @@ impl Delivery {
         Ok(())
     }
 
-    /// Gives up: the old log stays.
+    /// Discards the delivery and keeps the old log.
     ///
     /// # Errors
-    /// When the disk refuses to remove what has come.
+    /// When the received files cannot be removed.
     pub async fn abandon(self) -> Result<(), StorageError> {
         for file in &self.files {
             remove_file(&self.shared, &self.path(file)).await?;
@@ -150,15 +150,15 @@ impl Delivery {
         Ok(())
     }
 
-    /// The new log, with these members at its end.
+    /// Returns the new log, with `members` as the membership at its last entry.
     ///
     /// # Panics
-    /// When it is not wanted any more: see [`Self::is_wanted`].
+    /// When [`Self::is_wanted`] is false.
     pub(crate) fn install(self, members: Bytes) -> PartitionLog {
         assert!(self.is_wanted(), "{}: a delivery that nobody wants is installed", self.dir.display());
         let (mut old, mut fresh) = (self.old.borrow_mut(), self.fresh);
         let end = fresh.flushed;
-        // The topic's settings may have been changed while the files came.
+        // The topic's settings may have changed during the transfer.
         fresh.config = Rc::clone(&old.config);
         fresh.members = Members::default();
         fresh.note_members(end.index, members);
@@ -170,10 +170,10 @@ impl Delivery {
 }
 
 impl Unloading {
-    /// The next bytes of the file.
+    /// Appends bytes to the file.
     ///
     /// # Errors
-    /// When the disk refuses, or there are more of them than the file shall have.
+    /// When the write fails or exceeds the file's declared size.
     pub async fn write(&mut self, bytes: Bytes) -> Result<(), StorageError> {
         if self.tail.len() + bytes.len() as u64 > self.size_bytes {
             return Err(self.damaged("more than its size was sent"));
@@ -184,10 +184,10 @@ impl Unloading {
         Ok(())
     }
 
-    /// Makes it durable.
+    /// Makes the file durable.
     ///
     /// # Errors
-    /// When the disk refuses, or the file is not whole.
+    /// When the disk fails or the file is incomplete.
     pub async fn finish(self) -> Result<(), StorageError> {
         if self.tail.len() != self.size_bytes {
             return Err(self.damaged("it is not whole"));
@@ -210,21 +210,22 @@ async fn remove_file(shared: &CoreShared, path: &std::path::Path) -> Result<(), 
     }
 }
 
-/// The log as it was where it comes from, made this replica's own.
+/// Decodes the leader's log state and adapts it to this replica.
 fn decode(old: &LogRef, state: Bytes) -> Result<PartitionLog, CodecError> {
     let old = old.borrow();
     let mut fresh = PartitionLog::decode_versioned(state, &old.config, &old.shared)?;
     if fresh.group != old.group {
         return Err(CodecError::BadValue { what: "group", found: fresh.group.0 });
     }
-    // For Raft the log begins behind what was shipped: here nobody can tell its entries from one another.
+    // The Raft log starts after the shipment, because shipped batches cannot be mapped back to entries.
     fresh.descriptor = Rc::new(LogDescriptor { start: fresh.flushed, ..old.descriptor.as_ref().clone() });
     fresh.compacted = fresh.flushed;
     fresh.offset_map.compact(fresh.flushed.index.next(), fresh.flushed.index);
     Ok(fresh)
 }
 
-/// Sealed segments in order, and exactly their files: an index that did not come would be looked for among the old ones.
+/// Checks that the segments are sealed and ordered, and that `files` lists exactly their files. With an index missing,
+/// lookups would fall back to the old log's file.
 fn check(fresh: &PartitionLog, files: &[ShippedFile]) -> Result<(), CodecError> {
     let bad =
         |what: &'static str, found: KafkaOffset| Err(CodecError::BadValue { what, found: found.0.cast_unsigned() });

@@ -1,14 +1,13 @@
-//! A log is shipped: its segments as files, for a replica that lacks what compaction made unreadable for Raft.
+//! Ships segment files to a replica that needs entries which Raft cannot read after compaction.
 //!
-//! The leader's side holds the files open, so that retention, compaction, a move or a removal takes nothing from under a
-//! transfer. Compaction leaves the log alone meanwhile: what a replica still has to read behind the shipment stays readable
-//! for Raft.
+//! The leader keeps the files open, so a transfer survives retention, compaction, a move or a removal. Compaction skips
+//! the log during a transfer, so the entries after the shipment stay readable for Raft.
 //!
-//! | the replica crashes | and finds at its next start |
+//! | the replica crashes | state at its next start |
 //! |---|---|
-//! | while files arrive | its old log; the files have the names of a pass of compaction that nobody knows, and go |
-//! | once the record that installs them is on the device | the new log, whose files are found under those names |
-//! | after the next checkpoint | the same, with some or all files under their own names ([`super::compact`]) |
+//! | while files arrive | the old log; the files are deleted as `.cleaned` files of an unknown generation |
+//! | after the install record is durable | the new log, with its files under their `.cleaned` names |
+//! | after the next checkpoint | the new log, with some or all files under their final names ([`super::compact`]) |
 
 use std::io;
 use std::rc::Rc;
@@ -33,13 +32,13 @@ use self::contents::encode_contents;
 pub(crate) use self::delivery::encode_installed;
 pub use self::delivery::{Delivery, Unloading};
 
-/// A log's segments as of one moment, readable for as long as this is there.
+/// A point-in-time set of a log's segments, readable until this value is dropped.
 pub struct Shipment {
-    /// The last entry that is in it, and where the next record goes.
+    /// The last included entry and the next offset.
     pub end: LogPoint,
-    /// Who belonged to the group at its end, and the entry that made them; `None` where nobody noted any yet.
+    /// The group's membership at `end` and the entry that set it. `None` if no membership was recorded.
     pub members: Option<(RaftIndex, Bytes)>,
-    /// What a replica must know before it asks for files: [`Delivery`] understands it.
+    /// The table of contents, which [`Delivery`] decodes before the replica requests files.
     pub contents: Bytes,
     files: Vec<(ShippedFile, Rc<dyn DiskFile>)>,
     _hold: Rc<()>,
@@ -50,7 +49,7 @@ impl Shipment {
         self.files.iter().map(|(file, _)| file.size_bytes).sum()
     }
 
-    /// A part of one of its files; `None` when it is none of its files, or ends before that part does.
+    /// Reads a range of one file. Returns `None` for an unknown file or a range past its end.
     ///
     /// # Errors
     /// When the disk fails.
@@ -67,8 +66,8 @@ impl Shipment {
     }
 }
 
-/// Packs all that is committed; the active segment is sealed for it. `None` while a change of members is being taken up or
-/// direct appends are uncommitted, and when the replica is removed.
+/// Seals the active segment and packs all committed entries. Returns `None` while a membership change is being applied
+/// or direct appends are uncommitted, and for a removed replica.
 ///
 /// # Errors
 /// When the disk fails, is full, or has lost a segment.
@@ -79,7 +78,7 @@ pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError>
     if !log.borrow().may_seal() {
         return Ok(None);
     }
-    // Nothing was waited for since: all that is committed is in segments. Later this is true no more.
+    // Capture the producers before the next await, while all committed entries are in segments.
     let (producers, is_active) = {
         let log = log.borrow();
         (log.committed_producers(), log.segments.back().is_some_and(|segment| segment.active.is_some()))
@@ -103,7 +102,7 @@ pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError>
     Ok(Some(Shipment { end: log.flushed, members, contents, files, _hold: hold }))
 }
 
-/// The caller is through the log's gate, and all segments are sealed.
+/// The caller holds the log's gate, and all segments are sealed.
 async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>, StorageError> {
     let segments: Vec<Segment> = log.borrow().segments.iter().cloned().collect();
     let mut files = Vec::with_capacity(segments.len() * 3);
@@ -128,7 +127,7 @@ async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>
     Ok(files)
 }
 
-/// An index that is missing is made anew first.
+/// A missing index is rebuilt first.
 async fn open_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
     if let Some(file) = find_file(log, segment, kind).await? {
         return Ok(file);
@@ -164,14 +163,14 @@ async fn find_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Op
 }
 
 impl ShippedFile {
-    /// What the file is called where it comes from.
+    /// The file's name on the leader.
     pub fn name(&self) -> String {
         file_name(self.base_offset, self.kind.suffix())
     }
 }
 
 impl PartitionLog {
-    /// Whether somebody has this log's segments shipped to a replica.
+    /// Whether a shipment of this log is in progress.
     pub(super) fn is_being_shipped(&self) -> bool {
         Rc::strong_count(&self.shipped) > 1
     }

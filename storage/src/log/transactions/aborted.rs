@@ -1,4 +1,4 @@
-//! Aborted transactions as bytes: the entries of Kafka's `.txnindex` files (`AbortedTxn`). See `docs/formats/txnindex.md`.
+//! The entries of Kafka's `.txnindex` files (`AbortedTxn`). See `docs/formats/txnindex.md`.
 
 use bytes::{Buf as _, Bytes};
 use thalweg_protocol::{KafkaOffset, ProducerId};
@@ -8,14 +8,14 @@ pub(crate) const ENTRY_LEN: usize = 34;
 /// `AbortedTxn.CURRENT_VERSION`
 const VERSION: i16 = 0;
 
-/// A transaction that was aborted: readers of committed records leave its records out.
+/// An aborted transaction, whose records `read_committed` consumers skip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AbortedTransaction {
     pub producer: ProducerId,
     pub first_offset: KafkaOffset,
-    /// Of its marker.
+    /// The offset of the abort marker.
     pub last_offset: KafkaOffset,
-    /// Where readers of committed records stopped once it was aborted: what is aborted later begins there or behind.
+    /// The last stable offset just after the abort. Transactions aborted later start at or after it.
     pub last_stable_offset: KafkaOffset,
 }
 
@@ -53,7 +53,7 @@ impl TransactionIndex {
         self.bytes.chunks(ENTRY_LEN).filter_map(AbortedTransaction::decode)
     }
 
-    /// Whether it can be of a segment that ends there and has, if that is known, so many markers of aborts.
+    /// Whether the index fits a segment that ends at `next_offset` and has `count` aborts, if the count is known.
     pub(crate) fn is_plausible(&self, next_offset: KafkaOffset, count: Option<u32>) -> bool {
         let whole = self.bytes.len() / ENTRY_LEN;
         let mut before = None;

@@ -1,16 +1,16 @@
-//! What a control batch says of transactions.
+//! Parses transaction markers from control batches.
 
 use bytes::Bytes;
 use thalweg_protocol::records::{BatchHeader, BatchView, ControlRecord, Marker, RecordError};
 
-/// See the module.
+/// The content of a control batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Control {
     /// The producer's transaction ended here.
     End { marker: Marker, coordinator_epoch: i32 },
     /// Compaction removed the marker and kept the header.
     Emptied,
-    /// Nothing about transactions.
+    /// A control record unrelated to transactions.
     Other,
 }
 
@@ -20,7 +20,7 @@ impl Control {
         if header.attributes.is_control() { Self::parse(batch).map(Some) } else { Ok(None) }
     }
 
-    /// Of a control batch.
+    /// `batch` must be a control batch.
     pub(crate) fn parse(batch: &Bytes) -> Result<Self, RecordError> {
         // Control records are a few bytes, and never compressed.
         let Some(record) = BatchView::first(batch)?.records(batch.len())?.next() else { return Ok(Self::Emptied) };

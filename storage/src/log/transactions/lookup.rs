@@ -1,5 +1,5 @@
-//! Finding the aborted transactions in a range of offsets, through the transaction index of each segment (`.txnindex`,
-//! Kafka's `TransactionIndex`). An index that is missing or makes no sense is built again.
+//! Finds the aborted transactions in an offset range through each segment's `.txnindex` (Kafka's `TransactionIndex`). A
+//! missing or implausible index is rebuilt.
 
 use std::rc::Rc;
 
@@ -19,8 +19,8 @@ use crate::log::{LogRef, PartitionLog};
 
 const SCAN_CHUNK_BYTES: usize = 256 << 10;
 
-/// The aborted transactions with records from `from` on and before `up_to`, in order of their markers. `up_to` is not
-/// behind the last stable offset.
+/// The aborted transactions that overlap `from..up_to`, in marker order. `up_to` must not exceed the last stable
+/// offset.
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
@@ -29,8 +29,8 @@ pub async fn aborted_transactions(
     from: KafkaOffset,
     up_to: KafkaOffset,
 ) -> Result<Vec<AbortedTransaction>, StorageError> {
-    // What is in no segment is looked at first: while the indexes are read it may get into one, and is seen there again.
-    // What is aborted meanwhile was open before, and so begins at the last stable offset or behind it.
+    // Copy the unflushed aborts first: a flush during the index reads then duplicates them instead of hiding them. A
+    // transaction aborted during the reads starts at or after the last stable offset, outside the range.
     let unflushed: Vec<_> = log.borrow().transactions.unflushed().copied().collect();
     let mut search = Search { from, up_to, last: None, found: Vec::new() };
     let mut next = from;
@@ -38,7 +38,7 @@ pub async fn aborted_transactions(
         let Some((base, behind)) = log.borrow().next_with_aborted(next) else { break };
         let aborted = load_aborted(log, base).await?;
         if log.borrow().segment_at(base).is_none() {
-            // Compaction made it part of another one meanwhile, or retention took it.
+            // Compaction merged the segment into another, or retention deleted it.
             continue;
         }
         if search.take(aborted) {
@@ -62,13 +62,13 @@ pub(in crate::log) async fn load_aborted(
 struct Search {
     from: KafkaOffset,
     up_to: KafkaOffset,
-    /// Marker of the last one looked at.
+    /// The marker offset of the last transaction examined.
     last: Option<KafkaOffset>,
     found: Vec<AbortedTransaction>,
 }
 
 impl Search {
-    /// Whether no later transaction can begin before the end of the range.
+    /// Collects the matches. Returns true once no later transaction can start before the end of the range.
     fn take(&mut self, aborted: impl IntoIterator<Item = AbortedTransaction>) -> bool {
         for aborted in aborted {
             if self.last.is_some_and(|last| aborted.last_offset <= last) {
@@ -87,7 +87,7 @@ impl Search {
 }
 
 impl PartitionLog {
-    /// The first segment with markers of aborts that reaches behind `from`, and where it ends.
+    /// The base and end offsets of the first segment that has aborts and ends after `from`.
     fn next_with_aborted(&self, from: KafkaOffset) -> Option<(KafkaOffset, KafkaOffset)> {
         let at = self.segments.partition_point(|segment| segment.content.next_offset <= from);
         let found = self.segments.iter().skip(at).find(|segment| segment.content.aborted > 0)?;
@@ -95,8 +95,8 @@ impl PartitionLog {
     }
 }
 
-/// Builds the index of one segment again, from all batches before its end: transactions may begin in earlier segments. The
-/// caller is through the log's gate.
+/// Rebuilds one segment's transaction index. Earlier segments are scanned too, because transactions may start there.
+/// The caller holds the log's gate.
 pub(in crate::log) async fn rebuild_transaction_index(log: &LogRef, base: KafkaOffset) -> Result<Bytes, StorageError> {
     let views: Vec<SegmentView> = {
         let log = log.borrow();
@@ -120,7 +120,7 @@ pub(in crate::log) async fn rebuild_transaction_index(log: &LogRef, base: KafkaO
     put_index(log, base, &Bytes::from(entries)).await
 }
 
-/// What was built takes the place of the file, and of what the segment says of it.
+/// Replaces the index file and updates the segment's metadata to match.
 async fn put_index(log: &LogRef, base: KafkaOffset, entries: &Bytes) -> Result<Bytes, StorageError> {
     let is_active = log.borrow().segment_at(base).is_some_and(|segment| segment.active.is_some());
     let whole = if is_active { entries.len() - entries.len() % BLOCK_SIZE_BYTES } else { entries.len() };

@@ -1,8 +1,8 @@
-//! Transactions of one log, as far as Raft has committed it: which are open, and which were aborted.
+//! The open and aborted transactions in the committed part of a log.
 //!
-//! Batches come in the order of the log once they are committed, and are never taken back: what is only appended counts in
-//! [`super::ProducerState`]. So the first open transaction is where `read_committed` readers stop, whatever lies behind
-//! the high watermark (Kafka's `ProducerStateManager.firstUnstableOffset`).
+//! Batches are applied in log order after they commit, and are never undone. [`super::ProducerState`] tracks
+//! uncommitted appends. `read_committed` consumers therefore stop at the first open transaction, regardless of entries
+//! past the high watermark (Kafka's `ProducerStateManager.firstUnstableOffset`).
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -17,52 +17,52 @@ pub(super) mod lookup;
 pub use self::aborted::AbortedTransaction;
 pub(crate) use self::control::Control;
 
-/// What a batch is to a transaction.
+/// A batch's role in a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Part {
     producer: ProducerId,
-    /// How it ends; `None` for a batch of its records.
+    /// The marker that ends the transaction, or `None` for a data batch.
     end: Option<Marker>,
 }
 
 impl Part {
-    /// `None` for what has nothing to do with transactions.
+    /// `None` for a batch that is not part of a transaction.
     pub(crate) fn of(header: &BatchHeader, control: Option<Control>) -> Option<Self> {
         let end = match control {
             Some(Control::End { marker, .. }) => Some(marker),
-            // An emptied marker ends nothing that is left.
+            // The transaction of an emptied marker has no records left.
             Some(Control::Emptied | Control::Other) => return None,
             None => None,
         };
-        // Nobody would ever end a transaction without a producer.
+        // A transaction without a producer id would never end.
         let counts = header.attributes.is_transactional() && header.has_producer_id();
         counts.then_some(Self { producer: header.producer_id, end })
     }
 
-    /// The same from the batch's bytes.
+    /// Like [`Self::of`], but parses the control record from `batch`.
     pub(crate) fn parse(header: &BatchHeader, batch: &Bytes) -> Result<Option<Self>, RecordError> {
         Ok(Self::of(header, Control::of(header, batch)?))
     }
 }
 
-/// See the module.
+/// The transaction state of one log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Transactions {
-    /// By first offset, since that is what readers wait for.
+    /// Keyed by first offset, because the lowest one is the last stable offset.
     open: BTreeMap<KafkaOffset, ProducerId>,
     first_offsets: HashMap<ProducerId, KafkaOffset>,
-    /// Aborted ones whose markers are committed and in no segment yet, in order of the markers.
+    /// Aborted transactions whose markers are committed but unflushed, in marker order.
     unflushed: VecDeque<AbortedTransaction>,
 }
 
 impl Transactions {
-    /// With these open: producer, first offset.
+    /// Creates the state from the producer and first offset of each open transaction.
     pub(crate) fn begun(open: &[(ProducerId, KafkaOffset)]) -> Self {
         let by_offset = open.iter().map(|(producer, first)| (*first, *producer)).collect();
         Self { open: by_offset, first_offsets: open.iter().copied().collect(), unflushed: VecDeque::new() }
     }
 
-    /// What is open, in order of the producers.
+    /// The open transactions, ordered by producer id.
     pub(crate) fn open(&self) -> Vec<(ProducerId, KafkaOffset)> {
         let mut open: Vec<_> = self.first_offsets.iter().map(|(producer, first)| (*producer, *first)).collect();
         open.sort_unstable();
@@ -74,7 +74,7 @@ impl Transactions {
         self.open.first_key_value().map(|(first, _)| *first)
     }
 
-    /// The next batch of the log. Gives the transaction that it aborts, if there is anything of that.
+    /// Applies the log's next batch. Returns the transaction that it aborts, if that has records in this log.
     pub(crate) fn apply(&mut self, part: Part, base_offset: KafkaOffset) -> Option<AbortedTransaction> {
         let Some(marker) = part.end else {
             if let std::collections::hash_map::Entry::Vacant(begun) = self.first_offsets.entry(part.producer) {
@@ -91,13 +91,13 @@ impl Transactions {
         (marker == Marker::Abort).then_some(aborted)
     }
 
-    /// A batch was committed.
+    /// Applies a committed batch.
     pub(super) fn commit(&mut self, part: Part, base_offset: KafkaOffset) {
         let aborted = self.apply(part, base_offset);
         self.unflushed.extend(aborted);
     }
 
-    /// Aborted by the marker at this offset, which is in no segment yet.
+    /// The transaction aborted by the unflushed marker at this offset.
     pub(super) fn unflushed_at(&self, marker: KafkaOffset) -> Option<AbortedTransaction> {
         let at = self.unflushed.binary_search_by_key(&marker, |aborted| aborted.last_offset).ok()?;
         self.unflushed.get(at).copied()
@@ -107,7 +107,7 @@ impl Transactions {
         self.unflushed.iter()
     }
 
-    /// Segments hold all that comes before this offset.
+    /// Drops the aborts before `next_offset`, which are now in segments.
     pub(super) fn flushed(&mut self, next_offset: KafkaOffset) {
         while self.unflushed.front().is_some_and(|aborted| aborted.last_offset < next_offset) {
             self.unflushed.pop_front();
