@@ -18,22 +18,23 @@ use super::consumer::Kind;
 use super::effect::{Effect, Response};
 use super::shard::GroupShard;
 
-/// Kafka's names of the types of groups.
+/// Kafka's group type names.
 const CLASSIC_TYPE: &str = "classic";
 const CONSUMER_TYPE: &str = "consumer";
 /// Also the protocol type.
 const SHARE_TYPE: &str = "share";
-/// The same.
+/// Also the protocol type.
 const STREAMS_TYPE: &str = "streams";
 
-/// From this version on DescribeGroups says that a group does not exist (KIP-1043); before, that it is dead.
+/// From this version on, DescribeGroups returns GROUP_ID_NOT_FOUND for an unknown group (KIP-1043). Older versions
+/// report it as `Dead`.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 6;
 
 impl GroupShard {
-    /// This shard's part of a ListGroups.
+    /// Lists this shard's groups for a ListGroups request.
     pub fn list(&self, request: &ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
         self.check_serving()?;
-        // There are few names, however many a client lists.
+        // Sets keep the cost per group constant, however long the client's filters are.
         let set = |filter: &[StrBytes]| -> HashSet<String> {
             filter.iter().map(|wanted| wanted.trim().to_ascii_lowercase()).collect()
         };
@@ -45,7 +46,7 @@ impl GroupShard {
         Ok(matching.collect())
     }
 
-    /// One group of a DescribeGroups.
+    /// Describes one group of a DescribeGroups request.
     #[must_use]
     pub fn describe(&self, id: &GroupId, version: i16) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(id.clone());
@@ -67,7 +68,7 @@ impl GroupShard {
         }
     }
 
-    /// Removes groups without members, with their offsets; answered once that is durable.
+    /// Deletes empty groups and their offsets. Responds once the deletion is durable.
     pub fn delete_groups(&mut self, ids: &[GroupId], caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         let mut changes = Vec::new();
@@ -134,7 +135,7 @@ impl Group {
             .with_group_type(StrBytes::from_static_str(CLASSIC_TYPE))
     }
 
-    /// Between generations only who is there is known, not what they read.
+    /// During a rebalance, members are listed without subscriptions and assignments.
     fn described(&self, described: DescribedGroup) -> DescribedGroup {
         let protocol = self.protocol_name.as_deref().filter(|_| self.is(GroupState::Stable));
         described

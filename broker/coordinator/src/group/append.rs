@@ -1,4 +1,4 @@
-//! Writes to `__consumer_offsets` that are under way, and what happens once they are done.
+//! In-flight writes to `__consumer_offsets` and their completion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,20 +30,20 @@ pub(crate) enum Change {
     HeldOffset { producer: ProducerId, key: OffsetKey, value: CommittedOffset },
     /// A transaction ended.
     TransactionEnd { producer: ProducerId, commit: bool },
-    /// The group as it is. In memory it is so already.
+    /// A classic group's metadata, already applied in memory.
     Group { group: StrBytes, record: GroupRecord },
     /// The group is removed.
     GroupGone { group: StrBytes },
-    /// A classic group without members ends, as its id becomes that of a consumer group.
+    /// A classic group ends because a consumer or streams group takes over its id.
     ClassicEnds { group: StrBytes },
-    /// Of a consumer group or a share group. In memory it is so already.
+    /// A record of a consumer or share group, already applied in memory.
     Modern { group: StrBytes, kind: Kind, record: ConsumerRecord },
-    /// Of a streams group. In memory it is so already.
+    /// A record of a streams group, already applied in memory.
     Streams { group: StrBytes, record: StreamsRecord },
 }
 
 impl Change {
-    /// The metadata record of `group`, with the assignments it is to have.
+    /// The metadata record of `group`, with the given assignments.
     pub(crate) fn group_metadata(group: &Group, assignment: &dyn Fn(&Member) -> Option<Bytes>) -> Self {
         let protocol = group.protocol_name.as_deref().unwrap_or_default();
         let member = |member: &Member| MemberRecord {
@@ -88,7 +88,7 @@ pub(crate) struct Transaction {
     pub(crate) guard: Option<Guard>,
 }
 
-/// What is to be done when a write is done.
+/// The action to take when a write completes.
 #[derive(Debug)]
 pub(crate) enum Completion {
     Nothing,
@@ -97,14 +97,14 @@ pub(crate) enum Completion {
     StaticMember(Box<Replaced>),
 }
 
-/// One write under way.
+/// One write in flight.
 #[derive(Debug)]
 pub(crate) struct PendingAppend {
     changes: Vec<Change>,
     completion: Completion,
-    /// Fetches that want to see this write's offsets (`require_stable`).
+    /// Fetches that must see this write's offsets (`require_stable`).
     fetches: Vec<ParkedFetch>,
-    /// Answers that rest on this write.
+    /// Responses that depend on this write.
     replies: Vec<(ReplyToken, Response)>,
 }
 
@@ -112,13 +112,13 @@ pub(crate) struct PendingAppend {
 pub(crate) struct Appends {
     token_next: u64,
     pending: BTreeMap<AppendToken, PendingAppend>,
-    /// Could not even be tried.
+    /// Writes that were rejected before they reached the log.
     refused: Vec<(PendingAppend, ErrorCode)>,
 }
 
 impl Appends {
-    /// Begins a write of all `changes` in one batch. Without an effect it was refused, and `completion` follows with
-    /// the error when the event's handling ends.
+    /// Starts a write of all `changes` in one batch. Returns `None` if the write is rejected. `completion` then runs
+    /// with the error at the end of the current event.
     pub(crate) fn open(
         &mut self,
         changes: Vec<Change>,
@@ -129,7 +129,7 @@ impl Appends {
         self.open_for(None, changes, completion, config, now)
     }
 
-    /// The same for a write within a transaction.
+    /// Like [`Self::open`], optionally within a transaction.
     pub(crate) fn open_for(
         &mut self,
         transaction: Option<Transaction>,
@@ -165,14 +165,14 @@ impl Appends {
         token
     }
 
-    /// Begins to write the marker of a transaction.
+    /// Starts the write of a transaction marker.
     pub(crate) fn open_end(&mut self, end: EndRequest, commit: bool, completion: Completion) -> Effect {
         let changes = vec![Change::TransactionEnd { producer: end.producer, commit }];
         let token = self.begin(PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() });
         Effect::Errand(Errand::End { token, end, commit })
     }
 
-    /// Parks a fetch behind the newest write, which is done after all others. Gives it back if there is none.
+    /// Parks a fetch on the newest write, which completes last. Returns the fetch if no write is in flight.
     pub(crate) fn park_fetch(&mut self, fetch: ParkedFetch) -> Option<ParkedFetch> {
         match self.pending.last_entry() {
             Some(mut entry) => {
@@ -183,7 +183,7 @@ impl Appends {
         }
     }
 
-    /// Parks an answer behind the newest write. Gives it back if there is none.
+    /// Parks a response on the newest write. Returns the response if no write is in flight.
     pub(crate) fn park_reply(&mut self, token: ReplyToken, response: Response) -> Option<(ReplyToken, Response)> {
         match self.pending.last_entry() {
             Some(mut entry) => {
@@ -194,7 +194,7 @@ impl Appends {
         }
     }
 
-    /// The records of a consumer group or a share group that are under way.
+    /// The in-flight records of a consumer or share group.
     fn of_modern<'a>(&'a self, id: &'a str) -> impl Iterator<Item = (Kind, &'a ConsumerRecord)> {
         let changes = self.pending.values().flat_map(|pending| pending.changes.iter());
         changes.filter_map(move |change| match change {
@@ -203,7 +203,7 @@ impl Appends {
         })
     }
 
-    /// The records of a streams group that are under way.
+    /// The in-flight records of a streams group.
     fn of_streams<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a StreamsRecord> {
         let changes = self.pending.values().flat_map(|pending| pending.changes.iter());
         changes.filter_map(move |change| match change {
@@ -214,8 +214,8 @@ impl Appends {
 }
 
 impl GroupShard {
-    /// Reports the fate of an [`Effect::Append`]. Appends are reported in the order of their tokens: that is the order
-    /// of the log. A token that is not known (of before an [`GroupShard::unload`]) is ignored.
+    /// Reports the result of an [`Effect::Append`]. Appends must be reported in token order, which is log order. An
+    /// unknown token, from before [`GroupShard::unload`], is ignored.
     pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         debug_assert!(self.cx.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
@@ -225,14 +225,14 @@ impl GroupShard {
         self.finish()
     }
 
-    /// Ends the writes that were refused while the event was handled.
+    /// Completes the writes that were rejected during the current event.
     pub(crate) fn complete_refused(&mut self) {
         while let Some((pending, error)) = self.cx.appends.refused.pop() {
             self.complete(pending, Err(append_error(error)));
         }
     }
 
-    /// Fails all that is under way: the partition is another node's now.
+    /// Fails all in-flight writes after a loss of leadership.
     pub(crate) fn fail_appends(&mut self, error: ErrorCode) {
         for (_, pending) in std::mem::take(&mut self.cx.appends.pending) {
             self.complete(pending, Err(error));
@@ -270,7 +270,8 @@ impl GroupShard {
                 }
             }
         }
-        // Others wait for this write because it is behind all those before. That it was refused for its own sake is nothing to them.
+        // Parked requests wait for this write only because it follows all earlier ones. An error specific to this write
+        // does not fail them.
         let of_all = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
         let error = result.err().filter(|error| of_all.contains(error));
         for fetch in pending.fetches {
@@ -285,23 +286,23 @@ impl GroupShard {
         }
     }
 
-    /// A write failed: the group is what is durable, and what is still under way.
+    /// After a failed write, rebuilds the group from its durable state and the records still in flight.
     fn undo_modern(&mut self, id: &StrBytes) {
         if let Some(group) = self.groups.get_mut(id) {
             group.modern.rebuild(self.cx.appends.of_modern(id));
             group.streams.rebuild(self.cx.appends.of_streams(id));
             if group.is_modern() {
-                // It was to become a classic group.
+                // Undoes a failed downgrade to a classic group.
                 group.end_classic(&mut self.cx);
             }
         }
-        // A member that was to go has no timer any more.
+        // A member whose removal failed needs its timers back.
         self.watch_members(id);
         self.watch_streams(id);
         self.take_stock(id);
     }
 
-    /// A change is durable and becomes visible, or will never be.
+    /// Makes a durable change visible, or discards a failed one.
     fn settle(&mut self, change: Change, durable: bool) {
         let order = self.next_order();
         match change {
@@ -329,7 +330,7 @@ impl GroupShard {
             Change::TransactionEnd { producer, commit } if durable => self.release_offsets(producer, commit),
             Change::TransactionEnd { .. } => {}
             Change::GroupGone { group } if durable => {
-                // Nobody can join while a group is dead.
+                // A dead group accepts no members.
                 debug_assert!(self.group(&group).is_none_or(|group| group.members.is_empty()));
                 self.group_gone(&group);
             }

@@ -1,4 +1,4 @@
-//! One record batch out of several records of groups.
+//! Builds one record batch from group records.
 
 use bytes::Bytes;
 use thalweg_protocol::records::BatchBuilder;
@@ -8,7 +8,7 @@ use super::record::Record;
 use super::{ErrorCode, record_codec};
 use crate::batch;
 
-/// See [`batch::build`]. `producer` is whose transaction the records are part of.
+/// See [`batch::build`]. `producer` is set for transactional records.
 pub(crate) fn build(
     producer: Option<(ProducerId, ProducerEpoch)>,
     records: impl Iterator<Item = Record>,

@@ -1,4 +1,4 @@
-//! Who asks: what a flow needs of a request besides its body.
+//! The context of a request, apart from its body.
 
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
@@ -9,7 +9,7 @@ pub(crate) use crate::codec::own;
 /// The origin of a request.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// Where the reply goes.
+    /// Routes the response.
     pub token: ReplyToken,
     /// The API version of the request: several errors depend on it.
     pub version: i16,
@@ -17,6 +17,6 @@ pub struct Caller {
     pub client_id: StrBytes,
     /// The address of the connection, in Java's form (`/127.0.0.1`), as DescribeGroups shows it.
     pub client_host: StrBytes,
-    /// Topics that the client may not describe are none that its expressions match.
+    /// The client's regular expressions match only topics that it may describe.
     pub rights: Rights,
 }

@@ -1,4 +1,4 @@
-//! What every flow of a group shares with the others of its shard: settings, timers, and the effects so far.
+//! State shared by all groups of a shard: settings, timers and the current event's effects.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::share::ShareConfig;
 use super::streams::StreamsConfig;
 use super::timers::Timers;
 
-/// Kafka's settings of the group coordinator, with its defaults.
+/// The group coordinator's settings, with Kafka's defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupConfig {
     /// `group.min.session.timeout.ms`
@@ -36,8 +36,8 @@ pub struct GroupConfig {
     pub offsets_retention_check_interval_ms: i64,
     /// `max.message.bytes` of `__consumer_offsets`
     pub batch_size_max_bytes: usize,
-    /// How long a new member may wait in JoinGroup: its session cannot be watched, as it has no member id yet.
-    /// Kafka's `CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`.
+    /// How long a new member may wait in JoinGroup. It replaces the session timeout, because the member cannot send
+    /// heartbeats yet. Kafka's `CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`.
     pub new_member_join_timeout_ms: i32,
     /// `group.consumer.*`
     pub consumer: ConsumerConfig,
@@ -82,22 +82,22 @@ impl GroupConfig {
     }
 }
 
-/// See the module.
+/// State shared by all groups of a shard.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) config: GroupConfig,
-    /// The time of the event that is being handled.
+    /// The time of the current event.
     pub(crate) now: TimestampMs,
-    /// By how much the host's clock is ahead of that, see [`Self::date`].
+    /// How far the wall clock is ahead of `now`. See [`Self::date`].
     pub(crate) date_ahead_ms: i64,
     pub(crate) timers: Timers,
     pub(crate) appends: Appends,
     pub(crate) member_ids: MemberIds,
-    /// The topics, as the core knows them.
+    /// This core's view of the cluster's topics.
     pub(crate) cluster: Cluster,
-    /// Everything that groups hold counts there.
+    /// The budget that all group state is charged to.
     pub(crate) memory: Arc<StateMemory>,
-    /// What this event brought that groups may hold from now on.
+    /// Bytes that the current event may have added to group state.
     pub(crate) added_bytes: usize,
     effects: Vec<Effect>,
 }
@@ -122,15 +122,15 @@ impl Context {
         self.effects.push(Effect::Reply { token, response: Box::new(response) });
     }
 
-    /// The same once everything that is being written now is durable; if that fails, so does the answer.
+    /// Responds once all in-flight writes are durable. The response fails if the coordinator is lost before that.
     pub(crate) fn reply_behind_appends(&mut self, token: ReplyToken, response: Response) {
         if let Some((token, response)) = self.appends.park_reply(token, response) {
             self.reply(token, response);
         }
     }
 
-    /// Writes `change`; see [`Appends::open`].
-    /// Whether it was taken: what is too large is refused at once.
+    /// Writes `changes`; see [`Appends::open`]. Returns `false` if the batch is rejected at once, as an oversized one
+    /// is.
     pub(crate) fn append(&mut self, changes: Vec<super::append::Change>, completion: Completion) -> bool {
         let effect = self.appends.open(changes, completion, &self.config, self.date());
         if let Some(Effect::Append { batch, .. }) = &effect {
@@ -141,7 +141,7 @@ impl Context {
         taken
     }
 
-    /// The same within a transaction.
+    /// Like [`Self::append`], within a transaction.
     pub(crate) fn append_in_transaction(
         &mut self,
         changes: Vec<super::append::Change>,
@@ -158,8 +158,8 @@ impl Context {
         self.effects.push(effect);
     }
 
-    /// The date, for what is kept for days: while timers must not jump when somebody sets the host's clock, offsets are to expire by what that
-    /// says.
+    /// The wall-clock time, for long-lived timestamps. Offsets expire by the wall clock, but timers must not jump when
+    /// it is set.
     pub(crate) fn date(&self) -> TimestampMs {
         TimestampMs(self.now.0.saturating_add(self.date_ahead_ms))
     }

@@ -1,4 +1,4 @@
-//! The group shard as its driver sees it.
+//! The group shard's interface to its driver.
 
 use thalweg_protocol::TimestampMs;
 

@@ -1,4 +1,4 @@
-//! What a shard of groups answers.
+//! The responses and other effects of a group shard.
 
 use bytes::Bytes;
 use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
@@ -16,33 +16,33 @@ use super::ErrorCode;
 use super::streams::MissingTopic;
 use crate::Guard;
 
-/// Something for the driver to do.
+/// An action for the driver.
 pub type Effect = crate::Effect<Response, Errand>;
 
-/// What a shard of groups asks for besides answers and plain writes. Both are writes too, and reported as such.
+/// Effects other than responses and plain appends. Both are writes, and the driver reports them like appends.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Errand {
-    /// Append a batch of a transaction, if that may write here.
+    /// Append a transactional batch, if the transaction may write to this partition.
     Offsets {
-        /// To be given back with the result.
+        /// Passed back with the result.
         token: AppendToken,
         /// One record batch of format 2.
         batch: Bytes,
-        /// Under which the transaction's coordinator vouched for it.
+        /// The guard under which the transaction coordinator verified the transaction.
         guard: Option<Guard>,
     },
     /// Append the marker of a transaction.
     End {
-        /// To be given back with the result.
+        /// Passed back with the result.
         token: AppendToken,
-        /// Whose transaction, and who says that it ends.
+        /// The transaction's producer and the coordinator that ends it.
         end: EndRequest,
-        /// How it ended.
+        /// `true` for a commit, `false` for an abort.
         commit: bool,
     },
 }
 
-/// The body of an answer. Those that a handler puts together from several shards are only this shard's part.
+/// A response body. For a request that spans shards, it holds only this shard's part.
 #[derive(Clone, PartialEq, Debug)]
 #[allow(missing_docs, reason = "each is the response of the API of that name")]
 pub enum Response {
@@ -61,39 +61,39 @@ pub enum Response {
     TransactionEnd(i16),
     ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
     ShareHeartbeat(Box<ShareBeat>),
-    /// The error code of a change of what is kept of a share group.
+    /// The error code of an update to a share group's state partition metadata.
     ShareKept(i16),
     StreamsHeartbeat(Box<StreamsBeat>),
     StreamsDescription(StreamsGroupTopologyDescriptionUpdateResponse),
 }
 
-/// The answer to a member of a share group, and what is yet to be done for the group.
+/// A share group's heartbeat response, with follow-up work for the handler.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ShareBeat {
-    /// For the member.
+    /// The response to the member.
     pub response: ShareGroupHeartbeatResponse,
-    /// Partitions that the share coordinator is to begin with.
+    /// Partitions that the share coordinator must initialize.
     pub begins: Vec<(Uuid, i32)>,
 }
 
 impl ShareBeat {
-    /// Nothing but the answer.
+    /// A response without follow-up work.
     pub(crate) fn answer(response: ShareGroupHeartbeatResponse) -> Response {
         Response::ShareHeartbeat(Box::new(Self { response, begins: Vec::new() }))
     }
 }
 
-/// The answer to a member of a streams group, and what is yet to be done for its application.
+/// A streams group's heartbeat response, with follow-up work for the handler.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StreamsBeat {
-    /// For the member.
+    /// The response to the member.
     pub response: StreamsGroupHeartbeatResponse,
-    /// Internal topics that are to be made.
+    /// Internal topics to create.
     pub missing: Vec<MissingTopic>,
 }
 
 impl Response {
-    /// The same answer, had its records not been written: what seemed to succeed did not.
+    /// Replaces the successes in the response with `error`, after a failed write.
     pub(crate) fn failed(mut self, error: ErrorCode) -> Self {
         let code = error.code();
         match &mut self {

@@ -1,4 +1,4 @@
-//! Building a shard from its partition's log, and giving it up.
+//! Loads a shard from its partition's log, and unloads it.
 
 use indexmap::IndexMap;
 use thalweg_protocol::records::{self, ControlRecord, Marker};
@@ -20,8 +20,8 @@ use crate::load::{LoadError, LogOf};
 const LOG: LogOf = LogOf { topic: "__consumer_offsets", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl GroupShard {
-    /// Replays record batches of the partition, in order, from its start: one or more whole ones, whose
-    /// checksums were looked at. What a transaction committed waits for its marker.
+    /// Replays one or more whole record batches. The caller passes them in order from the start of the log, with
+    /// checksums verified. Transactional offsets stay pending until their marker.
     pub fn load(&mut self, batch: &[u8]) -> Result<(), LoadError> {
         LOG.each_batch(batch, |view| {
             let (attributes, producer) = (view.header.attributes, view.header.producer_id);
@@ -83,7 +83,7 @@ impl GroupShard {
         }
     }
 
-    /// The log has been replayed: begins to serve. Members get a whole session to be heard of.
+    /// Starts serving after the replay. Each member gets a full session timeout to send a heartbeat.
     pub fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         self.phase = Phase::Serving;
@@ -96,7 +96,7 @@ impl GroupShard {
                 group.schedule_session(member.id.clone(), member.session_timeout_ms, &mut self.cx);
             }
             if group.members.len() > members_max {
-                // `group.max.size` was lowered: the rebalance leaves out those that come last.
+                // `group.max.size` was lowered. The rebalance drops the members that rejoin last.
                 group.prepare_rebalance(&mut self.cx);
             }
         }
@@ -108,8 +108,8 @@ impl GroupShard {
         self.finish()
     }
 
-    /// The partition is led elsewhere: everybody who waits is told, and all is forgotten. To lead again, make a new
-    /// shard and load it.
+    /// Fails all waiting requests with NOT_COORDINATOR and drops all state, after a loss of leadership. To lead again,
+    /// create and load a new shard.
     pub fn unload(&mut self) -> Vec<Effect> {
         self.phase = Phase::Unloaded;
         self.fail_appends(ErrorCode::NotCoordinator);
@@ -124,14 +124,14 @@ impl GroupShard {
         self.cx.timers.clear();
         self.expiry_at = None;
         let mut effects = self.finish();
-        // There is no log any more to append to.
+        // A former leader cannot append.
         effects.retain(|effect| matches!(effect, Effect::Reply { .. }));
         effects
     }
 }
 
 impl Group {
-    /// Becomes what its metadata record says; offsets stay.
+    /// Restores the group from its metadata record. Offsets are kept.
     fn restore(&mut self, record: GroupRecord) {
         self.recorded = true;
         self.generation = record.generation;

@@ -1,18 +1,18 @@
-//! Member ids. The shard draws no randomness: the edge gives it a seed, so that a simulation repeats.
+//! Member ids. The driver supplies the random seed, so simulations are reproducible.
 
 use thalweg_protocol::StrBytes;
 use uuid::{Builder, Uuid};
 
 use super::limits::MEMBER_ID_PREFIX_LENGTH_MAX;
 
-/// Hands out member ids of Kafka's form, `<client id or instance id>-<UUID>`.
+/// Generates member ids in Kafka's form, `<client id or instance id>-<UUID>`.
 #[derive(Debug)]
 pub(crate) struct MemberIds {
     state: u64,
 }
 
 impl MemberIds {
-    /// The seed must come from a good random source: two shards, or one before and after a restart, must not repeat ids.
+    /// The seed must come from a good random source. Ids must not repeat across shards or restarts.
     pub(crate) const fn new(seed: u64) -> Self {
         Self { state: seed }
     }
@@ -21,7 +21,7 @@ impl MemberIds {
         StrBytes::from_string(format!("{}-{}", shortened(prefix), self.draw_uuid()))
     }
 
-    /// An id without a prefix, as members of consumer groups have.
+    /// An id without a prefix, for members of consumer groups.
     pub(crate) fn bare(&mut self) -> StrBytes {
         StrBytes::from_string(self.draw_uuid().to_string())
     }
@@ -35,7 +35,7 @@ impl MemberIds {
         Builder::from_random_bytes(bytes).into_uuid()
     }
 
-    /// SplitMix64 (Steele, Lea, Flood 2014): every state leads to another, all 2^64 of them.
+    /// SplitMix64 (Steele, Lea, Flood 2014), with a period of 2^64.
     const fn draw(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.state;

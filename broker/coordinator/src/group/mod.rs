@@ -1,20 +1,20 @@
-//! The group coordinator: membership, generations and committed offsets of classic groups, consumer groups of KIP-848
-//! ([`consumer`]), share groups of KIP-932 and streams groups of KIP-1071 ([`streams`]).
+//! The group coordinator: membership, generations and committed offsets. It serves classic groups, consumer groups
+//! (KIP-848, [`consumer`]), share groups (KIP-932) and streams groups (KIP-1071, [`streams`]).
 //!
-//! One [`GroupShard`] is all groups of one partition of `__consumer_offsets`. It belongs to the core that owns that
-//! partition. It does no I/O and reads no clock: a request or a timer goes in with the time, [`Effect`]s come out.
+//! One [`GroupShard`] holds all groups of one `__consumer_offsets` partition and runs on that partition's owner core.
+//! It is sans-IO: a request or timer goes in with the time, and [`Effect`]s come out.
 //!
-//! How a driver uses it:
-//! 1. [`GroupShard::new`], [`GroupShard::load`] with every batch of the partition, [`GroupShard::loaded`].
-//! 2. Requests: [`GroupShard::join`], [`GroupShard::sync`], … Every [`Effect::Append`] is proposed to the partition's Raft
-//!    group in the order given, and once it is committed (or failed) reported with [`GroupShard::appended`], in that order.
-//! 3. [`GroupShard::tick`] when [`GroupShard::next_deadline`] has come.
-//! 4. [`GroupShard::unload`] when leadership is lost.
+//! The driver:
+//! 1. Calls [`GroupShard::new`], [`GroupShard::load`] for every batch of the partition, then [`GroupShard::loaded`].
+//! 2. Passes requests to [`GroupShard::join`], [`GroupShard::sync`] and so on. It proposes each [`Effect::Append`] to
+//!    the partition's Raft group in order, and reports the results to [`GroupShard::appended`] in the same order.
+//! 3. Calls [`GroupShard::tick`] at [`GroupShard::next_deadline`].
+//! 4. Calls [`GroupShard::unload`] when leadership is lost.
 //!
-//! Behaviour follows Kafka's `GroupMetadataManager` and `OffsetMetadataManager` (4.x), KIP-345 for static members and
-//! KIP-394 for the member id that the coordinator hands out first.
+//! Behaviour follows Kafka's `GroupMetadataManager` and `OffsetMetadataManager` (4.x), including static members
+//! (KIP-345) and the required member id (KIP-394).
 //!
-//! **Invariant:** what OffsetFetch shows is durable: an offset becomes visible when its append is reported as done.
+//! **Invariant:** OffsetFetch returns only durable offsets. An offset becomes visible when its append completes.
 
 mod admin;
 mod append;
@@ -52,5 +52,5 @@ pub use thalweg_protocol::error::ErrorCode;
 pub use self::classic::state::GroupState;
 pub use super::effect::{AppendToken, ReplyToken};
 
-/// Where groups and their offsets live.
+/// The internal topic for groups and their offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

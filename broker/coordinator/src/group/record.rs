@@ -1,5 +1,4 @@
-//! The records of `__consumer_offsets` that this coordinator writes and reads, as structs. Their bytes are in
-//! [`super::record_codec`].
+//! The record types of `__consumer_offsets`. [`super::record_codec`] encodes them.
 
 use bytes::Bytes;
 use thalweg_protocol::{StrBytes, TimestampMs};
@@ -8,7 +7,7 @@ use super::classic::CommittedOffset;
 use super::consumer::{ConsumerRecord, Kind};
 use super::streams::StreamsRecord;
 
-/// What an offset is of.
+/// The key of a committed offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct OffsetKey {
     pub(crate) group: StrBytes,
@@ -46,10 +45,10 @@ pub(crate) struct MemberRecord {
 pub(crate) enum Record {
     Offset(OffsetKey, Option<CommittedOffset>),
     Group(StrBytes, Option<GroupRecord>),
-    /// Of a consumer group (KIP-848) or a share group (KIP-932).
+    /// A record of a consumer group (KIP-848) or share group (KIP-932).
     Modern(StrBytes, Kind, ConsumerRecord),
-    /// Of a streams group (KIP-1071).
+    /// A record of a streams group (KIP-1071).
     Streams(StrBytes, StreamsRecord),
-    /// Of a key version that is not used here.
+    /// A record with an unknown key version.
     Other(i16),
 }

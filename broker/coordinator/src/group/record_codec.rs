@@ -1,9 +1,11 @@
 //! Keys and values of `__consumer_offsets`, byte for byte as Kafka writes them: an int16 version, then Kafka's
-//! `OffsetCommitKey`/`Value` and `GroupMetadataKey`/`Value`.
+//! `OffsetCommitKey`/`Value` or `GroupMetadataKey`/`Value`.
 //!
-//! Written, as Kafka 4.1 to 4.3 do: offset key 1, offset value 4 (1 where the request chose its own retention), group
-//! key 2, group value 3. Read: offset keys 0 and 1, offset values 0 to 4, group key 2, group values 0 to 3; version 4
-//! of the latter is in Kafka's schemas, but no release writes it.
+//! Versions written, as in Kafka 4.1 to 4.3: offset key 1, offset value 4 (1 if the request set its own retention),
+//! group key 2 and group value 3.
+//!
+//! Versions read: offset keys 0 and 1, offset values 0 to 4, group key 2 and group values 0 to 3. Group value 4 is in
+//! Kafka's schemas, but no release writes it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::{LeaderEpoch, TimestampMs};
@@ -70,7 +72,7 @@ fn encode_offset(offset: &CommittedOffset) -> Result<Bytes, CodecError> {
     Ok(value.freeze())
 }
 
-/// The tagged fields: a topic id that is known.
+/// Writes the tagged fields: the topic id, if known.
 fn put_topic_id(to: &mut BytesMut, topic_id: Uuid) {
     if topic_id.is_nil() {
         put_varint(to, 0);
@@ -120,7 +122,7 @@ pub(crate) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, Cod
     }
 }
 
-/// Of one of the newer kinds of groups.
+/// Decodes a record of a consumer, share or streams group.
 fn decode_newer(version: i16, key: &mut &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
     if let Some((group, record)) = consumer::codec::decode(version, key, value)? {
         return Ok(Record::Modern(group, Kind::Consumer, record));
@@ -149,7 +151,7 @@ fn decode_offset(mut from: &[u8]) -> Result<CommittedOffset, CodecError> {
     Ok(CommittedOffset { offset, leader_epoch, metadata, topic_id, committed_at, expires_at, order })
 }
 
-/// Looks for the topic id among the tagged fields; others are from the future and passed over.
+/// Reads the topic id from the tagged fields. Unknown tags are skipped.
 fn topic_id(from: &mut &[u8]) -> Result<Uuid, CodecError> {
     let mut found = Uuid::nil();
     tagged(from, |tag, field| {
@@ -174,7 +176,7 @@ fn decode_group(mut from: &[u8]) -> Result<GroupRecord, CodecError> {
     let state_since = if version >= 2 { Some(int64(&mut from, "state timestamp")?) } else { None };
     let state_since = state_since.filter(|at| *at >= 0).map(TimestampMs);
     let count = int32(&mut from, "members")?;
-    // Members are not counted on: each must really be there.
+    // The count is untrusted, so nothing is preallocated.
     let members = (0..count).map(|_| decode_member(&mut from, version)).collect::<Result<_, _>>()?;
     Ok(GroupRecord { protocol_type, generation, protocol, leader, state_since, members })
 }

@@ -27,22 +27,22 @@ pub struct GroupShard {
     pub(crate) cx: Context,
     /// Groups for which open transactions have committed offsets.
     pub(crate) transactions: GroupsOfTransactions,
-    /// Of the last change that became durable.
+    /// The log position of the last durable change.
     order: LogOrder,
-    /// When expired offsets are looked for next.
+    /// The time of the next check for expired offsets.
     pub(crate) expiry_at: Option<TimestampMs>,
-    /// How many groups of this round are still to be looked at, once it has begun.
+    /// The number of groups left in the current expiry round, if one is running.
     pub(crate) expiry_left: Option<usize>,
 }
 
 impl GroupShard {
-    /// The largest batch that its log takes from now on.
+    /// Sets the largest batch size that the shard's log accepts.
     pub fn set_batch_size_max(&mut self, bytes: usize) {
         self.cx.config.batch_size_max_bytes = bytes;
     }
 
-    /// An empty shard that is loading. `seed` makes its member ids: it must come from a good random source, and be
-    /// another one each time.
+    /// Creates an empty shard in the loading phase. `seed` generates its member ids, and must be a fresh value from a
+    /// good random source.
     #[must_use]
     pub fn new(config: GroupConfig, seed: u64) -> Self {
         Self {
@@ -56,42 +56,42 @@ impl GroupShard {
         }
     }
 
-    /// Counts what it remembers as part of the node's memory for that.
+    /// Charges the shard's state to the node's budget.
     #[must_use]
     pub fn with_memory(mut self, memory: Arc<StateMemory>) -> Self {
         self.cx.memory = memory;
         self
     }
 
-    /// Takes new settings, from the next event on.
+    /// Applies new settings from the next event on.
     pub fn set_config(&mut self, config: GroupConfig) {
         self.cx.config = config;
     }
 
-    /// Takes a newer image of the cluster.
+    /// Applies a newer cluster image.
     pub fn set_image(&mut self, image: Arc<ClusterImage>) {
         self.cx.cluster = Cluster::new(image, self.cx.config.bounds.clone());
     }
 
-    /// Whether requests are answered with more than an error.
+    /// Whether the shard is loaded and serves requests.
     #[must_use]
     pub fn is_serving(&self) -> bool {
         self.phase == Phase::Serving
     }
 
-    /// How many groups there are.
+    /// The number of groups.
     #[must_use]
     pub fn groups_count(&self) -> usize {
         self.groups.len()
     }
 
-    /// When [`Self::tick`] is to be called next.
+    /// The time of the next call to [`Self::tick`].
     #[must_use]
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         self.cx.timers.next().into_iter().chain(self.expiry_at).min()
     }
 
-    /// Does what has become due. Early calls do nothing.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         while let Some(TimerKey { group: id, timer }) = self.cx.timers.pop_due(now) {
@@ -118,7 +118,7 @@ impl GroupShard {
         self.finish()
     }
 
-    /// By how much the host's clock is ahead of the time that events come with.
+    /// Sets how far the wall clock is ahead of event time.
     pub fn set_date_ahead(&mut self, ahead_ms: i64) {
         self.cx.date_ahead_ms = ahead_ms;
     }
@@ -128,13 +128,13 @@ impl GroupShard {
         self.cx.added_bytes = 0;
     }
 
-    /// Ends the handling of an event.
+    /// Ends the current event and returns its effects.
     pub(crate) fn finish(&mut self) -> Vec<Effect> {
         self.complete_refused();
         self.cx.take_effects()
     }
 
-    /// What Kafka checks before anything else of a request that is about members.
+    /// Kafka's first check of every membership request.
     pub(crate) fn check_group_id(&self, id: &str) -> Result<(), ErrorCode> {
         if id.is_empty() || id.len() > STRING_LENGTH_MAX { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
     }
@@ -163,8 +163,8 @@ impl GroupShard {
         }
     }
 
-    /// The group's tombstone is durable. Offsets have tombstones of their own: those that have none live on in a group
-    /// without members.
+    /// Removes the group once its tombstone is durable. Offsets without tombstones of their own survive in an empty
+    /// group.
     pub(crate) fn group_gone(&mut self, id: &str) {
         let Some(group) = self.group(id) else { return };
         let id = group.id.clone();
@@ -186,18 +186,18 @@ impl GroupShard {
         }
     }
 
-    /// The place of a change that is reported now, behind all that were before.
+    /// The log position for a change that completes now, after all earlier ones.
     pub(crate) fn next_order(&mut self) -> LogOrder {
         self.order = LogOrder(self.order.0 + 1);
         self.order
     }
 
-    /// The record at this place was replayed.
+    /// Records the log position of a replayed record.
     pub(crate) fn note_order(&mut self, order: LogOrder) {
         self.order = self.order.max(order);
     }
 
-    /// Its removal could not be written.
+    /// Restores a group whose tombstone could not be written.
     pub(crate) fn revive_group(&mut self, id: &str) {
         if let Some(group) = self.groups.get_mut(id.as_bytes()).filter(|group| group.is(GroupState::Dead)) {
             let since = group.state_since;

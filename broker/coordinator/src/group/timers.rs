@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use indexmap::IndexMap;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
-/// What a deadline of a group is about.
+/// The kinds of deadline in a group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum GroupTimer {
-    /// The time to (re)join is over.
+    /// The end of the join phase.
     Join,
-    /// The time to fetch the new assignment is over.
+    /// The end of the sync phase.
     Sync,
-    /// A member was not heard of for its session timeout.
+    /// A member's session timeout.
     Session(StrBytes),
-    /// The time for a member of a consumer group to give up partitions is over.
+    /// The deadline for a member to revoke partitions or tasks.
     Revocation(StrBytes),
-    /// The time for a member of the classic protocol in a consumer group to join again is over.
+    /// The deadline for a classic member of a consumer group to rejoin.
     MemberJoin(StrBytes),
-    /// The time for such a member to ask for its assignment is over.
+    /// The deadline for a classic member of a consumer group to send SyncGroup.
     MemberSync(StrBytes),
-    /// A new streams group has waited long enough for more members.
+    /// The end of a streams group's initial rebalance delay.
     StreamsDelay,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Sets the deadline of `key`; an earlier one of the same key is replaced.
+    /// Sets or replaces the deadline of `key`.
     pub(crate) fn schedule(&mut self, key: TimerKey, at: TimestampMs) {
         if let Some(previous) = self.deadlines.insert(key.clone(), at) {
             self.queue.remove(&(previous, key.clone()));
@@ -46,7 +46,7 @@ impl Timers {
         debug_assert_eq!(self.queue.len(), self.deadlines.len());
     }
 
-    /// The same, but an earlier deadline of the same key stands.
+    /// Sets the deadline of `key` unless it has one.
     pub(crate) fn schedule_unless(&mut self, key: TimerKey, at: TimestampMs) {
         if !self.deadlines.contains_key(&key) {
             self.schedule(key, at);
@@ -67,7 +67,7 @@ impl Timers {
         self.queue.first().map(|(at, _)| *at)
     }
 
-    /// Takes the earliest timer whose deadline has come.
+    /// Removes and returns the earliest timer that is due.
     pub(crate) fn pop_due(&mut self, now: TimestampMs) -> Option<TimerKey> {
         if self.next()? > now {
             return None;

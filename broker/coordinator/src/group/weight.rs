@@ -1,7 +1,8 @@
-//! What a group takes of the memory for what clients have this node remember, and whether it may take more.
+//! Accounting of each group against the node's state memory budget.
 //!
-//! Offsets are counted one by one. Members are walked through whenever an eighth of them, or of what they take, may have changed; in
-//! between, what requests brought is added. So a change costs little in a group of any size, and nothing can be forgotten when members go.
+//! Offsets are counted individually. Members are recounted whenever an eighth of them, or of their bytes, may have
+//! changed. Between recounts, each request adds its bytes. A change is therefore cheap in a group of any size, and the
+//! charge for departed members cannot leak.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,30 +16,30 @@ use super::classic::member::{Member, Protocol};
 use super::offsets::Offsets;
 use super::shard::GroupShard;
 
-/// One group gets so much of what there is for all of them.
+/// One group may use a quarter of the state memory budget.
 const GROUP_SHARE: usize = 4;
 
-/// A group without anything, with its places in tables.
+/// An empty group, with its table entries.
 const GROUP_BYTES: usize = size_of::<Group>() + 512;
 
-/// A member with empty names, with its places in tables and its timers.
+/// A member with empty names, with its table entries and timers.
 const MEMBER_BYTES: usize = size_of::<Member>() + 512;
 
-/// Somebody who was given a member id.
+/// A client that received a member id and has not joined yet.
 const PENDING_JOIN_BYTES: usize = 512;
 
-/// A walk is due once this part may have changed.
+/// A recount is due once an eighth may have changed.
 const CHANGED_PART: usize = 8;
 
-/// What was counted in a walk.
+/// The result of a recount.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Size {
     pub(crate) bytes: usize,
-    /// How many things were looked at.
+    /// The number of items visited.
     pub(crate) parts: usize,
 }
 
-/// Partitions in somebody's assignment, by topic, or tasks by the part of the application that they belong to.
+/// The size of an assignment: partitions by topic, or tasks by subtopology.
 pub(crate) fn size_of_assigned<K>(assigned: &BTreeMap<K, BTreeSet<i32>>, set_bytes: usize, entry_bytes: usize) -> Size {
     let count: usize = assigned.values().map(BTreeSet::len).sum();
     Size { bytes: set_bytes * assigned.len() + entry_bytes * count, parts: assigned.len() + count }
@@ -58,13 +59,13 @@ impl std::iter::Sum for Size {
     }
 }
 
-/// See the module.
+/// One group's charge against the budget.
 #[derive(Debug, Default)]
 pub(crate) struct Weight {
     held: Held,
-    /// Of the members, at the last walk.
+    /// The members' size at the last recount.
     members: Size,
-    /// Since then.
+    /// Events since the last recount.
     changes: usize,
     added_bytes: usize,
 }
@@ -76,7 +77,7 @@ impl Weight {
 }
 
 impl Group {
-    /// Counts the group after an event that brought so many bytes.
+    /// Updates the group's charge after an event that added `added_bytes`.
     pub(crate) fn weigh(&mut self, added_bytes: usize, memory: &Arc<StateMemory>) {
         self.weight.changes += 1;
         self.weight.added_bytes += added_bytes;
@@ -96,7 +97,7 @@ impl Group {
         members.chain(pending).chain(subscribed).sum::<Size>() + self.modern.size() + self.streams.size()
     }
 
-    /// What the member takes who joins, if it is one already.
+    /// The current size of the joining member, or 0 for a new one.
     fn size_of_known(&self, joining: &Joining) -> usize {
         let by_instance = || self.static_members.get(joining.instance_id.as_ref()?).and_then(|id| self.member(id));
         if let Some(member) = self.member(&joining.member_id).or_else(by_instance) {
@@ -122,7 +123,7 @@ pub(crate) fn size_of_protocols(protocols: &[Protocol]) -> usize {
 }
 
 impl GroupShard {
-    /// After an event: drops a group that holds nothing, and counts what another one holds.
+    /// After an event, drops the group if it is vacant, or updates its charge.
     pub(crate) fn take_stock(&mut self, id: &str) {
         let added_bytes = std::mem::take(&mut self.cx.added_bytes);
         let (Some(group), cx) = self.group_and_context(id) else { return };
@@ -133,14 +134,15 @@ impl GroupShard {
         }
     }
 
-    /// Whether a group may take so much more. Where it may not for its own size, its members are told so and give up; where others have
-    /// taken everything, and it wants no more than its part, they come again.
+    /// Checks that the group may grow by `more_bytes`. A group above its own limit gets the fatal
+    /// GROUP_MAX_SIZE_REACHED. If the budget is exhausted, a group within its fair share gets the retriable
+    /// COORDINATOR_NOT_AVAILABLE instead.
     pub(crate) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
         let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.held.bytes());
         self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
     }
 
-    /// The same for a member who joins with the classic protocol; one that is known may come back however full it is.
+    /// Like [`Self::check_memory`], for a classic JoinGroup. A known member that does not grow can always rejoin.
     pub(crate) fn check_memory_to_join(&self, id: &str, joining: &Joining) -> Result<(), ErrorCode> {
         let names =
             [&joining.member_id, &joining.client_id, &joining.client_host].into_iter().chain(&joining.instance_id);
@@ -166,7 +168,7 @@ impl super::context::Context {
             .map_err(|Full| if is_modest() { ErrorCode::CoordinatorNotAvailable } else { too_large })
     }
 
-    /// Whether a group may keep an offset. One that takes the place of another always may, unless it says more.
+    /// Checks that the group may store an offset. Replacing an offset is always allowed unless its metadata grows.
     pub(crate) fn check_memory_for_offset(
         &self,
         group: &Group,

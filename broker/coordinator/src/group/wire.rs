@@ -1,5 +1,5 @@
-//! Between the many versions of the group APIs and the one form that [`super::GroupShard`] speaks. Pure functions for
-//! the handlers.
+//! Converts between the versions of the group APIs and the single form that [`super::GroupShard`] uses. These are pure
+//! functions for the handlers.
 
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
@@ -22,13 +22,13 @@ use super::ErrorCode;
 /// From this version on LeaveGroup names several members (KIP-345).
 const LEAVE_SEVERAL_VERSION: i16 = 3;
 
-/// From this version on OffsetFetch asks for several groups (KIP-709).
+/// From this version on OffsetFetch covers several groups (KIP-709).
 const FETCH_SEVERAL_VERSION: i16 = 8;
 
 /// From this version on OffsetFetch has an error for the whole request.
 const FETCH_ERROR_VERSION: i16 = 2;
 
-/// Who is to leave.
+/// The members that the request removes.
 pub(crate) fn leaving_members(request: &LeaveGroupRequest, version: i16) -> Vec<MemberIdentity> {
     if version < LEAVE_SEVERAL_VERSION {
         vec![MemberIdentity::default().with_member_id(request.member_id.clone())]
@@ -37,7 +37,7 @@ pub(crate) fn leaving_members(request: &LeaveGroupRequest, version: i16) -> Vec<
     }
 }
 
-/// Old versions have room for the one member's error only.
+/// Versions before 3 carry only the single member's error.
 pub(crate) fn leave_response(results: Vec<MemberResponse>, version: i16) -> LeaveGroupResponse {
     if version < LEAVE_SEVERAL_VERSION {
         let code = results.first().map_or(0, |result| result.error_code);
@@ -79,7 +79,7 @@ pub fn txn_commit_error(request: &TxnOffsetCommitRequest, error: ErrorCode) -> T
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// The groups that an OffsetFetch asks for. Each goes to its own shard.
+/// The groups in an OffsetFetch request. Each goes to its own shard.
 #[must_use]
 pub fn fetched_groups(request: &OffsetFetchRequest, version: i16) -> Vec<OffsetFetchRequestGroup> {
     if version >= FETCH_SEVERAL_VERSION {
@@ -96,8 +96,8 @@ pub fn fetched_groups(request: &OffsetFetchRequest, version: i16) -> Vec<OffsetF
     vec![OffsetFetchRequestGroup::default().with_group_id(request.group_id.clone()).with_topics(topics)]
 }
 
-/// Puts the groups' answers together. `asked` is what [`fetched_groups`] gave: before version 2 an error can only be told
-/// of each partition, so the partitions must be known.
+/// Merges the groups' responses. `asked` is the result of [`fetched_groups`]. Versions before 2 need it because they
+/// report errors only per partition.
 #[must_use]
 pub fn fetch_response(
     asked: &[OffsetFetchRequestGroup],

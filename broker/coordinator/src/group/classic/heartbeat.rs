@@ -1,4 +1,4 @@
-//! Heartbeat: keeps a member's session, and tells it of a rebalance.
+//! Heartbeat: renews a member's session and notifies it of a rebalance.
 
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -12,11 +12,11 @@ use crate::group::effect::{Effect, Response};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// Answers at once.
+    /// Handles a Heartbeat request and responds immediately.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         let code = match self.try_heartbeat(request) {
-            // Nothing is known yet that could contradict the member; an error would make it rejoin for nothing.
+            // A loading shard cannot validate the member, and an error would cause a needless rejoin.
             Ok(()) | Err(ErrorCode::CoordinatorLoadInProgress) => 0,
             Err(error) => error.code(),
         };
@@ -43,11 +43,11 @@ impl Group {
         self.check_member(&request.member_id, request.group_instance_id.as_deref())?;
         self.check_generation(request.generation_id)?;
         self.keep_session(&request.member_id, cx);
-        // In CompletingRebalance it may already beat, having got its JoinGroup answer.
+        // Heartbeats are valid in CompletingRebalance, because the member already has its JoinGroup response.
         if self.is(GroupState::PreparingRebalance) { Err(ErrorCode::RebalanceInProgress) } else { Ok(()) }
     }
 
-    /// The member was heard of.
+    /// Renews the member's session.
     pub(crate) fn keep_session(&self, member: &str, cx: &mut Context) {
         if let Some(member) = self.member(member) {
             self.schedule_session(member.id.clone(), member.session_timeout_ms, cx);

@@ -1,4 +1,5 @@
-//! JoinGroup (KIP-345 static members, KIP-394 member id required, KIP-559 protocol in the answer, KIP-814 skip assignment).
+//! JoinGroup, with static members (KIP-345), the required member id (KIP-394), the protocol in the response (KIP-559)
+//! and skipped assignments (KIP-814).
 
 use bytes::Bytes;
 use thalweg_model::security::acl::Rights;
@@ -21,10 +22,10 @@ use crate::group::shard::GroupShard;
 use crate::group::weight::size_of_protocols;
 use crate::group::{ErrorCode, GroupConfig};
 
-/// From this version on a new dynamic member must come back with the id it was given (KIP-394).
+/// From this version on a new dynamic member must rejoin with the id it received (KIP-394).
 pub(crate) const MEMBER_ID_REQUIRED_VERSION: i16 = 4;
 
-/// A JoinGroup whose limits have been checked; it owns what it will leave behind in the group.
+/// A JoinGroup request that passed the limit checks. It owns copies of the data that the group keeps.
 #[derive(Clone, Debug)]
 pub(crate) struct Joining {
     pub(crate) member_id: StrBytes,
@@ -93,7 +94,7 @@ fn check_sizes(request: &JoinGroupRequest) -> Result<(), ErrorCode> {
     if fits { Ok(()) } else { Err(ErrorCode::InvalidRequest) }
 }
 
-/// The first of several protocols of one name counts, as in Kafka's collection keyed by name.
+/// The first protocol of each name wins, as in Kafka's collection keyed by name.
 fn own_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Protocol> {
     let mut owned: Vec<Protocol> = Vec::with_capacity(protocols.len());
     for protocol in protocols {
@@ -106,7 +107,7 @@ fn own_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Protocol> {
 }
 
 impl GroupShard {
-    /// Lets a client join a group; it is answered when the group's next generation begins.
+    /// Handles a JoinGroup request. Responds when the group's next generation begins.
     pub fn join(&mut self, request: &JoinGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_join(request, caller) {
@@ -140,7 +141,7 @@ impl GroupShard {
         group.join(joining, cx)
     }
 
-    /// The group is made where it does not exist, as somebody without a member id may be its first member.
+    /// Creates the group if needed, because a client without a member id may be its first member.
     fn group_for_new_member(&mut self, id: &StrBytes) -> Result<(), ErrorCode> {
         if !self.groups.contains_key(id) {
             if self.groups.len() >= GROUPS_MAX {
@@ -168,15 +169,16 @@ impl Group {
         if joining.member_id.is_empty() { self.join_new(joining, cx) } else { self.join_known(joining, cx) }
     }
 
-    /// The id under which the caller is a member: a static one may have lost its own.
+    /// The caller's current member id. A static member may have lost it and is then found by instance id.
     fn known_as(&self, joining: &Joining) -> Option<StrBytes> {
         let by_instance = || self.static_members.get(joining.instance_id.as_ref()?);
         let id = if joining.member_id.is_empty() { by_instance()? } else { &joining.member_id };
         self.members.contains_key(id).then(|| id.clone())
     }
 
-    /// While a rebalance is prepared those who wait count, so that of a group that has grown too large the last to
-    /// rejoin are left out; later the members do (Kafka's `acceptJoiningMember`). Static members always count: their place is kept for them.
+    /// Kafka's `acceptJoiningMember`. In PreparingRebalance only rejoined members count, so an oversized group drops
+    /// the last to rejoin. In later states all members count. Static members always count, because their places are
+    /// reserved.
     fn has_room_for(&self, member: Option<&str>, members_max: usize) -> bool {
         let known = member.and_then(|id| self.member(id));
         if known.is_some_and(Member::is_static) {
@@ -198,7 +200,7 @@ impl Group {
         self.fail_join(member, member.clone(), ErrorCode::GroupMaxSizeReached, cx);
         self.fail_sync(member, ErrorCode::UnknownMemberId, cx);
         self.remove_member(member, cx);
-        // It may have been the last that the others were waiting for.
+        // The rebalance may have been waiting only for this member.
         self.complete_if_all_joined(cx);
     }
 
@@ -230,7 +232,7 @@ impl Group {
     fn join_known(&mut self, joining: Joining, cx: &mut Context) -> Result<(), ErrorCode> {
         let id = joining.member_id.clone();
         if self.pending_joins.contains(&id) {
-            // Only dynamic members are told to come back with an id.
+            // Only dynamic members receive MEMBER_ID_REQUIRED.
             if joining.instance_id.is_some() {
                 return Err(ErrorCode::UnknownMemberId);
             }
@@ -242,10 +244,10 @@ impl Group {
         let changed = member.protocols != joining.protocols;
         match self.state() {
             GroupState::PreparingRebalance => self.rejoin(&id, joining, cx),
-            // An answer was lost; it learns the generation again.
+            // A response was lost. Resend the current generation.
             GroupState::CompletingRebalance if !changed => self.answer_again(&id, joining.parked, cx),
             GroupState::CompletingRebalance => self.rejoin(&id, joining, cx),
-            // The leader rejoins when something else has changed that its assignment depends on, as partition counts.
+            // The leader also rejoins when other inputs of the assignment change, such as partition counts.
             GroupState::Stable if changed || self.is_leader(&id) => self.rejoin(&id, joining, cx),
             GroupState::Stable => self.answer_again(&id, joining.parked, cx),
             GroupState::Empty | GroupState::Dead => return Err(ErrorCode::UnknownMemberId),
@@ -259,14 +261,14 @@ impl Group {
         }
     }
 
-    /// Adds a member and lets the group react.
+    /// Adds a member, then starts or completes a rebalance.
     fn join_as(&mut self, joining: Joining, id: StrBytes, cx: &mut Context) {
         if let Some(delay) = self.initial_delay.as_mut() {
             delay.member_added = true;
         }
         let (member, protocol_type) = joining.into_member(id.clone());
         self.add_member(member, protocol_type);
-        // It waits for an answer and cannot send heartbeats; if its client is gone, this is how it is noticed.
+        // The member cannot send heartbeats while it waits for the response. This timeout detects a dead client.
         self.schedule_session(id, cx.config.new_member_join_timeout_ms, cx);
         self.rebalance_or_complete(cx);
     }
@@ -276,9 +278,9 @@ impl Group {
         self.rebalance_or_complete(cx);
     }
 
-    /// Takes over what a member now says of itself, and parks its JoinGroup.
+    /// Updates the member's protocols and timeouts, and parks its JoinGroup.
     pub(crate) fn update_member(&mut self, id: &str, joining: Joining, cx: &mut Context) {
-        // An older JoinGroup of it was given up by its client, but its connection may still wait.
+        // The client abandoned any earlier JoinGroup, but that connection may still wait for a response.
         self.fail_join(id, joining.member_id.clone(), ErrorCode::RebalanceInProgress, cx);
         if let Some(member) = self.member_mut(id) {
             member.protocols = joining.protocols;

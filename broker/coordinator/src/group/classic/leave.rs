@@ -15,7 +15,7 @@ use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
 
 impl GroupShard {
-    /// Answers at once; the group rebalances.
+    /// Handles a LeaveGroup request, which triggers a rebalance. A classic group responds immediately.
     pub fn leave(&mut self, request: &LeaveGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         let members = wire::leaving_members(request, caller.version);

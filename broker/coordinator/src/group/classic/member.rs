@@ -5,14 +5,14 @@ use thalweg_protocol::StrBytes;
 
 use crate::group::caller::ReplyToken;
 
-/// An assignment protocol a member offers, with what it says in it (its subscription, for consumers).
+/// An assignment protocol that a member offers, with its metadata (for consumers, the subscription).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Protocol {
     pub(crate) name: StrBytes,
     pub(crate) metadata: Bytes,
 }
 
-/// A JoinGroup that waits for the others.
+/// A JoinGroup that waits for the other members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ParkedJoin {
     pub(crate) token: ReplyToken,
@@ -28,13 +28,13 @@ pub(crate) struct Member {
     pub(crate) client_host: StrBytes,
     pub(crate) session_timeout_ms: i32,
     pub(crate) rebalance_timeout_ms: i32,
-    /// Most wanted first.
+    /// In order of preference.
     pub(crate) protocols: Vec<Protocol>,
     /// Empty until the leader's assignment is durable.
     pub(crate) assignment: Bytes,
     pub(crate) join: Option<ParkedJoin>,
     pub(crate) sync: Option<ReplyToken>,
-    /// Has not got its first generation yet.
+    /// The member has not received its first generation yet.
     pub(crate) is_new: bool,
 }
 
@@ -51,8 +51,8 @@ impl Member {
         self.protocols.iter().find(|offered| &*offered.name == protocol).map(|offered| &offered.metadata)
     }
 
-    /// A member that waits for an answer of ours need not send heartbeats. A new member can be gone even while it
-    /// waits, so its waiting does not count (Kafka's `hasSatisfiedHeartbeat`).
+    /// A member with a parked request need not send heartbeats. New members are not exempt, because their clients may
+    /// be gone (Kafka's `hasSatisfiedHeartbeat`).
     pub(crate) fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }

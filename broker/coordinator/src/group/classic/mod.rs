@@ -1,4 +1,4 @@
-//! A classic group: what it is. What it does is in the sibling files, one per flow.
+//! The state of a classic group. Each submodule implements one flow.
 
 pub(super) mod heartbeat;
 pub(super) mod join;
@@ -36,28 +36,28 @@ pub(crate) struct CommittedOffset {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) metadata: StrBytes,
-    /// The topic that the name meant at that time; all zero where that is not known.
+    /// The topic's id at the time of the commit, or nil if unknown.
     pub(crate) topic_id: Uuid,
     pub(crate) committed_at: TimestampMs,
-    /// Only from requests before OffsetCommit v5, which chose their own retention.
+    /// Set only by OffsetCommit before v5, where the request can choose the retention.
     pub(crate) expires_at: Option<TimestampMs>,
-    /// Where in the log it was committed. Not part of the record.
+    /// The commit's log position. Not part of the record.
     pub(crate) order: LogOrder,
 }
 
 impl CommittedOffset {
-    /// Whether it was committed for the topic with this id, as far as both are known.
+    /// Whether the offset belongs to the topic with this id. A nil id on either side matches.
     pub(crate) fn is_of(&self, topic: Uuid) -> bool {
         topic.is_nil() || self.topic_id.is_nil() || self.topic_id == topic
     }
 }
 
-/// The first rebalance of an empty group is put off so that members that start together join together.
+/// Delays an empty group's first rebalance, so members that start together join the same generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct InitialDelay {
     pub(crate) delay_ms: i32,
     pub(crate) remaining_ms: i32,
-    /// Somebody joined since the delay was last set, so it is worth waiting once more.
+    /// A member joined during the current delay, which extends it.
     pub(crate) member_added: bool,
 }
 
@@ -65,34 +65,34 @@ pub(crate) struct InitialDelay {
 pub(crate) struct Group {
     pub(crate) id: StrBytes,
     state: GroupState,
-    /// When it came into this state; unknown if loaded from a record older than version 2. Of the newer kinds of groups, when their epoch last
-    /// grew, as it does when a member leaves.
+    /// The time of the last state change. Records before version 2 lack it. For consumer, share and streams groups,
+    /// this is the time of the last epoch bump, for example when a member left.
     pub(crate) state_since: Option<TimestampMs>,
     pub(crate) protocol_type: Option<StrBytes>,
     pub(crate) protocol_name: Option<StrBytes>,
     pub(crate) generation: i32,
     pub(crate) leader: Option<StrBytes>,
-    /// In the order in which they joined.
+    /// In join order.
     pub(crate) members: IndexMap<StrBytes, Member>,
     /// Instance id to member id.
     pub(crate) static_members: BTreeMap<StrBytes, StrBytes>,
-    /// Have been given a member id and are expected to join with it.
+    /// Member ids that were issued and have not joined yet.
     pub(crate) pending_joins: BTreeSet<StrBytes>,
-    /// Have got their generation and not yet asked for their assignment.
+    /// Members that received their generation and have not sent SyncGroup yet.
     pub(crate) pending_syncs: BTreeSet<StrBytes>,
     pub(crate) initial_delay: Option<InitialDelay>,
-    /// Topics that consumers subscribe to, where that is known.
+    /// The subscribed topics, if known.
     pub(crate) subscribed: Option<BTreeSet<String>>,
     pub(crate) offsets: Offsets,
-    /// Offsets with a write under way, and how many.
+    /// The number of in-flight writes per topic and partition.
     pub(crate) offsets_in_flight: BTreeMap<(StrBytes, i32), u32>,
     /// Offsets that wait for the end of their transactions.
     pub(crate) pending: PendingOffsets,
-    /// A metadata record of this group stands in the log or is under way.
+    /// The group has a metadata record in the log or in flight.
     pub(crate) recorded: bool,
-    /// The consumer group that this id stands for. There are no members above while there is one.
+    /// The consumer or share group with this id. `members` is empty while it exists.
     pub(crate) modern: Modern,
-    /// The streams group that it stands for, likewise.
+    /// The streams group with this id. `members` is empty while it exists.
     pub(crate) streams: streams::Versions,
     pub(crate) weight: Weight,
 }
@@ -137,20 +137,20 @@ impl Group {
         self.state_since = Some(now);
     }
 
-    /// A record of a newer kind of group, which may begin an epoch, is of this time.
+    /// Records the time of an epoch bump in a consumer, share or streams group.
     pub(crate) fn note_epoch(&mut self, begins: bool, at: TimestampMs) {
         if begins {
             self.state_since = Some(at);
         }
     }
 
-    /// Sets what a record says, without the rules of [`Self::transition`]: only for loading, and to take back `Dead`.
+    /// Sets the state without the checks of [`Self::transition`]. Only for loading and for reverting `Dead`.
     pub(crate) fn restore_state(&mut self, state: GroupState, since: Option<TimestampMs>) {
         self.state = state;
         self.state_since = since;
     }
 
-    /// Nothing of it is worth keeping or writing down.
+    /// Whether the group has no state to keep or persist.
     pub(crate) fn is_vacant(&self) -> bool {
         self.is(GroupState::Empty)
             && !self.recorded
@@ -162,12 +162,12 @@ impl Group {
             && self.streams.is_none()
     }
 
-    /// It is not a classic group: the newer kinds keep their members elsewhere.
+    /// Whether this is a consumer, share or streams group. These keep their members outside `members`.
     pub(crate) fn is_modern(&self) -> bool {
         self.modern.current().is_some() || self.streams.current().is_some()
     }
 
-    /// Nobody is a member, whatever kind of group it is.
+    /// Whether the group has no members, regardless of its type.
     pub(crate) fn has_no_members(&self) -> bool {
         self.is(GroupState::Empty)
             && self.modern.current().is_none_or(ConsumerGroup::is_empty)
@@ -190,7 +190,7 @@ impl Group {
         self.members.get_mut(id.as_bytes())
     }
 
-    /// While a rebalance is prepared.
+    /// The members that count towards the size limit in PreparingRebalance.
     pub(crate) fn places_taken(&self) -> usize {
         self.members.values().filter(|member| member.join.is_some() || member.is_static()).count()
     }
@@ -199,12 +199,12 @@ impl Group {
         self.pending_joins.is_empty() && self.members.values().all(|member| member.join.is_some())
     }
 
-    /// The longest that any member asks to be waited for.
+    /// The largest rebalance timeout of any member.
     pub(crate) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0).max(0)
     }
 
-    /// Whether the caller is who it says it is (Kafka's `validateMember`).
+    /// Validates the caller's member id and instance id (Kafka's `validateMember`).
     pub(crate) fn check_member(&self, member: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             let current = self.static_members.get(instance.as_bytes()).ok_or(ErrorCode::UnknownMemberId)?;
@@ -215,7 +215,6 @@ impl Group {
         self.member(member).map(|_| ()).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// The current generation is the caller's.
     pub(crate) fn check_generation(&self, generation: i32) -> Result<(), ErrorCode> {
         if generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
@@ -235,7 +234,7 @@ impl Group {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Takes a member (or one that was to become one) out. Whoever waits in it must have been answered before.
+    /// Removes a member or pending member. Its parked requests must be completed first.
     pub(crate) fn remove_member(&mut self, id: &str, cx: &mut Context) {
         self.cancel_session(id, cx);
         self.pending_joins.remove(id.as_bytes());
@@ -250,7 +249,7 @@ impl Group {
         }
     }
 
-    /// Whether a member with these protocols can be in the group with the others. What it offered before, as `known`, is nothing to it.
+    /// Whether these protocols are compatible with the other members. The previous protocols of `known` are ignored.
     pub(crate) fn supports(&self, known: Option<&str>, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.is(GroupState::Empty) {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -260,7 +259,7 @@ impl Group {
             && protocols.iter().any(|wanted| others().all(|member| member.offers(&wanted.name)))
     }
 
-    /// The protocol that most members prefer among those that all of them offer; the first of equals in joining order.
+    /// Selects the protocol with the most votes among those that all members offer. Join order breaks ties.
     pub(crate) fn select_protocol(&self) -> Option<StrBytes> {
         let (_, first) = self.members.first()?;
         let common: BTreeSet<&StrBytes> = first
@@ -281,7 +280,7 @@ impl Group {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
     }
 
-    /// The topics of all members' subscriptions, if the group is one of consumers and they can be read.
+    /// The union of all subscriptions. `None` if the members are not consumers or a subscription cannot be parsed.
     pub(crate) fn compute_subscribed(&self) -> Option<BTreeSet<String>> {
         if !self.uses_consumer_protocol() {
             return None;

@@ -1,4 +1,4 @@
-//! From one generation to the next: prepare, wait for everybody, begin; and the timers that keep it from waiting forever.
+//! The rebalance from one generation to the next, and the timers that bound it.
 
 use thalweg_protocol::StrBytes;
 
@@ -11,7 +11,7 @@ use crate::group::context::Context;
 use crate::group::timers::{GroupTimer, TimerKey};
 
 impl Group {
-    /// After a member came, changed or went: a new rebalance, or perhaps the end of the one that is prepared.
+    /// Starts a rebalance after a membership change, or tries to complete the current one.
     pub(crate) fn rebalance_or_complete(&mut self, cx: &mut Context) {
         if self.state().may_become(GroupState::PreparingRebalance) {
             self.prepare_rebalance(cx);
@@ -41,7 +41,7 @@ impl Group {
     }
 
     pub(crate) fn complete_if_all_joined(&mut self, cx: &mut Context) {
-        // During the initial delay everybody present has always joined; others are expected.
+        // During the initial delay all present members have joined, but more are expected.
         if self.is(GroupState::PreparingRebalance) && self.initial_delay.is_none() && self.all_joined() {
             self.complete_join(cx);
         }
@@ -63,12 +63,12 @@ impl Group {
         }
     }
 
-    /// Begins the next generation with those who have joined.
+    /// Starts the next generation with the members that have joined.
     pub(crate) fn complete_join(&mut self, cx: &mut Context) {
         self.cancel(GroupTimer::Join, cx);
         self.remove_not_rejoined(cx);
         if !self.elect_joined_leader() && !self.members.is_empty() {
-            // Only static members are left and none came: they keep their place until their sessions end.
+            // Only static members remain and none rejoined. They keep their places until their sessions expire.
             self.schedule(GroupTimer::Join, self.rebalance_timeout_ms(), cx);
             return;
         }
@@ -83,7 +83,7 @@ impl Group {
         }
     }
 
-    /// Dynamic members that did not come in time are out; static ones keep their place (KIP-345).
+    /// Removes dynamic members that did not rejoin in time. Static members keep their places (KIP-345).
     fn remove_not_rejoined(&mut self, cx: &mut Context) {
         let late = |member: &super::member::Member| member.join.is_none() && !member.is_static();
         let gone: Vec<StrBytes> =
@@ -94,7 +94,7 @@ impl Group {
         }
     }
 
-    /// Whether there is a leader that takes part, after choosing another if need be.
+    /// Replaces a leader that has not rejoined. Returns `false` if no member has rejoined.
     fn elect_joined_leader(&mut self) -> bool {
         let joined = |id: &StrBytes| self.member(id).is_some_and(|member| member.join.is_some());
         if self.leader.as_ref().is_none_or(|leader| !joined(leader)) {
@@ -129,7 +129,7 @@ impl Group {
         }
     }
 
-    /// Deadline of the sync phase: who has not asked for its assignment is out.
+    /// Deadline of the sync phase. Removes the members that have not sent SyncGroup.
     pub(crate) fn on_sync_timeout(&mut self, cx: &mut Context) {
         if !matches!(self.state(), GroupState::CompletingRebalance | GroupState::Stable)
             || self.pending_syncs.is_empty()
@@ -162,15 +162,15 @@ impl Group {
         }
     }
 
-    /// Unlike [`Self::complete_if_all_joined`] this ends the initial delay too: with the last one gone there is nobody
-    /// left to wait with, and with others present Kafka goes ahead as well.
+    /// Unlike [`Self::complete_if_all_joined`], this also ends the initial delay. An empty group has no reason to wait,
+    /// and Kafka proceeds with a non-empty one too.
     fn complete_if_preparing(&mut self, cx: &mut Context) {
         if self.is(GroupState::PreparingRebalance) && self.all_joined() {
             self.complete_join(cx);
         }
     }
 
-    /// Whoever waits for this generation's assignment will not get it.
+    /// Clears this generation's assignment and fails all parked SyncGroup requests.
     pub(crate) fn drop_assignment(&mut self, error: ErrorCode, cx: &mut Context) {
         let ids: Vec<StrBytes> = self.members.keys().cloned().collect();
         for id in ids {

@@ -1,4 +1,4 @@
-//! Answers to JoinGroup and SyncGroup, which come from many places.
+//! Builders for JoinGroup and SyncGroup responses.
 
 use bytes::Bytes;
 use thalweg_protocol::StrBytes;
@@ -12,7 +12,7 @@ use crate::group::caller::ReplyToken;
 use crate::group::context::Context;
 use crate::group::effect::Response;
 
-/// The generation and the empty member id that stand for "none" on the wire.
+/// The generation and the member id that mean "none" on the wire.
 pub(crate) const GENERATION_NONE: i32 = -1;
 pub(crate) const MEMBER_ID_NONE: StrBytes = StrBytes::from_static_str("");
 
@@ -40,20 +40,20 @@ pub(crate) fn sync_error(error: ErrorCode) -> Response {
     )
 }
 
-/// What a JoinGroup answer says besides the generation.
+/// The variants of a successful JoinGroup response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum JoinDetail {
-    /// The leader gets everybody's subscription and computes the assignment.
+    /// The leader gets all subscriptions and computes the assignment.
     Normal,
-    /// The leader gets the subscriptions, but the assignment stands (KIP-814).
+    /// The leader gets the subscriptions but keeps the current assignment (KIP-814).
     SkipAssignment,
-    /// Somebody else is named as leader, and no subscriptions are sent: before KIP-814 this is how a leader that came
-    /// back under a new member id is kept from assigning anew.
+    /// The response names another leader and has no subscriptions. Before KIP-814, this keeps a leader that returned
+    /// under a new member id from recomputing the assignment.
     Follower { leader: StrBytes },
 }
 
 impl Group {
-    /// The current generation, as a member learns it.
+    /// The JoinGroup response for the current generation.
     pub(crate) fn joined(&self, member: &Member, version: i16, detail: JoinDetail) -> Response {
         let skip_assignment = detail == JoinDetail::SkipAssignment;
         let leader = match detail {
@@ -85,7 +85,7 @@ impl Group {
         self.members.values().map(member).collect()
     }
 
-    /// A member's assignment in the current generation.
+    /// The SyncGroup response for the current generation.
     pub(crate) fn synced(&self, assignment: Bytes) -> Response {
         Response::SyncGroup(
             SyncGroupResponse::default()
@@ -95,21 +95,21 @@ impl Group {
         )
     }
 
-    /// Answers the JoinGroup that `member` waits in, if it does, with an error.
+    /// Fails the parked JoinGroup of `member`, if any.
     pub(crate) fn fail_join(&mut self, member: &str, as_member: StrBytes, error: ErrorCode, cx: &mut Context) {
         if let Some(ParkedJoin { token, version }) = self.member_mut(member).and_then(|member| member.join.take()) {
             cx.reply(token, join_error(version, as_member, error));
         }
     }
 
-    /// Answers the SyncGroup that `member` waits in, if it does, with an error.
+    /// Fails the parked SyncGroup of `member`, if any.
     pub(crate) fn fail_sync(&mut self, member: &str, error: ErrorCode, cx: &mut Context) {
         if let Some(token) = self.member_mut(member).and_then(|member| member.sync.take()) {
             cx.reply(token, sync_error(error));
         }
     }
 
-    /// Parks a SyncGroup. A member has at most one: an older one's caller has given up, but its connection may live.
+    /// Parks a SyncGroup and fails any earlier one. The client abandoned that request, but its connection may be open.
     pub(crate) fn park_sync(&mut self, member: &str, token: ReplyToken, cx: &mut Context) {
         self.fail_sync(member, ErrorCode::RebalanceInProgress, cx);
         if let Some(member) = self.member_mut(member) {

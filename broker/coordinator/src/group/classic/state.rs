@@ -1,24 +1,24 @@
-//! The states of a classic group, and which may follow which.
+//! The states of a classic group and their transitions.
 
 use std::fmt;
 
-/// Where a group is between two generations. Names as ListGroups and DescribeGroups give them.
+/// A classic group's state, named as in ListGroups and DescribeGroups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GroupState {
-    /// No members; only offsets, or members that were given an id and have not joined yet.
+    /// No members. The group may have offsets or pending members.
     Empty,
     /// Waits for all members to (re)join.
     PreparingRebalance,
-    /// All have joined; waits for the leader's assignment to arrive and to be durable.
+    /// All members have joined. Waits for the leader's assignment to arrive and become durable.
     CompletingRebalance,
     /// Every member can fetch its assignment.
     Stable,
-    /// Its removal is being written.
+    /// The group's tombstone is in flight.
     Dead,
 }
 
 impl GroupState {
-    /// Kafka's `ClassicGroupState.validPreviousStates`, read the other way round.
+    /// The inverse of Kafka's `ClassicGroupState.validPreviousStates`.
     pub(crate) const fn may_become(self, next: Self) -> bool {
         match next {
             Self::PreparingRebalance => matches!(self, Self::Stable | Self::CompletingRebalance | Self::Empty),

@@ -1,4 +1,4 @@
-//! A static member that comes back without its member id: after a restart of its process (KIP-345).
+//! A static member that rejoins without its member id after a restart (KIP-345).
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::context::Context;
 
-/// From this version on the leader can be told that the assignment stands (KIP-814).
+/// From this version on the response can tell the leader to skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-/// What to go back to if the new member id cannot be written.
+/// The state to restore if the new member id cannot be written.
 #[derive(Clone, Debug)]
 pub(crate) struct Replaced {
     pub(crate) group: StrBytes,
@@ -28,7 +28,7 @@ pub(crate) struct Replaced {
 impl Group {
     /// Gives the place of `old_id` to the same instance under `new_id`.
     pub(crate) fn replace_static_member(&mut self, joining: Joining, old_id: &str, new_id: StrBytes, cx: &mut Context) {
-        // Whoever still waits under the old id is another process with the same instance id.
+        // A request still parked under the old id belongs to another process with the same instance id.
         self.fail_join(old_id, crate::group::caller::own(old_id), ErrorCode::FencedInstanceId, cx);
         self.fail_sync(old_id, ErrorCode::FencedInstanceId, cx);
         let Some(old) = self.member(old_id).cloned() else { return };
@@ -50,8 +50,8 @@ impl Group {
         }
     }
 
-    /// Whether a consumer names the topics that it named before, so that its assignment can stand (KAFKA-12759). The rest of a
-    /// subscription changes with each start. Groups of other types are asked by their protocol alone.
+    /// Whether a consumer subscribes to the same topics as before, so its assignment stays valid (KAFKA-12759). The
+    /// rest of a subscription changes on every start. For other protocol types, only the selected protocol matters.
     fn reads_the_same(&self, old: &Member, joining: &Joining) -> bool {
         let Some(protocol) = self.protocol_name.as_deref().filter(|_| self.uses_consumer_protocol()) else {
             return true;
@@ -63,14 +63,14 @@ impl Group {
         topics(&old.protocols) == topics(&joining.protocols)
     }
 
-    /// The assignment stands; only the new id must be durable before it is told.
+    /// Keeps the assignment. The response waits until the new member id is durable.
     fn keep_generation(&mut self, replaced: Replaced, cx: &mut Context) {
         self.recorded = true;
         let change = Change::group_metadata(self, &|member| Some(member.assignment.clone()));
         cx.append(vec![change], Completion::StaticMember(Box::new(replaced)));
     }
 
-    /// The write that [`Self::keep_generation`] asked for is done.
+    /// Completes the write started by [`Self::keep_generation`].
     pub(crate) fn on_static_member_written(
         &mut self,
         replaced: Replaced,
@@ -84,7 +84,7 @@ impl Group {
     }
 
     fn answer_returned(&mut self, replaced: &Replaced, cx: &mut Context) {
-        // If a rebalance began meanwhile, its JoinGroup takes part in that.
+        // If a rebalance has started, the parked JoinGroup takes part in it.
         if !self.is(GroupState::Stable) {
             return;
         }
@@ -109,7 +109,7 @@ impl Group {
         }
     }
 
-    /// Keeps the member's place in the order, and its leadership.
+    /// Preserves the member's position in join order and its leadership.
     fn rename_member(&mut self, from: &str, to: StrBytes, cx: &mut Context) {
         self.cancel_session(from, cx);
         let Some((place, _, mut member)) = self.members.shift_remove_full(from.as_bytes()) else { return };

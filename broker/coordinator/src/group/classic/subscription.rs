@@ -1,16 +1,16 @@
-//! The topics in a consumer's subscription metadata. Version 0 of the consumer protocol is the beginning of every later
-//! version, so that is all that is read (as Kafka's `ClassicGroup.computeSubscribedTopics` does).
+//! Parses the topics in a consumer's subscription. Only version 0 of the consumer protocol is read, because it is a
+//! prefix of every later version (as in Kafka's `ClassicGroup.computeSubscribedTopics`).
 
 use bytes::Buf;
 
-/// The subscribed topics, or `None` if the bytes are something else.
+/// The subscribed topics, or `None` if the metadata is malformed.
 pub(crate) fn topics(mut metadata: &[u8]) -> Option<Vec<String>> {
     let version = metadata.try_get_i16().ok()?;
     if version < 0 {
         return None;
     }
     let count = usize::try_from(metadata.try_get_i32().ok()?).ok()?;
-    // A topic is at least its two length bytes: a count beyond that is a lie, and nothing is allocated for it.
+    // Each topic takes at least two bytes. Reject an impossible count before allocating.
     if count > metadata.len() / 2 {
         return None;
     }

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader brings the assignment, everybody gets theirs once it is durable (KIP-345, KIP-559).
+//! SyncGroup: the leader sends the assignment, and each member receives its part once it is durable (KIP-345, KIP-559).
 
 use bytes::Bytes;
 use indexmap::IndexMap;
@@ -16,7 +16,7 @@ use crate::group::effect::Effect;
 use crate::group::shard::GroupShard;
 use crate::group::timers::GroupTimer;
 
-/// From this version on a member must say which protocol it believes to be chosen (KIP-559).
+/// From this version on the request must name the selected protocol (KIP-559).
 const PROTOCOL_REQUIRED_VERSION: i16 = 5;
 
 /// The leader's assignment while it is being written.
@@ -28,7 +28,7 @@ pub(crate) struct Assigned {
 }
 
 impl GroupShard {
-    /// Answers with the caller's assignment, at once or when the leader's is durable.
+    /// Responds with the caller's assignment as soon as the leader's assignment is durable.
     pub fn sync(&mut self, request: &SyncGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_sync(request, caller) {
@@ -39,7 +39,7 @@ impl GroupShard {
     }
 
     fn try_sync(&mut self, request: &SyncGroupRequest, caller: &Caller) -> Result<(), ErrorCode> {
-        // Kafka's `KafkaApis` looks at this first of all.
+        // Kafka's `KafkaApis` checks this first.
         let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
         if caller.version >= PROTOCOL_REQUIRED_VERSION && !names_protocol {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -106,7 +106,7 @@ impl Group {
     }
 
     fn write_assignment(&mut self, request: &SyncGroupRequest, cx: &mut Context) {
-        // Only members count, so what is kept is bounded by them; what the leader left out is empty.
+        // Ignoring unknown members bounds the stored state. Members that the leader omitted get an empty assignment.
         let mut assignments: IndexMap<StrBytes, Bytes> = IndexMap::new();
         for given in &request.assignments {
             if self.member(&given.member_id).is_some() {
@@ -119,7 +119,7 @@ impl Group {
         cx.append(vec![change], Completion::Assignment(Box::new(assigned)));
     }
 
-    /// The write that [`Self::write_assignment`] asked for is done. A rebalance may have begun meanwhile.
+    /// Completes the write started by [`Self::write_assignment`]. A new rebalance may have started in the meantime.
     pub(crate) fn on_assignment_written(
         &mut self,
         assigned: Assigned,
@@ -147,7 +147,7 @@ impl Group {
             let (parked, session_timeout_ms) = (member.sync.take(), member.session_timeout_ms);
             if let Some(token) = parked {
                 cx.reply(token, self.synced(assignment));
-                // Its session may have run out while it waited for us.
+                // The session may have expired while the request was parked.
                 self.schedule_session(id, session_timeout_ms, cx);
             }
         }

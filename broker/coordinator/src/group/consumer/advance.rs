@@ -1,5 +1,5 @@
-//! What a member's request makes of its group: its subscription, the group's epoch, the target, the member's next step
-//! towards it. Shared by members of both protocols (Kafka's `GroupMetadataManager.consumerGroupHeartbeat` and
+//! Applies a member's request: updates its subscription, the group epoch and the target assignment, then reconciles the
+//! member. Both protocols use it (Kafka's `GroupMetadataManager.consumerGroupHeartbeat` and
 //! `classicGroupJoinToConsumerGroup`).
 
 use std::collections::BTreeSet;
@@ -16,10 +16,10 @@ use super::record::{ConsumerRecord, ResolvedRegex};
 use super::refusal::Refusal;
 use super::{regex, target};
 
-/// Topics that come in quick succession are looked for once (Kafka's `REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`).
+/// Batches topics created in quick succession into one refresh (Kafka's `REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`).
 const REGEX_REFRESH_INTERVAL_MS_MIN: i64 = 10_000;
 
-/// Takes what `member`, which may be new, now says of itself and of what it has.
+/// Applies the metadata and owned partitions reported by `member`, which may be new.
 pub(crate) fn advance(
     draft: &mut Draft,
     member: &Member,
@@ -27,7 +27,7 @@ pub(crate) fn advance(
     owned: Option<&Partitions>,
     terms: &Terms,
 ) -> Result<(), Refusal> {
-    // A group never stays at epoch 0, which means that there is none.
+    // Epoch 0 means that the group does not exist yet.
     let is_new = draft.group.epoch.epoch == 0;
     let subscription_changed = update_subscription(draft, member, metadata, terms)?;
     let rematched = refresh_regexes(draft, terms)?;
@@ -36,7 +36,7 @@ pub(crate) fn advance(
     step(draft, &member.id, subscription_changed, owned, terms)
 }
 
-/// Whether the member reads other topics now.
+/// Returns whether the member's subscription changed.
 fn update_subscription(
     draft: &mut Draft,
     member: &Member,
@@ -47,7 +47,7 @@ fn update_subscription(
     let regex_changed = member.metadata.regex != metadata.regex;
     let known = draft.group.member(&member.id).is_some();
     if let Some(regex) = metadata.regex().filter(|regex| regex_changed && !draft.group.resolved.contains_key(*regex)) {
-        // Refused before anything is written down.
+        // Reject an invalid expression before writing any record.
         regex::compile(regex)?;
     }
     if !known || *member.metadata != metadata {
@@ -62,7 +62,7 @@ fn update_subscription(
     Ok(topics_changed || regex_changed)
 }
 
-/// Finds the topics of expressions that were not resolved yet.
+/// Resolves the regular expressions that have no result yet.
 fn resolve_missing(draft: &mut Draft, terms: &Terms) -> Result<(), Refusal> {
     let missing: Vec<StrBytes> =
         draft.group.regexes.keys().filter(|regex| !draft.group.resolved.contains_key(*regex)).cloned().collect();
@@ -72,7 +72,7 @@ fn resolve_missing(draft: &mut Draft, terms: &Terms) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Resolves one expression; whether it means other topics than before.
+/// Resolves one regular expression. Returns whether the matching topics changed.
 fn resolve(draft: &mut Draft, regex: &StrBytes, terms: &Terms) -> Result<bool, Refusal> {
     let topics = regex::matches(&regex::compile(regex)?, terms.visible_names());
     let changed = draft.group.resolved.get(regex).is_none_or(|resolved| resolved.topics != topics);
@@ -82,7 +82,7 @@ fn resolve(draft: &mut Draft, regex: &StrBytes, terms: &Terms) -> Result<bool, R
     Ok(changed)
 }
 
-/// Topics may have come or gone since the expressions were resolved; whether that changes what the group reads.
+/// Resolves the expressions again to pick up created and deleted topics. Returns whether any result changed.
 fn refresh_regexes(draft: &mut Draft, terms: &Terms) -> Result<bool, Refusal> {
     if !regexes_are_due(&draft.group, terms) {
         return Ok(false);
@@ -104,7 +104,7 @@ fn regexes_are_due(group: &ConsumerGroup, terms: &Terms) -> bool {
     (outdated && waited_ms > REGEX_REFRESH_INTERVAL_MS_MIN) || waited_ms > terms.config.regex_refresh_interval_ms
 }
 
-/// A new epoch, if something changed or the topics themselves did.
+/// Bumps the group epoch if `changed` is set or the subscribed topics' metadata changed.
 pub(crate) fn update_epoch(draft: &mut Draft, changed: bool, terms: &Terms) {
     if !changed && draft.group.checked_version == terms.cluster.topics_version() {
         return;
@@ -125,12 +125,12 @@ fn update_target(draft: &mut Draft, terms: &Terms) {
     target::retarget(draft, assignor, &terms.cluster, terms.now);
 }
 
-/// Members that come one after the other do not each get a target of their own.
+/// Rate-limits assignments, so members that join in quick succession share one target.
 pub(crate) fn may_assign(last: TimestampMs, terms: &Terms) -> bool {
     is_over(terms.config.assignment_interval_ms, last, terms.now)
 }
 
-/// Whether the interval between two targets is over. The last one may be of a node whose clock was ahead.
+/// Whether the assignment interval has elapsed. `last` may come from a node whose clock was ahead.
 pub(crate) fn is_over(interval_ms: i32, last: TimestampMs, now: TimestampMs) -> bool {
     let since_ms = now.0.saturating_sub(last.0);
     last.0 == 0 || interval_ms == 0 || !(0..i64::from(interval_ms)).contains(&since_ms)

@@ -1,4 +1,4 @@
-//! What is refused before a group is looked at, in Kafka's order and words.
+//! Request validation, with Kafka's order of checks and its messages.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::group::limits::{INSTANCE_ID_LENGTH_MAX, STRING_LENGTH_MAX};
 /// From this version on members choose their ids themselves.
 const OWN_MEMBER_ID_VERSION: i16 = 1;
 
-/// Kafka's `GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid`, and the limits of what is kept.
+/// Kafka's `GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid`, plus size limits.
 pub(crate) fn heartbeat(
     request: &ConsumerGroupHeartbeatRequest,
     version: i16,
@@ -65,12 +65,12 @@ fn assignor(wanted: &str, config: &ConsumerConfig) -> Result<(), Refusal> {
     Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
 }
 
-/// Text that may be missing, but not be empty.
+/// Accepts a null string and rejects a blank one.
 fn given(text: Option<&str>, message: &str) -> Result<(), Refusal> {
     if text.is_some_and(|text| text.trim().is_empty()) { Err(Refusal::invalid(message)) } else { Ok(()) }
 }
 
-/// What the record formats can hold.
+/// Enforces the length limits of the record formats.
 fn sizes(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     if request.group_id.len() > STRING_LENGTH_MAX {
         return Err(ErrorCode::InvalidGroupId.into());
@@ -86,7 +86,7 @@ fn sizes(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The static member is known, and the caller is it.
+/// Checks that the instance id is known and belongs to the caller.
 pub(crate) fn instance<'a>(
     existing: Option<&'a Rc<Member>>,
     member: &str,
@@ -103,7 +103,7 @@ pub(crate) fn instance<'a>(
     Ok(existing)
 }
 
-/// The place of a static member is free only once its owner has said that it will be back.
+/// An instance id can be taken over only after its owner has left temporarily (epoch -2).
 pub(crate) fn released(existing: &Member, member: &str, instance: &str) -> Result<(), Refusal> {
     if existing.current.epoch == EPOCH_LEFT_FOR_NOW {
         return Ok(());

@@ -1,6 +1,6 @@
-//! Keys and values of a consumer group's records, byte for byte as Kafka 4.3 writes them (`docs/formats/consumer-offsets.md`).
-//! All values are of version 0 and flexible; what came after 4.0 is in tagged fields, which are left out where they hold
-//! their default, but for those of a member.
+//! Keys and values of a consumer group's records, byte for byte as Kafka 4.3 writes them
+//! (`docs/formats/consumer-offsets.md`). All values use version 0 and are flexible. Fields added after 4.0 are tagged.
+//! Tagged fields with default values are omitted, except in a member's records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -42,7 +42,7 @@ pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Opt
     })
 }
 
-/// The key of a record of the group, or of a member or an expression of it.
+/// The key of a group, member or regular expression record.
 pub(crate) fn key(version: i16, group: &str, of: Option<&StrBytes>) -> Result<Bytes, CodecError> {
     let mut key = BytesMut::new();
     key.put_i16(version);
@@ -96,7 +96,7 @@ fn encode_member(member: &MemberMetadata) -> Bytes {
     put_compact(&mut to, &member.regex);
     to.put_i32(member.rebalance_timeout_ms);
     put_compact_nullable(&mut to, member.assignor.as_deref());
-    // Kafka says it also where there is nothing to say.
+    // Kafka writes this field even when it is null.
     let classic = encode_classic(member.classic.as_deref());
     put_varint(&mut to, 1);
     put_varint(&mut to, TAG);
@@ -107,7 +107,7 @@ fn encode_member(member: &MemberMetadata) -> Bytes {
 
 fn encode_classic(classic: Option<&ClassicMember>) -> BytesMut {
     let mut to = BytesMut::new();
-    // The structure is nullable, so it begins by saying whether it is there.
+    // A nullable structure starts with a presence byte.
     let Some(classic) = classic else {
         to.put_i8(0);
         return to;
@@ -181,7 +181,7 @@ fn encode_regex(regex: &ResolvedRegex) -> Bytes {
     to.freeze()
 }
 
-/// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
+/// Decodes a record after its key `version` was read. `None` if it is not a consumer group record.
 pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],
@@ -213,7 +213,7 @@ pub(crate) fn decoded<T>(value: Option<&[u8]>, decode: Decode<T>) -> Result<Opti
     decode(&mut from).map(Some)
 }
 
-/// The int64 of the tagged field; 0 if it is not there.
+/// The int64 in the tagged field, or 0 if absent.
 fn tagged_int64(from: &mut &[u8]) -> Result<i64, CodecError> {
     let mut found = 0;
     tagged(from, |tag, mut field| {
@@ -283,7 +283,7 @@ fn decode_current(from: &mut &[u8]) -> Result<CurrentAssignment, CodecError> {
     let epoch = int32(from, "epoch")?;
     let previous_epoch = int32(from, "previous epoch")?;
     let state = MemberState::from_number(int8(from, "state")?);
-    // Before 4.2 nothing was said of when a partition was assigned; Kafka takes the member's epoch then.
+    // Records before Kafka 4.2 have no assignment epochs. Kafka then uses the member epoch.
     let assigned = Rc::new(decode_owned(from, epoch)?);
     let revoking = Rc::new(decode_owned(from, epoch)?);
     tagged(from, |_, _| Ok(()))?;
@@ -326,7 +326,7 @@ pub(crate) fn int32s(from: &mut &[u8]) -> Result<Vec<i32>, CodecError> {
     array(from, "partitions", |from| int32(from, "partition"))
 }
 
-/// A compact array. Its elements are not counted on: each must really be there. Null counts as none.
+/// Reads a compact array, treating null as empty. The count is untrusted, so nothing is preallocated.
 pub(crate) fn array<T>(
     from: &mut &[u8],
     what: &'static str,

@@ -1,4 +1,4 @@
-//! The settings of consumer groups: the broker's, and those of one group (KIP-848's `GROUP` resources).
+//! Consumer group settings: broker defaults and per-group overrides (KIP-848's `GROUP` resources).
 
 use thalweg_model::security::acl::{Operation, ResourceType, Rights};
 use thalweg_protocol::TimestampMs;
@@ -6,22 +6,22 @@ use thalweg_protocol::TimestampMs;
 use super::assignor::Assignor;
 use super::topics::Cluster;
 
-/// Which way a group may change its protocol while it has members (`group.consumer.migration.policy`).
+/// The protocol changes allowed for a group with members (`group.consumer.migration.policy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum MigrationPolicy {
-    /// It may not.
+    /// Neither direction.
     Disabled,
     /// From consumer to classic, when the last member of the consumer protocol has left.
     Downgrade,
     /// From classic to consumer, when the first member of the consumer protocol joins.
     Upgrade,
-    /// Both.
+    /// Both directions.
     #[default]
     Bidirectional,
 }
 
 impl MigrationPolicy {
-    /// The policy of this name, in any case.
+    /// Parses a policy name, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
@@ -42,7 +42,7 @@ impl MigrationPolicy {
     }
 }
 
-/// Kafka's settings, with its defaults. A group's own go before those of the broker.
+/// The settings, with Kafka's defaults. A group's own settings override the broker's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerConfig {
     /// `group.consumer.session.timeout.ms`
@@ -57,7 +57,7 @@ pub struct ConsumerConfig {
     pub assignors: Vec<Assignor>,
     /// `group.consumer.migration.policy`
     pub migration: MigrationPolicy,
-    /// How often expressions are resolved anew though no topic has come: Kafka's internal
+    /// How often regular expressions are resolved again when no topic changed. This is Kafka's internal
     /// `group.consumer.regex.refresh.interval.ms`.
     pub regex_refresh_interval_ms: i64,
 }
@@ -76,18 +76,18 @@ impl Default for ConsumerConfig {
     }
 }
 
-/// Everything that the flow of one request depends on besides the group.
+/// The inputs of a request other than the group.
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
     pub(crate) cluster: Cluster,
     pub(crate) now: TimestampMs,
     pub(crate) config: ConsumerConfig,
-    /// Of the client whose request it is.
+    /// The requesting client's permissions.
     pub(crate) rights: Rights,
 }
 
 impl Terms {
-    /// Topics that the client may know of.
+    /// Topics that the client may describe.
     pub(crate) fn visible_names(&self) -> impl Iterator<Item = &str> {
         self.cluster.names().filter(|name| self.rights.allow(Operation::Describe, ResourceType::Topic, name))
     }

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe: what of a group is durable.
+//! ConsumerGroupDescribe: reports a group's durable state.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use super::topics::Cluster;
 use crate::group::ErrorCode;
 use crate::group::shard::GroupShard;
 
-/// Numbers of `MemberType` in the answer.
+/// `MemberType` values in the response.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
 impl GroupShard {
-    /// One group of a ConsumerGroupDescribe.
+    /// Describes one group of a ConsumerGroupDescribe request.
     #[must_use]
     pub fn describe_consumer(&self, id: &GroupId) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(id.clone());
@@ -43,7 +43,7 @@ impl GroupShard {
     fn try_describe_consumer(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
         self.check_serving()?;
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
-        // One that is only about to be is not there yet.
+        // A group that is not durable yet is reported as not found.
         let comes = self.consumer_group(id).is_ok();
         let durable = group.modern.durable().filter(|group| group.kind == Kind::Consumer);
         durable.ok_or_else(|| if comes { Refusal::not_found(id) } else { Refusal::not_consumer(id) })
@@ -82,7 +82,7 @@ impl View<'_> {
             .with_member_type(if member.is_classic() { CLASSIC_MEMBER } else { CONSUMER_MEMBER })
     }
 
-    /// Topics that are gone by now are left out.
+    /// Deleted topics are omitted.
     fn assignment(&self, partitions: &Partitions) -> Assignment {
         let named: BTreeMap<&str, Uuid> =
             partitions.keys().filter_map(|id| Some((self.cluster.name_of(*id)?, *id))).collect();

@@ -1,5 +1,5 @@
-//! A change of a consumer group in the making: the group as it will be, and the records that make it so. Whatever goes
-//! wrong on the way, the group itself is as it was.
+//! A pending change to a consumer group: the resulting group and the records that produce it. An error discards the
+//! draft and leaves the group unchanged.
 
 use std::rc::Rc;
 
@@ -33,7 +33,7 @@ impl Draft {
         self.write(ConsumerRecord::Current(id.clone(), Some(current)));
     }
 
-    /// Takes a member out; the order is Kafka's.
+    /// Writes a member's tombstones, in Kafka's order.
     pub(crate) fn remove_member(&mut self, id: &StrBytes) {
         let regex = self.group.member(id).and_then(|member| member.metadata.regex().cloned());
         self.write(ConsumerRecord::Current(id.clone(), None));
@@ -44,7 +44,7 @@ impl Draft {
         }
     }
 
-    /// An expression that no member has any more is forgotten.
+    /// Drops a regular expression that no member uses.
     pub(crate) fn drop_unused(&mut self, regex: StrBytes) {
         if !self.group.regexes.contains_key(&regex) && self.group.resolved.contains_key(&regex) {
             self.write(ConsumerRecord::Regex(regex, None));
@@ -54,7 +54,7 @@ impl Draft {
     /// Gives the place of a static member to the same instance under another id.
     pub(crate) fn replace_member(&mut self, old: &Member, new_id: &StrBytes) {
         let target = self.group.target_of(&old.id);
-        // Not with `remove_member`: its expression stays in use.
+        // `remove_member` would drop the regular expression, which stays in use.
         self.write(ConsumerRecord::Current(old.id.clone(), None));
         self.write(ConsumerRecord::Target(old.id.clone(), None));
         self.write(ConsumerRecord::Member(old.id.clone(), None));
@@ -64,14 +64,14 @@ impl Draft {
         self.write_current(new_id, current);
     }
 
-    /// The next epoch of the group. Kafka's groups are at epoch 1 before anything is written of them.
+    /// Bumps the group epoch. As in Kafka, a group is at epoch 1 before its first record.
     pub(crate) fn bump(&mut self, metadata_hash: i64) {
-        // A write that failed may have taken an epoch back for which there is a target.
+        // A failed write may have reverted an epoch that already has a target.
         let epoch = self.group.epoch.epoch.max(self.group.target_epoch.epoch).max(1).saturating_add(1);
         self.write(ConsumerRecord::Epoch(Some(GroupEpoch { epoch, metadata_hash })));
     }
 
-    /// Everything of the group goes, in Kafka's order.
+    /// Writes tombstones for the whole group, in Kafka's order.
     pub(crate) fn erase(&mut self) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         let regexes: Vec<StrBytes> = self.group.resolved.keys().cloned().collect();

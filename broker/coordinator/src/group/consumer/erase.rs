@@ -1,4 +1,4 @@
-//! The end of a consumer group without members, and what a new leader of the shard watches.
+//! Deletes empty consumer groups, and restores member timers on a new leader.
 
 use thalweg_protocol::StrBytes;
 
@@ -12,7 +12,7 @@ use crate::group::streams::StreamsGroup;
 use crate::group::timers::{GroupTimer, TimerKey};
 
 impl Group {
-    /// Ends the consumer group or share group; its records are to be written.
+    /// Deletes the consumer or share group. Returns the tombstones to write.
     pub(crate) fn erase_consumer(&mut self) -> Vec<Change> {
         let Some(group) = self.modern.current() else { return Vec::new() };
         let mut draft = Draft::new(group);
@@ -25,7 +25,7 @@ impl Group {
 }
 
 impl GroupShard {
-    /// A consumer group or a streams group without members gives its id to a classic one.
+    /// Deletes an empty consumer or streams group, so a classic group can use its id.
     pub(crate) fn end_empty_consumer(&mut self, id: &str) {
         let (group, cx) = self.group_and_context(id);
         if group.as_ref().is_some_and(|group| group.streams.current().is_some_and(StreamsGroup::is_empty)) {
@@ -39,7 +39,7 @@ impl GroupShard {
         }
     }
 
-    /// Members get a whole session to be heard of, and as long as ever to give up what they have to.
+    /// Gives each member a full session timeout, and a full rebalance timeout for a pending revocation.
     pub(crate) fn watch_consumers(&mut self) {
         let ids: Vec<StrBytes> = self.groups.keys().cloned().collect();
         for id in &ids {
@@ -48,7 +48,7 @@ impl GroupShard {
         }
     }
 
-    /// Gives those members timers that have none.
+    /// Starts any missing member timers.
     pub(crate) fn watch_members(&mut self, id: &StrBytes) {
         let Some(group) = self.modern_group(id) else { return };
         let members = group.members.clone();

@@ -1,7 +1,7 @@
-//! A consumer group, or a share group: what it is, and what each record makes of it.
+//! The state of a consumer or share group, and the replay of its records.
 //!
-//! All maps are persistent, so that a copy of a whole group costs nothing: every change is made on a copy, which takes the
-//! group's place once all of it has worked out ([`super::draft`]).
+//! All maps are persistent, so cloning a group is cheap. Every change works on a clone, which replaces the group on
+//! success ([`super::draft`]).
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,9 +18,9 @@ use super::record::{ConsumerRecord, GroupEpoch, KeptTopics, Kind, ResolvedRegex,
 pub(crate) enum ConsumerState {
     /// No members.
     Empty,
-    /// Waits for a target assignment of its epoch.
+    /// Waits for the target assignment of the group epoch.
     Assigning,
-    /// Has its target; not all members have come there.
+    /// Some members have not reached the target assignment.
     Reconciling,
     Stable,
 }
@@ -44,20 +44,20 @@ pub(crate) struct ConsumerGroup {
     pub(crate) members: OrdMap<StrBytes, Rc<Member>>,
     /// Instance id to member id.
     pub(crate) static_members: OrdMap<StrBytes, StrBytes>,
-    /// What each member is to have.
+    /// Each member's target assignment.
     pub(crate) target: OrdMap<StrBytes, Rc<Partitions>>,
-    /// Topics that members name, and how many do.
+    /// Subscriber counts by topic name.
     pub(crate) topics: OrdMap<StrBytes, usize>,
-    /// Regular expressions, and how many members have them.
+    /// Subscriber counts by regular expression.
     pub(crate) regexes: OrdMap<StrBytes, usize>,
     pub(crate) resolved: OrdMap<StrBytes, Rc<ResolvedRegex>>,
-    /// Who has a partition, or has not given it up yet.
+    /// The owner of each partition, including partitions pending revocation.
     owners: HashMap<(Uuid, i32), StrBytes>,
-    /// The version of the cluster's topics for which [`GroupEpoch::metadata_hash`] was last computed. Not in any record.
+    /// The topics version at which [`GroupEpoch::metadata_hash`] was last computed. Not persisted.
     pub(crate) checked_version: u64,
-    /// Of share groups.
+    /// Share groups only.
     pub(crate) kept: Option<Rc<KeptTopics>>,
-    /// When the share coordinator was last asked for more of them. Not in any record.
+    /// The time of the last initialization request to the share coordinator. Not persisted.
     pub(crate) kept_asked_at: TimestampMs,
 }
 
@@ -90,7 +90,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Kafka knows of no steps between empty and stable in share groups.
+    /// Kafka's share groups have no Assigning or Reconciling state.
     pub(crate) fn state_name(&self) -> &'static str {
         match (self.kind, self.state()) {
             (Kind::Share, ConsumerState::Assigning | ConsumerState::Reconciling) => ConsumerState::Stable.name(),
@@ -106,7 +106,7 @@ impl ConsumerGroup {
         self.target.get(member.as_bytes()).cloned().unwrap_or_default()
     }
 
-    /// Every topic that the group reads, as far as expressions are resolved.
+    /// All subscribed topics, including the matches of resolved regular expressions.
     pub(crate) fn subscribed(&self) -> BTreeSet<StrBytes> {
         let named = self.topics.keys().cloned();
         let matched = self.resolved.iter().filter(|(regex, _)| self.regexes.contains_key(*regex));
@@ -121,7 +121,7 @@ impl ConsumerGroup {
                 .any(|(regex, resolved)| self.regexes.contains_key(regex) && resolved.topics.contains(topic.as_bytes()))
     }
 
-    /// The topics that one member reads.
+    /// The topics that one member subscribes to.
     pub(crate) fn topics_of(&self, member: &MemberMetadata) -> Rc<BTreeSet<StrBytes>> {
         let matched = member.regex().and_then(|regex| self.resolved.get(regex)).filter(|it| !it.topics.is_empty());
         match matched {
@@ -130,7 +130,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether all members read the same topics, as Kafka's `ConsumerGroup.subscriptionType` finds out.
+    /// Whether all members have the same subscription (Kafka's `ConsumerGroup.subscriptionType`).
     pub(crate) fn is_homogeneous(&self) -> bool {
         let all = |counts: &OrdMap<StrBytes, usize>| counts.values().all(|count| *count == self.members.len());
         match self.regexes.len() {
@@ -140,7 +140,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// What the record says is so from now on.
+    /// Applies a record to the group.
     pub(crate) fn replay(&mut self, record: &ConsumerRecord) {
         match record {
             ConsumerRecord::Epoch(epoch) => self.epoch = epoch.unwrap_or_default(),
@@ -194,7 +194,7 @@ impl ConsumerGroup {
         self.disown(&member);
     }
 
-    /// A partition may have another owner by now: the log of a compacted partition can give it away before it is given up.
+    /// A partition may already have another owner. In a compacted log, its assignment can precede its revocation.
     fn disown(&mut self, member: &Member) {
         for partition in member.holds() {
             if self.owners.get(&partition) == Some(&member.id) {
@@ -222,7 +222,7 @@ impl ConsumerGroup {
         if let Some(regex) = member.metadata.regex() {
             discount(&mut self.regexes, regex);
         }
-        // The instance may be another member's by now.
+        // The instance id may already belong to another member.
         if let Some(instance) = &member.metadata.instance_id
             && self.static_members.get(instance) == Some(&member.id)
         {

@@ -1,10 +1,10 @@
-//! The hash over the topics that a group subscribes to, which its epoch's record carries: Kafka's (`Utils.computeGroupHash`
-//! and `computeTopicHash`, XXH3 of 64 bits), so that a data directory that came from Kafka does not begin with a rebalance.
+//! The hash of a group's subscribed topics, stored in its epoch record. It follows Kafka's `Utils.computeGroupHash` and
+//! `computeTopicHash` (64-bit XXH3), so a data directory imported from Kafka does not start with a rebalance.
 
 use twox_hash::XxHash3_64;
 use uuid::Uuid;
 
-/// Kafka's number for this way to hash.
+/// Kafka's version number for this hash.
 const MAGIC: u8 = 0;
 
 /// Topics are added in the order of their names.
@@ -14,7 +14,7 @@ pub(crate) struct TopicsHash {
 }
 
 impl TopicsHash {
-    /// One topic. Racks are not part of it: brokers' racks are not in the image of partitions here.
+    /// Adds one topic. Racks are omitted, because the image's partitions do not carry them.
     pub(crate) fn add(&mut self, id: Uuid, name: &str, partitions: i32) {
         let mut bytes = vec![MAGIC];
         let (high, low) = id.as_u64_pair();
@@ -26,13 +26,13 @@ impl TopicsHash {
         self.hashes.extend(XxHash3_64::oneshot(&bytes).to_le_bytes());
     }
 
-    /// 0 where there is no topic.
+    /// Returns 0 if no topic was added.
     pub(crate) fn finish(self) -> i64 {
         if self.hashes.is_empty() { 0 } else { XxHash3_64::oneshot(&self.hashes).cast_signed() }
     }
 }
 
-/// As hash4j feeds a Java string: its UTF-16 units, then their number.
+/// Encodes a Java string as hash4j does: its UTF-16 units, then their count.
 fn put_text(to: &mut Vec<u8>, text: &str) {
     let mut units = 0_i32;
     for unit in text.encode_utf16() {

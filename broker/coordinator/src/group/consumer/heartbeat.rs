@@ -1,4 +1,5 @@
-//! ConsumerGroupHeartbeat: joins, keeps the session, says what the member has, and learns what it is to have (KIP-848).
+//! ConsumerGroupHeartbeat (KIP-848): a member joins, renews its session, reports its partitions and receives its
+//! assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -20,7 +21,7 @@ use crate::group::limits::GROUP_MEMBERS_MAX;
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// Answered once what it changes is durable.
+    /// Handles a heartbeat. Responds once its changes are durable.
     pub fn consumer_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -77,7 +78,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// A group that has grown to its limit takes nobody new. A static member that comes back under another id is not new.
+    /// A full group rejects new members. A static member that returns under another id does not count as new.
     pub(crate) fn check_room(&self, draft: &Draft, member: &str, instance: Option<&str>) -> Result<(), Refusal> {
         let members_max = self.cx.config.consumer.group_size_max.min(GROUP_MEMBERS_MAX);
         let is_known = || {
@@ -91,7 +92,7 @@ impl GroupShard {
         Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
     }
 
-    /// Sets the timers of a member that was heard of.
+    /// Resets a member's timers after a heartbeat.
     fn watch_member(&mut self, group: &str, before: &Member, after: &Member, session_timeout_ms: i32) {
         self.schedule_session(group, &after.id, session_timeout_ms);
         if before.current == after.current {
@@ -121,7 +122,7 @@ fn dynamic_member(
     }
 }
 
-/// Also gives a static member that comes back its old place, under its new id.
+/// Finds the static member for a heartbeat. A member that returns under a new id takes over its old place.
 fn static_member(
     draft: &mut Draft,
     id: &StrBytes,
@@ -140,7 +141,7 @@ fn static_member(
     };
     if !existing.is_classic() {
         if existing.id == *id && existing.current.epoch >= EPOCH_JOIN {
-            // The same process: an answer was lost, or an error had it begin anew. Kafka takes it for another one.
+            // The same process rejoins after a lost response or an error. Kafka treats it as a different process.
             return Ok(Member::clone(&existing));
         }
         check::released(&existing, id, instance)?;
@@ -149,7 +150,7 @@ fn static_member(
     draft.group.member(id).map(|member| Member::clone(member)).ok_or_else(|| ErrorCode::UnknownServerError.into())
 }
 
-/// A member may name the epoch before its own: the answer that told it the new one may have been lost.
+/// A member may send its previous epoch, because the response with the new one may have been lost.
 fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
     let current = &member.current;
     if received == EPOCH_JOIN || received == current.epoch {
@@ -176,7 +177,7 @@ fn is_subset(owned: &Partitions, assigned: &Owned) -> bool {
     })
 }
 
-/// What the request does not say stays as it was.
+/// Fields that the request omits keep their values.
 fn updated(before: &MemberMetadata, request: &ConsumerGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
     let kept =
         |given: &Option<StrBytes>, before: &Option<StrBytes>| given.as_deref().map(own).or_else(|| before.clone());
@@ -200,7 +201,7 @@ fn updated(before: &MemberMetadata, request: &ConsumerGroupHeartbeatRequest, cal
     }
 }
 
-/// The assignment is told where it changed, and to who begins from nothing.
+/// The response includes the assignment if it changed or the member sent a full request.
 fn response(
     request: &ConsumerGroupHeartbeatRequest,
     before: &Member,

@@ -1,4 +1,4 @@
-//! Members that go: by their own will, or because they were not heard of or did not give up in time.
+//! Removes members that leave, or that miss their session or revocation deadline.
 
 use std::rc::Rc;
 
@@ -43,7 +43,7 @@ impl GroupShard {
         self.dismiss_members(&request.group_id, std::slice::from_ref(&member.id), Some((caller.token, response)))
     }
 
-    /// Takes members out. Where only members of the classic protocol are left, the group may become a classic one.
+    /// Removes members. The group may be downgraded if only classic members remain.
     pub(crate) fn dismiss_members(
         &mut self,
         id: &str,
@@ -59,7 +59,7 @@ impl GroupShard {
             let hash = self.cx.cluster.hash(&draft.group.subscribed());
             draft.bump(hash);
             if draft.group.members.is_empty() {
-                // Who comes first after the last one does not wait for a target.
+                // The first member to join the emptied group skips the assignment interval.
                 let target = TargetEpoch { epoch: draft.group.epoch.epoch, ..TargetEpoch::default() };
                 draft.write(ConsumerRecord::TargetEpoch(Some(target)));
             }
@@ -80,17 +80,17 @@ impl GroupShard {
         Ok(())
     }
 
-    /// A member's session has ended, or it did not do in time what it was asked to.
+    /// Removes a member that missed its session timeout or another deadline.
     pub(crate) fn fence_consumer(&mut self, group: &str, member: &StrBytes) {
         let known = self.modern_group(group).is_some_and(|group| group.member(member).is_some());
         if known {
-            // The group was just found, so this cannot be refused.
+            // The group was just found, so this cannot fail.
             let fenced = self.dismiss_members(group, std::slice::from_ref(member), None);
             debug_assert!(fenced.is_ok());
         }
     }
 
-    /// Deadline for a member to give up what it has to.
+    /// Fences a member that has not finished its revocation in time.
     pub(crate) fn on_revocation_timeout(&mut self, group: &str, member: &StrBytes) {
         let late = self.consumer_group(group).is_ok_and(|group| {
             group
@@ -103,8 +103,8 @@ impl GroupShard {
     }
 }
 
-/// A static member that will be back keeps what it has; since when does not matter to who takes its place, and is not kept
-/// (as Kafka 4.3 writes it).
+/// A static member that leaves temporarily keeps its partitions. Their assignment epochs do not matter to its successor
+/// and are reset to 0, as in Kafka 4.3.
 fn leave_for_now(draft: &mut Draft, member: &Member) {
     let mut assigned = Owned::clone(&member.current.assigned);
     assigned.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|since| *since = 0);

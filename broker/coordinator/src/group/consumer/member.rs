@@ -1,4 +1,4 @@
-//! One member of a consumer group: what it says of itself, and what it has.
+//! A consumer group member: its metadata and current assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -11,26 +11,26 @@ use crate::group::classic::member::Protocol;
 /// Partitions by topic.
 pub(crate) type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
-/// Partitions that a member has, each with the epoch in which the member got it (KIP-1251).
+/// A member's partitions, each with its assignment epoch (KIP-1251).
 pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
-/// The epoch of a member that is about to join, and of one that has left.
+/// The member epochs for joining and leaving.
 pub(crate) const EPOCH_JOIN: i32 = 0;
 pub(crate) const EPOCH_LEFT: i32 = -1;
-/// A static member that will be back within its session.
+/// The epoch of a static member that has left temporarily.
 pub(crate) const EPOCH_LEFT_FOR_NOW: i32 = -2;
 
-/// Where a member is on its way to its target (Kafka's `MemberState`, whose numbers these are).
+/// A member's reconciliation state, numbered as in Kafka's `MemberState`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum MemberState {
-    /// Has what its epoch says.
+    /// Owns the full assignment of its epoch.
     #[default]
     Stable,
-    /// Must give partitions up before it may go on.
+    /// Must revoke partitions before it can advance.
     Unrevoked,
-    /// Waits for partitions that others still have.
+    /// Waits for other members to release partitions.
     Unreleased,
-    /// Written by a version from the future.
+    /// Written by a newer version.
     Unknown,
 }
 
@@ -54,14 +54,14 @@ impl MemberState {
     }
 }
 
-/// What a member that speaks the classic protocol said when it joined.
+/// The JoinGroup parameters of a classic member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ClassicMember {
     pub(crate) session_timeout_ms: i32,
     pub(crate) protocols: Vec<Protocol>,
 }
 
-/// What a member says of itself: Kafka's `ConsumerGroupMemberMetadataValue`.
+/// Kafka's `ConsumerGroupMemberMetadataValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct MemberMetadata {
     pub(crate) instance_id: Option<StrBytes>,
@@ -69,30 +69,30 @@ pub(crate) struct MemberMetadata {
     pub(crate) client_id: StrBytes,
     pub(crate) client_host: StrBytes,
     pub(crate) topics: Rc<BTreeSet<StrBytes>>,
-    /// Empty where there is none.
+    /// Empty if unset.
     pub(crate) regex: StrBytes,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) assignor: Option<StrBytes>,
-    /// Of members that speak the classic protocol.
+    /// Set for classic members.
     pub(crate) classic: Option<Rc<ClassicMember>>,
 }
 
 impl MemberMetadata {
-    /// The regular expression, if it has one; a member takes one back by sending an empty one.
+    /// The member's regular expression, if any. Sending an empty one clears it.
     pub(crate) fn regex(&self) -> Option<&StrBytes> {
         Some(&self.regex).filter(|regex| !regex.is_empty())
     }
 }
 
-/// What a member has: Kafka's `ConsumerGroupCurrentMemberAssignmentValue`.
+/// Kafka's `ConsumerGroupCurrentMemberAssignmentValue`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CurrentAssignment {
     pub(crate) epoch: i32,
-    /// Its epoch before, which it may still name if an answer was lost.
+    /// The member may still send this epoch after a lost response.
     pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Rc<Owned>,
-    /// What it must give up.
+    /// Partitions pending revocation.
     pub(crate) revoking: Rc<Owned>,
 }
 
@@ -116,7 +116,7 @@ impl Member {
         self.current.state == MemberState::Stable && self.current.epoch == epoch
     }
 
-    /// Everything that nobody else may have: assigned, or not yet given up.
+    /// The partitions that the member holds exclusively: assigned or pending revocation.
     pub(crate) fn holds(&self) -> impl Iterator<Item = (Uuid, i32)> + '_ {
         let both = [&self.current.assigned, &self.current.revoking];
         both.into_iter()
@@ -124,7 +124,7 @@ impl Member {
             .flat_map(|(topic, partitions)| partitions.keys().map(move |index| (*topic, *index)))
     }
 
-    /// The epoch in which it got a partition that it has or is giving up.
+    /// The assignment epoch of a partition that is assigned or pending revocation.
     pub(crate) fn epoch_of(&self, topic: Uuid, partition: i32) -> Option<i32> {
         let find = |owned: &Owned| owned.get(&topic).and_then(|partitions| partitions.get(&partition)).copied();
         find(&self.current.assigned).or_else(|| find(&self.current.revoking))

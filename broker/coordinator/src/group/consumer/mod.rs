@@ -1,11 +1,11 @@
-//! Consumer groups of KIP-848: the coordinator assigns, members come to their assignments one by one.
+//! Consumer groups (KIP-848): the coordinator computes the assignment, and each member converges on it independently.
 //!
-//! A group is what its records say ([`group::ConsumerGroup::replay`]). Each request works on a copy ([`draft::Draft`]): it is
-//! replayed into the copy record by record, then the copy takes the group's place and the records are written. What is not
-//! durable yet is kept apart from what is ([`modern`]), so that a write that fails is undone.
+//! A group's state is the replay of its records ([`group::ConsumerGroup::replay`]). Each request replays its new
+//! records into a copy ([`draft::Draft`]). The copy then replaces the group, and the records are written. The durable
+//! state is kept separately ([`modern`]), so a failed write can be undone.
 //!
-//! Behaviour follows Kafka 4.3's `GroupMetadataManager`. Expressions are resolved at once, where Kafka does it on another
-//! thread: the group's epoch then grows once instead of twice.
+//! Behaviour follows Kafka 4.3's `GroupMetadataManager`, except that regular expressions are resolved synchronously.
+//! Kafka resolves them on another thread and therefore bumps the group epoch twice instead of once.
 
 mod advance;
 mod assignor;

@@ -1,15 +1,15 @@
-//! The newer kind of group that an id may stand for, twice: as its last request left it, and as far as it is durable.
+//! The two versions of a consumer or share group: current and durable.
 
 use super::group::ConsumerGroup;
 use super::record::{ConsumerRecord, Kind};
 
 #[derive(Debug, Default)]
 pub(crate) struct Modern {
-    /// With every write under way.
+    /// Includes all in-flight writes.
     current: Option<ConsumerGroup>,
-    /// Without: what a restart would find.
+    /// The state that a restart would load.
     durable: Option<ConsumerGroup>,
-    /// Records under way.
+    /// The number of records in flight.
     in_flight: usize,
 }
 
@@ -30,18 +30,18 @@ impl Modern {
         self.in_flight > 0
     }
 
-    /// `records` of them are now to be written.
+    /// Replaces the current state and counts `records` more records in flight.
     pub(crate) fn advance(&mut self, group: Option<ConsumerGroup>, records: usize) {
         self.current = group;
         self.in_flight += records;
     }
 
-    /// A record was read from the log, or is durable now.
+    /// Applies a record that was loaded from the log or has become durable.
     pub(crate) fn replay(&mut self, kind: Kind, record: &ConsumerRecord) {
         replay(&mut self.durable, kind, record);
     }
 
-    /// The log was read to its end.
+    /// Called after the whole log is replayed.
     pub(crate) fn loaded(&mut self) {
         self.current = self.durable.clone();
     }
@@ -54,15 +54,15 @@ impl Modern {
         }
     }
 
-    /// A write failed: the group is what is durable, and what is still under way.
+    /// After a failed write, rebuilds the group from its durable state and the records still in flight.
     pub(crate) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = (Kind, &'a ConsumerRecord)>) {
         self.current = self.durable.clone();
         under_way.for_each(|(kind, record)| replay(&mut self.current, kind, record));
     }
 }
 
-/// The first record of a group makes it, and the tombstone of its epoch, which comes last, ends it. In a compacted log other
-/// records may stand before the epoch's.
+/// Any first record creates the group, because compaction can leave others before the epoch record. The epoch's
+/// tombstone is written last and deletes the group.
 fn replay(group: &mut Option<ConsumerGroup>, kind: Kind, record: &ConsumerRecord) {
     match record {
         ConsumerRecord::Epoch(None) => *group = None,

@@ -1,4 +1,4 @@
-//! Offsets of a consumer group: who may commit and fetch them, by the member's epoch.
+//! Validates a consumer group's offset commits and fetches against the member epoch.
 
 use thalweg_protocol::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use uuid::Uuid;
@@ -13,7 +13,7 @@ use crate::group::ErrorCode;
 const COMMIT_VERSION_MIN: i16 = 9;
 
 impl ConsumerGroup {
-    /// Share groups commit nothing.
+    /// Share groups have no committed offsets.
     pub(crate) fn check_has_offsets(&self) -> Result<(), ErrorCode> {
         if self.kind == Kind::Share { Err(ErrorCode::GroupIdNotFound) } else { Ok(()) }
     }
@@ -21,7 +21,7 @@ impl ConsumerGroup {
     /// Kafka's `ConsumerGroup.validateOffsetCommit`.
     pub(crate) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
-        // An administrator, or somebody who assigns partitions to itself.
+        // An admin client, or a consumer with manual assignment.
         if epoch < 0 && self.is_empty() {
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl ConsumerGroup {
         check_epoch(member, epoch, partitions)
     }
 
-    /// The same within a transaction. Who names no member may commit whoever is in the group.
+    /// Validates a transactional commit. Commits without a member id are accepted even if the group has members.
     pub(crate) fn check_commit_in_transaction(
         &self,
         request: &TxnOffsetCommitRequest,
@@ -64,8 +64,8 @@ impl ConsumerGroup {
     }
 }
 
-/// An epoch of the past is good for partitions that the member has had since then (KIP-1251): a commit may be on its way
-/// while the member goes on to its next epoch.
+/// An older epoch is valid for partitions that the member has owned since that epoch (KIP-1251). A commit may be in
+/// flight while the member epoch advances.
 fn check_epoch(
     member: &Member,
     epoch: i32,

@@ -1,4 +1,4 @@
-//! Between the shard and the drafts of its consumer groups: opening one, putting it in its group's place, timers.
+//! Opens and commits drafts of consumer groups, and manages their timers.
 
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
@@ -22,30 +22,30 @@ use crate::group::{ErrorCode, ReplyToken};
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) draft: Draft,
-    /// A classic group of this id ends with it; its members, if there are any, are the draft's already.
+    /// The commit ends a classic group with this id. Its members, if any, are already in the draft.
     pub(crate) ends_classic: bool,
 }
 
 impl GroupShard {
-    /// The group as its last request left it.
+    /// The group's current state, including in-flight writes.
     pub(crate) fn consumer_group(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         let consumer = group.modern.current().filter(|group| group.kind == Kind::Consumer);
         consumer.ok_or_else(|| Refusal::not_consumer(id))
     }
 
-    /// The same, or a share group.
+    /// The current state of a consumer or share group.
     pub(crate) fn modern_group(&self, id: &str) -> Option<&ConsumerGroup> {
         self.group(id)?.modern.current()
     }
 
-    /// A draft of a consumer group or a share group that is there.
+    /// Opens a draft of an existing consumer or share group.
     pub(crate) fn open_modern_group(&self, id: &str) -> Result<Opened, Refusal> {
         let group = self.modern_group(id).ok_or_else(|| Refusal::not_found(id))?;
         Ok(Opened { draft: Draft::new(group), ends_classic: false })
     }
 
-    /// A draft of the group. With `create` it is made where it does not exist, and takes the place of a classic group.
+    /// Opens a draft of the group. With `create`, a missing group is created and a classic group is converted.
     pub(crate) fn open_consumer_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
         let opened = |group: &ConsumerGroup, ends_classic| Opened { draft: Draft::new(group), ends_classic };
         let Some(group) = self.group(id) else {
@@ -74,12 +74,12 @@ impl GroupShard {
         Terms { cluster, now: self.cx.now, config, rights: Rights::default() }
     }
 
-    /// Makes a draft the group, and answers once that is durable.
+    /// Replaces the group with the draft. Responds once its records are durable.
     pub(crate) fn commit_draft(&mut self, id: &str, opened: Opened, token: ReplyToken, response: Response) {
         self.commit_records(id, opened, Some((token, response)));
     }
 
-    /// The same where perhaps nobody waits.
+    /// Like [`Self::commit_draft`], with an optional response.
     pub(crate) fn commit_records(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
         let Opened { draft, ends_classic } = opened;
         let Draft { group: next, records } = draft;
@@ -98,19 +98,19 @@ impl GroupShard {
         let in_flight = group.modern.has_in_flight();
         let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
         if !changes.is_empty() {
-            // What is refused, as it is too large, leaves the classic group as it is.
+            // A batch rejected as too large leaves the classic group unchanged.
             if cx.append(changes, completion) && ends_classic {
                 group.end_classic(cx);
                 self.restart_sessions(id);
             }
         } else if let Completion::Reply(token, response) = completion {
-            // What it says may rest on what is not durable yet.
+            // The response may depend on records that are not durable yet.
             if in_flight { cx.reply_behind_appends(token, response) } else { cx.reply(token, response) }
         }
     }
 
-    /// The members of what was a classic group have to be heard of: who waited in a JoinGroup was given more time than a
-    /// session, and may not come back.
+    /// Restarts the classic members' sessions after an upgrade. A member parked in JoinGroup had a longer timeout and
+    /// may never return.
     fn restart_sessions(&mut self, id: &str) {
         let Ok(group) = self.consumer_group(id) else { return };
         let sessions = group.members.values().filter_map(|member| {
@@ -123,7 +123,7 @@ impl GroupShard {
         }
     }
 
-    /// Ends the draft's group and goes on as a classic one with those of its members that speak the classic protocol.
+    /// Replaces the draft's group with a classic group of its classic members.
     pub(crate) fn downgrade(&mut self, id: &str, opened: Opened, completion: Completion) {
         let mut draft = opened.draft;
         let cluster = self.cx.cluster.clone();
@@ -154,7 +154,7 @@ impl GroupShard {
         self.cx.timers.schedule(TimerKey { group: own(group), timer }, at);
     }
 
-    /// Nothing is expected of the member any more.
+    /// Cancels all timers of the member.
     pub(crate) fn cancel_member(&mut self, group: &str, member: &StrBytes) {
         let timers: [fn(StrBytes) -> GroupTimer; 4] =
             [GroupTimer::Session, GroupTimer::Revocation, GroupTimer::MemberJoin, GroupTimer::MemberSync];

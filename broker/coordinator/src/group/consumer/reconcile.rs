@@ -1,5 +1,5 @@
-//! From what a member has to what it is to have, step by step: it gives up before anybody else is given, and is given what
-//! nobody else has (Kafka's `CurrentAssignmentBuilder`).
+//! Moves a member towards its target assignment (Kafka's `CurrentAssignmentBuilder`). A partition is assigned only
+//! after its previous owner has revoked it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -9,20 +9,20 @@ use uuid::Uuid;
 use super::member::{CurrentAssignment, Member, MemberState, Owned, Partitions};
 use super::refusal::Refusal;
 
-/// What the next step depends on.
+/// The inputs of one reconciliation step.
 pub(crate) struct Situation<'a> {
     pub(crate) target_epoch: i32,
     pub(crate) target: &'a Partitions,
-    /// The topics that the member reads; what it has of others it is to give up.
+    /// The member's subscribed topics. Partitions of other topics are revoked.
     pub(crate) topics: &'a BTreeSet<Uuid>,
-    /// It reads others than it did when the target was computed.
+    /// The subscription changed after the target was computed.
     pub(crate) subscription_changed: bool,
-    /// What the member says that it has, if it does.
+    /// The owned partitions, if the request reports them.
     pub(crate) owned: Option<&'a Partitions>,
     pub(crate) is_free: &'a dyn Fn(Uuid, i32) -> bool,
 }
 
-/// Where the member is after the step; as it was, if it cannot go on.
+/// Returns the member's next assignment, or the current one if it cannot advance.
 pub(crate) fn reconcile(member: &Member, to: &Situation<'_>) -> Result<CurrentAssignment, Refusal> {
     let current = &member.current;
     if !to.subscription_changed && member.is_reconciled_to(to.target_epoch) {
@@ -43,7 +43,7 @@ pub(crate) fn reconcile(member: &Member, to: &Situation<'_>) -> Result<CurrentAs
 }
 
 impl Situation<'_> {
-    /// Whether the member still has one of these. As long as it does not say what it has, it has.
+    /// Whether the member still owns any of these partitions. Assumed true if the request omits its partitions.
     fn still_owns(&self, revoking: &Owned) -> bool {
         let Some(owned) = self.owned else { return true };
         owned.iter().any(|(topic, partitions)| {
@@ -85,7 +85,7 @@ impl Situation<'_> {
         moved(current, self.target_epoch, state, assigned, Owned::new())
     }
 
-    /// What the member does not subscribe to any more is taken away at once, before there is a new target.
+    /// Revokes partitions of unsubscribed topics without waiting for a new target.
     fn without_unsubscribed(&self, current: &CurrentAssignment) -> CurrentAssignment {
         let (assigned, gone): (Owned, Owned) = current
             .assigned

@@ -1,4 +1,4 @@
-//! The records of `__consumer_offsets` that make up a consumer group. Their bytes are in [`super::codec`].
+//! A consumer group's records in `__consumer_offsets`. [`super::codec`] encodes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use super::member::{CurrentAssignment, MemberMetadata, Partitions};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct GroupEpoch {
     pub(crate) epoch: i32,
-    /// Of the topics that the group subscribes to, as of this epoch; 0 where it is not known.
+    /// The hash of the subscribed topics at this epoch, or 0 if unknown.
     pub(crate) metadata_hash: i64,
 }
 
@@ -20,7 +20,7 @@ pub(crate) struct GroupEpoch {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct TargetEpoch {
     pub(crate) epoch: i32,
-    /// When the target was computed; 0 where that is not known.
+    /// When the target was computed, or 0 if unknown.
     pub(crate) computed_at: TimestampMs,
 }
 
@@ -28,19 +28,20 @@ pub(crate) struct TargetEpoch {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ResolvedRegex {
     pub(crate) topics: BTreeSet<StrBytes>,
-    /// Of the cluster's image.
+    /// The topics version of the cluster image.
     pub(crate) version: i64,
     pub(crate) resolved_at: TimestampMs,
 }
 
-/// Kafka's `ShareGroupStatePartitionMetadataValue`: of which partitions the share coordinator keeps what the group has done.
+/// Kafka's `ShareGroupStatePartitionMetadataValue`: the partitions for which the share coordinator holds the group's
+/// state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct KeptTopics {
-    /// It was asked to.
+    /// Initialization was requested.
     pub(crate) initializing: BTreeMap<Uuid, KeptTopic>,
-    /// It does.
+    /// Initialization is complete.
     pub(crate) initialized: BTreeMap<Uuid, KeptTopic>,
-    /// Kafka is about to have them forgotten.
+    /// Topics whose state Kafka was deleting.
     pub(crate) deleting: BTreeMap<Uuid, StrBytes>,
 }
 
@@ -50,8 +51,7 @@ pub(crate) struct KeptTopic {
     pub(crate) partitions: BTreeSet<i32>,
 }
 
-/// Which kind of group it is. Share groups (KIP-932) are made up of the same records under other keys, and do without
-/// some of the fields.
+/// The group type. Share groups (KIP-932) use the same records with different keys and fewer fields.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Kind {
     #[default]
@@ -68,7 +68,7 @@ pub(crate) enum ConsumerRecord {
     Target(StrBytes, Option<Rc<Partitions>>),
     Current(StrBytes, Option<CurrentAssignment>),
     Regex(StrBytes, Option<Rc<ResolvedRegex>>),
-    /// Of share groups only.
+    /// Share groups only.
     Kept(Option<Rc<KeptTopics>>),
 }
 

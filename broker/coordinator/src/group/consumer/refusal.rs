@@ -1,4 +1,4 @@
-//! Why a request of a consumer group's member is refused: Kafka's code, and a sentence for people.
+//! The error for a rejected group request: Kafka's error code and a message.
 
 use thalweg_protocol::StrBytes;
 
@@ -35,7 +35,7 @@ impl Refusal {
         Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a consumer group."))
     }
 
-    /// For want of memory, of the group or of the node.
+    /// The group's or the node's memory limit is reached.
     pub(crate) fn no_memory(code: ErrorCode) -> Self {
         let whose = if code == ErrorCode::GroupMaxSizeReached { "one group" } else { "groups" };
         Self::new(code, format!("The node has no memory left for what {whose} may hold (thalweg.state.memory.bytes)."))

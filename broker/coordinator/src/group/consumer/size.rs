@@ -1,6 +1,6 @@
-//! What a consumer group or a share group takes in memory.
+//! Memory estimates for consumer and share groups.
 //!
-//! The group is there twice, as its last request left it and as far as it is durable. Both have tables of their own and share what members say.
+//! The current and durable versions of a group have separate tables but share member metadata.
 
 use thalweg_protocol::StrBytes;
 
@@ -12,7 +12,7 @@ use crate::group::weight::{Size, size_of_assigned, size_of_protocols};
 /// A member with empty names, in both tables, with its target and its timers.
 const MEMBER_BYTES: usize = 2 * (size_of::<Member>() + 256) + size_of::<MemberMetadata>() + 512;
 
-/// A topic in somebody's assignment, and a partition of it: in the target, with the member, and among the owners.
+/// An assigned topic and an assigned partition. Each covers the target, the member and the owner table.
 const ASSIGNED_TOPIC_BYTES: usize = 512;
 const ASSIGNED_PARTITION_BYTES: usize = 256;
 
@@ -46,14 +46,14 @@ impl ConsumerGroup {
         members.chain(targets).chain(resolved).sum()
     }
 
-    /// The topics that an expression stands for.
+    /// The size of a regular expression and its matching topics.
     fn size_of_resolved(&self, regex: &StrBytes) -> Size {
         let topics = self.resolved.get(regex).map(|resolved| &resolved.topics);
         let parts = 1 + topics.map_or(0, std::collections::BTreeSet::len);
         Size { bytes: size_of_name(regex) + topics.into_iter().flatten().map(size_of_name).sum::<usize>(), parts }
     }
 
-    /// What comes with a member, and does not depend on the others: what it says, and the topics that its expression stands for.
+    /// The bytes attributable to one member: its metadata and the topics that its regular expression matches.
     pub(crate) fn size_with(&self, member: &str) -> usize {
         let Some(member) = self.member(member) else { return 0 };
         let resolved = member.metadata.regex().map_or(0, |regex| self.size_of_resolved(regex).bytes);

@@ -1,4 +1,4 @@
-//! The target assignment: what each member is to have in the group's epoch (Kafka's `TargetAssignmentBuilder`).
+//! The target assignment for the group epoch (Kafka's `TargetAssignmentBuilder`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -12,12 +12,12 @@ use super::group::ConsumerGroup;
 use super::record::{ConsumerRecord, TargetEpoch};
 use super::topics::Cluster;
 
-/// Computes the target of the group's epoch, and writes down whose changed.
+/// Computes the target for the group epoch, and writes a record for each member whose target changed.
 pub(crate) fn retarget(draft: &mut Draft, assignor: Assignor, cluster: &Cluster, now: TimestampMs) {
     let spec = spec(&draft.group, cluster);
     let targets = assignor.assign(&spec);
     for (member, target) in spec.members.into_iter().zip(targets) {
-        // Also an empty one is written once, as Kafka does: it says that the member was there.
+        // As in Kafka, a member's first target is written even if empty. It shows that the member was included.
         let known = draft.group.target.contains_key(&member.id);
         if !known || *member.assigned != target {
             draft.write(ConsumerRecord::Target(member.id, Some(Rc::new(target))));
@@ -50,10 +50,10 @@ fn spec(group: &ConsumerGroup, cluster: &Cluster) -> Spec {
     Spec { members, partitions, homogeneous: group.is_homogeneous() }
 }
 
-/// What members of the same topics share.
+/// The key for members with identical subscriptions.
 type Subscription<'a> = (&'a BTreeSet<StrBytes>, Option<&'a StrBytes>);
 
-/// The assignor that most members prefer; the first of the configured ones where nobody minds.
+/// The assignor that most members prefer, or the first configured one if none has a preference.
 pub(crate) fn preferred_assignor(group: &ConsumerGroup, configured: &[Assignor]) -> Assignor {
     let mut votes: BTreeMap<Assignor, usize> = BTreeMap::new();
     for member in group.members.values() {

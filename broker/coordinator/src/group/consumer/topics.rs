@@ -1,4 +1,4 @@
-//! What a group needs to know of the cluster's topics, out of the newest image.
+//! A group's view of the cluster's topics, from the newest image.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -29,7 +29,7 @@ impl Cluster {
         Self { image, bounds }
     }
 
-    /// Grows with every topic that comes, grows or goes.
+    /// Increases whenever a topic is created, expanded or deleted.
     pub(crate) fn topics_version(&self) -> u64 {
         self.image.topics_version
     }
@@ -51,25 +51,25 @@ impl Cluster {
         names.iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).collect()
     }
 
-    /// What all nodes know, each of which may lead the group next.
+    /// The cluster level. Any node may coordinate the group next, so all must support the features it uses.
     pub(crate) fn level(&self) -> ClusterLevel {
         self.image.level
     }
 
-    /// A setting of a group, if somebody set it.
+    /// A group's own setting, if set.
     pub(crate) fn group_text(&self, group: &str, key: &str) -> Option<&str> {
         Some(self.image.group_configs.get(group)?.get(key)?)
     }
 
-    /// The same for a number, which is kept within the broker's limits.
+    /// A group's own numeric setting, clamped to the broker's limits.
     pub(crate) fn group_number<T: TryFrom<i64>>(&self, group: &str, key: &str) -> Option<T> {
         self.bounds.number(self.image.group_configs.get(group)?, key)
     }
 
-    /// Kafka's `ModernGroup.computeMetadataHash`: another one, if anything of these topics is.
+    /// Kafka's `ModernGroup.computeMetadataHash`. It changes with the topics' ids, names and partition counts.
     pub(crate) fn hash(&self, names: &BTreeSet<StrBytes>) -> i64 {
         let mut hash = TopicsHash::default();
-        // Java sorts by UTF-16 units, as the names' own order does: topic names are ASCII.
+        // Java sorts by UTF-16 units. That equals byte order here, because topic names are ASCII.
         for topic in names.iter().filter_map(|name| self.topic(name)) {
             hash.add(topic.id, &topic.name, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
         }

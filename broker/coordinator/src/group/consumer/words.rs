@@ -1,4 +1,4 @@
-//! The words of flexible records that the other records of groups do without.
+//! Encoding primitives for flexible records that the classic group records do not need.
 
 use bytes::{Buf, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;

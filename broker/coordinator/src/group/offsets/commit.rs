@@ -1,4 +1,4 @@
-//! OffsetCommit: by members of a group, and by consumers and tools that only keep their offsets here.
+//! OffsetCommit, from group members and from standalone consumers and tools.
 
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
@@ -18,15 +18,15 @@ use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
 
-/// From this version on a group that does not exist is called that.
+/// From this version on an unknown group gets GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 
-/// Versions 2 to 4 carry a retention; this means the broker's.
+/// Versions 2 to 4 carry a retention time. This value selects the broker's default.
 const RETENTION_DEFAULT: i64 = -1;
 
 impl GroupShard {
-    /// Stores offsets; answered once they are durable. The handler has taken out topics that do not exist, and filled in
-    /// the topics' ids where the request's version has none, as Kafka stores them with the offset.
+    /// Stores offsets and responds once they are durable. The handler has removed unknown topics. It has also filled in
+    /// topic ids for older request versions, because Kafka stores them with the offset.
     pub fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_commit(request, caller) {
@@ -37,7 +37,7 @@ impl GroupShard {
     }
 
     fn try_commit(&mut self, request: &OffsetCommitRequest, caller: &Caller) -> Result<(), ErrorCode> {
-        // An empty group id is allowed here, for old clients' sake.
+        // Old clients commit with an empty group id.
         if request.group_id.len() > STRING_LENGTH_MAX {
             return Err(ErrorCode::InvalidGroupId);
         }
@@ -53,7 +53,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// Who manages its partitions itself gets a group without members, made at its first commit.
+    /// The first commit of a consumer with manual assignment creates an empty group.
     fn group_for_commit(&mut self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         if self.groups.contains_key(&*request.group_id) {
             return Ok(());
@@ -88,12 +88,12 @@ impl Group {
             return Ok(());
         }
         if generation < 0 && request.member_id.is_empty() && request.group_instance_id.is_none() {
-            // Not a member, but the group has some.
+            // Only members may commit to a non-empty group.
             return Err(ErrorCode::UnknownMemberId);
         }
         self.check_member(&request.member_id, request.group_instance_id.as_deref())?;
         self.check_generation(generation)?;
-        // It knows the new generation, so it has to fetch its assignment first.
+        // The member knows the new generation, but must fetch its assignment first.
         if self.is(GroupState::CompletingRebalance) { Err(ErrorCode::RebalanceInProgress) } else { Ok(()) }
     }
 

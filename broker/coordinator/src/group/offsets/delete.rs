@@ -20,7 +20,7 @@ use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// Removes offsets of topics that the group does not subscribe to; answered once that is durable.
+    /// Deletes offsets of topics that the group does not subscribe to. Responds once the deletion is durable.
     pub fn delete_offsets(&mut self, request: &OffsetDeleteRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_delete_offsets(request, caller) {
@@ -39,7 +39,7 @@ impl GroupShard {
         match group.state() {
             GroupState::Dead => return Err(ErrorCode::GroupIdNotFound),
             GroupState::Empty => {}
-            // What a group that is not one of consumers uses its offsets for is unknown.
+            // For other protocol types, the coordinator cannot tell which offsets are in use.
             _ if !group.uses_consumer_protocol() => return Err(ErrorCode::NonEmptyGroup),
             _ => {}
         }
@@ -54,8 +54,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// Removes what all groups have committed for a deleted topic, and what share groups know of it. There may be another of its
-    /// name already.
+    /// Removes a deleted topic from all committed offsets and share groups. A new topic may already have its name.
     pub fn topic_deleted(&mut self, topic: &StrBytes, id: Uuid, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         if self.check_serving().is_ok() {
@@ -97,13 +96,13 @@ impl Group {
             || self.pending.has(topic, partition)
     }
 
-    /// Whether what is committed is of a topic with this name and another id.
+    /// Whether the committed offset belongs to a topic with the same name and a different id.
     fn has_offset_of_another(&self, topic: &StrBytes, partition: i32, id: Uuid) -> bool {
         let offset = self.offsets.get(topic).and_then(|partitions| partitions.get(&partition));
         offset.is_some_and(|offset| !offset.is_of(id))
     }
 
-    /// Every offset, also those that are only about to be durable: a removal comes after them in the log.
+    /// All offsets, including in-flight and transactional ones. A tombstone written now follows them in the log.
     pub(crate) fn known_offsets(&self) -> Vec<(StrBytes, i32)> {
         let durable =
             self.offsets.iter().flat_map(|(topic, partitions)| partitions.keys().map(move |index| (topic, *index)));
@@ -116,7 +115,7 @@ impl Group {
         known
     }
 
-    /// The same of one topic: that one is deleted must not cost a look at all that every group has ever read.
+    /// Like [`Self::known_offsets`], for one topic. Deleting a topic must not scan every offset of every group.
     fn known_offsets_of(&self, topic: &StrBytes) -> Vec<(StrBytes, i32)> {
         if !self.offsets.contains_key(topic) && self.offsets_in_flight.is_empty() && self.pending.is_empty() {
             return Vec::new();
@@ -132,7 +131,7 @@ impl Group {
         Change::Offset { key: OffsetKey { group: self.id.clone(), topic, partition }, value: None }
     }
 
-    /// Removals that need not be in one batch, and that nobody waits for.
+    /// Writes tombstones in as many batches as needed, without a response.
     pub(crate) fn write_tombstones(&mut self, offsets: Vec<(StrBytes, i32)>, cx: &mut Context) {
         for offsets in offsets.chunks(TOMBSTONES_PER_BATCH_MAX) {
             let changes = offsets.iter().map(|(topic, index)| self.tombstone(topic.clone(), *index)).collect();

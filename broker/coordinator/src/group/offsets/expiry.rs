@@ -1,4 +1,5 @@
-//! Offsets end `offsets.retention.minutes` after their group was last used (KIP-211), and with the last one their group.
+//! Offsets expire `offsets.retention.minutes` after their group was last used (KIP-211). An empty group is deleted with
+//! its last offset.
 
 use thalweg_protocol::TimestampMs;
 
@@ -11,7 +12,7 @@ use crate::group::limits::EXPIRY_GROUPS_PER_TICK_MAX;
 use crate::group::shard::GroupShard;
 use crate::group::streams::StreamsGroup;
 
-/// What the retention of a group's offsets is counted from.
+/// The start of the retention period for a group's offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum RetentionBase {
     /// Each offset's own commit.
@@ -20,12 +21,12 @@ enum RetentionBase {
     Since(TimestampMs),
 }
 
-/// How soon a round goes on that could not look at all groups at once.
+/// The pause between the ticks of one expiry round.
 const ROUND_CONTINUES_MS: i64 = 1;
 
 impl GroupShard {
-    /// Looks at some groups, and sets when to go on: at once if there are more, or when the next round is due. It goes from
-    /// the end of the table to its beginning: when a group goes, the last one takes its place, and that was seen already.
+    /// Checks one slice of the groups, then schedules the next slice or round. The scan runs backwards. Removing a
+    /// group moves the last one into its slot, and that one was already checked.
     pub(crate) fn expire(&mut self) {
         let (now, date) = (self.cx.now, self.cx.date());
         let end = self.groups.len().min(self.expiry_left.unwrap_or(usize::MAX));
@@ -63,7 +64,7 @@ impl Group {
         for (topic, partitions) in self.offsets.iter() {
             let subscribed = self.is_subscribed_to(topic);
             for (index, offset) in partitions {
-                // A commit under way renews the offset, and so may the end of a transaction.
+                // An in-flight commit renews the offset, and an open transaction may too.
                 let renewed =
                     self.offsets_in_flight.contains_key(&(topic.clone(), *index)) || self.pending.has(topic, *index);
                 if !subscribed && !renewed && offset.is_expired(base, retention_ms, now) {
@@ -88,8 +89,8 @@ impl Group {
         }
     }
 
-    /// `None` while nothing of this group may expire (Kafka's `ClassicGroup.offsetExpirationCondition`). Of the newer kinds of
-    /// groups, whose retention Kafka counts from each commit, those without members are treated as classic ones.
+    /// `None` while the group's offsets cannot expire (Kafka's `ClassicGroup.offsetExpirationCondition`). Empty groups
+    /// of the newer types are treated like classic groups. Kafka counts their retention from each commit.
     fn retention_base(&self) -> Option<RetentionBase> {
         if self.is(GroupState::Dead) || self.modern.has_in_flight() || self.streams.has_in_flight() {
             return None;
@@ -100,7 +101,7 @@ impl Group {
         }
         match self.state() {
             GroupState::Empty => Some(self.state_since.map_or(RetentionBase::Commit, RetentionBase::Since)),
-            // Of topics it no longer subscribes to.
+            // Only offsets of unsubscribed topics expire.
             GroupState::Stable if self.uses_consumer_protocol() && self.subscribed.is_some() => {
                 Some(RetentionBase::Commit)
             }

@@ -1,4 +1,4 @@
-//! OffsetFetch, one group at a time. What it shows is durable.
+//! OffsetFetch, one group at a time. It returns only durable offsets.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,10 @@ use crate::group::classic::{CommittedOffset, Group};
 use crate::group::effect::{Effect, Response};
 use crate::group::shard::GroupShard;
 
-/// What is shown where nothing was committed.
+/// Returned for a partition without a committed offset.
 const OFFSET_NONE: i64 = -1;
 
-/// A fetch that waits for the writes under way.
+/// A fetch that waits for in-flight writes.
 #[derive(Debug)]
 pub(crate) struct ParkedFetch {
     token: ReplyToken,
@@ -28,9 +28,8 @@ pub(crate) struct ParkedFetch {
 }
 
 impl GroupShard {
-    /// Answers with the committed offsets of one group. With `require_stable` the answer waits until the commits that
-    /// are under way are decided (KIP-447), so that it shows them; those of transactions that have not ended are not waited
-    /// for, but said to be unstable.
+    /// Responds with one group's committed offsets. With `require_stable` (KIP-447), the response waits for in-flight
+    /// commits and includes them. Partitions with offsets in an open transaction get UNSTABLE_OFFSET_COMMIT instead.
     pub fn fetch(
         &mut self,
         request: &OffsetFetchRequestGroup,
@@ -71,7 +70,7 @@ impl GroupShard {
         self.cx.reply(fetch.token, Response::OffsetFetch(response));
     }
 
-    /// Members of a consumer group or a streams group must be what they say.
+    /// Validates the member id and epoch for consumer and streams groups.
     fn check_fetch(&self, request: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
         let Some(group) = self.group(&request.group_id) else { return Ok(()) };
         let (member, epoch) = (request.member_id.as_deref(), request.member_epoch);
@@ -100,7 +99,7 @@ impl GroupShard {
 }
 
 impl Group {
-    /// What a transaction may yet change is not shown to who wants to know for certain.
+    /// For `require_stable`, hides offsets that an open transaction may still change.
     fn hide_unstable(&self, topic: &mut OffsetFetchResponseTopics) {
         let name = topic.name.0.clone();
         for shown in topic.partitions.iter_mut().filter(|shown| self.pending.has(&name, shown.partition_index)) {
@@ -114,7 +113,7 @@ fn all_of(topic: &StrBytes, partitions: &BTreeMap<i32, CommittedOffset>) -> Offs
     OffsetFetchResponseTopics::default().with_name(TopicName(topic.clone())).with_partitions(partitions)
 }
 
-/// Who asks for a topic by its id is not shown what was committed for an earlier one of its name.
+/// A fetch by topic id omits offsets of an earlier topic with the same name.
 fn some_of(
     topic: &OffsetFetchRequestTopics,
     partitions: Option<&BTreeMap<i32, CommittedOffset>>,

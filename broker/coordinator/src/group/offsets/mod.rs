@@ -14,10 +14,10 @@ use thalweg_protocol::StrBytes;
 
 use super::classic::CommittedOffset;
 
-/// A map allocates room for eleven entries at once, so a topic takes this much however few partitions it has.
+/// The minimum cost of a topic, because a B-tree node has space for eleven entries.
 const TOPIC_BYTES: usize = 12 * size_of::<CommittedOffset>();
 
-/// And each partition this much, as maps are half full.
+/// The cost of a partition, assuming half-full B-tree nodes.
 const OFFSET_BYTES: usize = 2 * size_of::<CommittedOffset>();
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    /// What an offset takes at most that was not there before.
+    /// An upper bound on the size of a new offset.
     pub(crate) fn size_of_new(topic: &str, metadata: &str) -> usize {
         TOPIC_BYTES + topic.len() + OFFSET_BYTES + metadata.len()
     }

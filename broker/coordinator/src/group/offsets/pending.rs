@@ -1,7 +1,7 @@
-//! Offsets that were committed within transactions which have not ended: nobody sees them before the marker.
+//! Offsets committed in open transactions. They are invisible until the transaction's marker.
 //!
-//! With a marker they become the group's offsets or are dropped. A plain commit that came later in the log than a
-//! transaction's stays, whatever the order of the markers (Kafka's `OffsetMetadataManager.replayEndTransactionMarker`).
+//! The marker applies or discards them. A plain commit later in the log wins over a transactional one, regardless of
+//! marker order (Kafka's `OffsetMetadataManager.replayEndTransactionMarker`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,24 +11,24 @@ use crate::group::classic::{CommittedOffset, Group};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 
-/// Place of a record among all of its partition: later ones are larger.
+/// A record's relative position in its partition. Later records are larger.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct LogOrder(pub(crate) i64);
 
 /// The offsets that one transaction has committed for a group, by topic and partition.
 type OfTransaction = BTreeMap<(StrBytes, i32), (CommittedOffset, LogOrder)>;
 
-/// Of one group.
+/// The pending offsets of one group.
 #[derive(Debug, Default)]
 pub(crate) struct PendingOffsets {
     by_producer: BTreeMap<ProducerId, OfTransaction>,
     size_bytes: usize,
 }
 
-/// A map allocates room for eleven entries at once, so a transaction takes this much however few offsets it has.
+/// The minimum cost of a transaction, because a B-tree node has space for eleven entries.
 const TRANSACTION_BYTES: usize = 12 * size_of::<((StrBytes, i32), (CommittedOffset, LogOrder))>();
 
-/// What one offset takes, as maps are half full.
+/// The cost of one offset, assuming half-full B-tree nodes.
 fn size_of_offset(topic: &StrBytes, offset: &CommittedOffset) -> usize {
     2 * size_of::<((StrBytes, i32), (CommittedOffset, LogOrder))>() + topic.len() + offset.metadata.len()
 }
@@ -65,7 +65,7 @@ impl PendingOffsets {
         }
     }
 
-    /// The offset is removed, also where it is only about to be.
+    /// Removes the offset from all open transactions.
     pub(crate) fn remove(&mut self, key: &OffsetKey) {
         let gone = (key.topic.clone(), key.partition);
         let Self { by_producer, size_bytes } = self;
@@ -88,11 +88,11 @@ impl PendingOffsets {
     }
 }
 
-/// Which groups each open transaction has offsets of. May name groups that have none left.
+/// The groups with pending offsets, by transaction. May include groups that have none left.
 pub(crate) type GroupsOfTransactions = BTreeMap<ProducerId, BTreeSet<StrBytes>>;
 
 impl GroupShard {
-    /// An offset of a transaction is durable.
+    /// Holds a durable transactional offset until its marker.
     pub(crate) fn hold_offset(
         &mut self,
         producer: ProducerId,
@@ -106,7 +106,7 @@ impl GroupShard {
         self.transactions.entry(producer).or_default().insert(id);
     }
 
-    /// A marker is durable: what the transaction committed becomes visible, or is dropped.
+    /// Applies or discards a transaction's offsets once its marker is durable.
     pub(crate) fn release_offsets(&mut self, producer: ProducerId, commit: bool) {
         for id in self.transactions.remove(&producer).unwrap_or_default() {
             let Some(group) = self.groups.get_mut(&id) else { continue };

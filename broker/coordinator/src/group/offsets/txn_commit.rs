@@ -1,4 +1,4 @@
-//! TxnOffsetCommit, and the markers that decide over what it stored.
+//! TxnOffsetCommit and transaction markers.
 
 use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
@@ -24,13 +24,13 @@ use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
 
-/// Clients of this version of TxnOffsetCommit, and of newer ones, know why they are refused (KIP-1319).
+/// From this version on TxnOffsetCommit returns exact error codes (KIP-1319).
 const EXACT_ERRORS_VERSION: i16 = 6;
 
 impl GroupShard {
-    /// Stores offsets within a transaction; answered once they are durable, and seen once the transaction was committed.
-    /// The handler has taken out topics that do not exist. `guard` is under which the transaction's coordinator vouched
-    /// for it, if it had to.
+    /// Stores offsets in a transaction and responds once they are durable. They become visible when the transaction
+    /// commits. The handler has removed unknown topics. `guard` is set if the transaction coordinator had to verify the
+    /// transaction.
     pub fn commit_in_transaction(
         &mut self,
         request: &TxnOffsetCommitRequest,
@@ -76,7 +76,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// A transaction that may have committed offsets here ends; answered once its marker is durable.
+    /// Ends a transaction that may have offsets in this shard. Responds once the marker is durable.
     pub fn end_transaction(
         &mut self,
         end: EndRequest,
@@ -94,8 +94,8 @@ impl GroupShard {
 }
 
 impl Group {
-    /// `ClassicGroup.validateOffsetCommit` for transactions: who names no member may commit whoever else is in the group,
-    /// and a rebalance is no obstacle.
+    /// `ClassicGroup.validateOffsetCommit` for transactions. Commits without a member id are accepted even if the group
+    /// has members. Commits during a rebalance are accepted too.
     fn check_commit_in_transaction(&self, request: &TxnOffsetCommitRequest, cx: &Context) -> Result<(), ErrorCode> {
         if let Some(consumer) = self.modern.current() {
             return consumer.check_commit_in_transaction(request, &cx.cluster);

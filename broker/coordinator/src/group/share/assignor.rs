@@ -1,5 +1,5 @@
-//! Who reads from which partition: each partition has a reader, and each member something to read, with as few readers of one
-//! partition as that allows. Members keep what they have as far as that goes (Kafka's `SimpleAssignor`).
+//! The share group assignor (Kafka's `SimpleAssignor`). Every partition gets a member and every member a partition,
+//! with as few members per partition as possible. Members keep their partitions where possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::group::consumer::{Cluster, ConsumerGroup, Partitions};
 /// A partition by its topic's id.
 type TopicIndex = (Uuid, i32);
 
-/// What each member is to have.
+/// Each member's target assignment.
 pub(super) fn assign(group: &ConsumerGroup, cluster: &Cluster) -> BTreeMap<StrBytes, Partitions> {
-    // Members that read the same topics share these out among them; so do, where they differ, the readers of each topic.
+    // With identical subscriptions, all topics are distributed together. Otherwise each is distributed separately.
     let mut by_subscription: BTreeMap<&BTreeSet<StrBytes>, Vec<&StrBytes>> = BTreeMap::new();
     for (id, member) in &group.members {
         by_subscription.entry(&member.metadata.topics).or_default().push(id);
@@ -45,15 +45,15 @@ fn partitions<'a>(names: impl Iterator<Item = &'a StrBytes>, cluster: &Cluster) 
     topics.flat_map(|topic| (0..).take(topic.partitions.len()).map(|index| (topic.id, index))).collect()
 }
 
-/// Partitions that members share out among them.
+/// The distribution of a set of partitions among members.
 struct Sharing {
-    /// Readers of each partition, and how many there are to be.
+    /// The current number of members on each partition.
     readers: BTreeMap<TopicIndex, usize>,
     readers_max: usize,
     members: Vec<Share>,
 }
 
-/// What one member has, and how many it is to have.
+/// One member's partitions and its quota.
 #[derive(Default)]
 struct Share {
     has: BTreeSet<TopicIndex>,
@@ -61,12 +61,12 @@ struct Share {
 }
 
 impl Sharing {
-    /// Everybody keeps what he had, as long as that is not too much, nor too many do.
+    /// Members keep their previous partitions, within the limits per member and per partition.
     fn new<'a>(partitions: &[TopicIndex], had: impl ExactSizeIterator<Item = &'a Partitions>) -> Self {
         let count = had.len();
         let readers_max = if partitions.is_empty() { 0 } else { count.div_ceil(partitions.len()) };
         let places = readers_max * partitions.len();
-        // Evenly: the first of them have one more.
+        // Quotas differ by at most one.
         let up_to = |member: usize| (places * member).div_ceil(count.max(1));
         let readers = partitions.iter().map(|partition| (*partition, 0)).collect();
         let mut sharing = Self { readers, readers_max, members: Vec::with_capacity(count) };
@@ -80,7 +80,7 @@ impl Sharing {
         sharing
     }
 
-    /// Whether that could be.
+    /// Assigns the partition if the limits allow it. Returns whether it did.
     fn give(&mut self, partition: TopicIndex, share: &mut Share) -> bool {
         let Some(readers) = self.readers.get_mut(&partition) else { return false };
         let may = *readers < self.readers_max && share.has.len() < share.wanted && share.has.insert(partition);
@@ -88,7 +88,7 @@ impl Sharing {
         may
     }
 
-    /// What is left goes to those who have too little, in turn.
+    /// Assigns the remaining partitions round-robin to members below their quota.
     fn share_out(mut self) -> impl Iterator<Item = BTreeSet<TopicIndex>> {
         let mut members = std::mem::take(&mut self.members);
         let partitions: Vec<TopicIndex> = self.readers.keys().copied().collect();

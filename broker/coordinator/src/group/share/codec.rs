@@ -1,4 +1,5 @@
-//! Keys and values of a share group's records, byte for byte as Kafka 4.3 writes them (`docs/formats/consumer-offsets.md`).
+//! Keys and values of a share group's records, byte for byte as Kafka 4.3 writes them
+//! (`docs/formats/consumer-offsets.md`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -33,7 +34,7 @@ pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Opt
         ConsumerRecord::Target(id, value) => (key(TARGET_KEY, Some(id))?, value.as_deref().map(encode_target)),
         ConsumerRecord::Current(id, value) => (key(CURRENT_KEY, Some(id))?, value.as_ref().map(encode_current)),
         ConsumerRecord::Kept(value) => (key(KEPT_KEY, None)?, value.as_deref().map(encode_kept)),
-        // Members of share groups name their topics.
+        // Share groups subscribe by topic name only.
         ConsumerRecord::Regex(..) => return Err(CodecError::Cut("kind of record")),
     })
 }
@@ -92,7 +93,7 @@ fn encode_kept(kept: &KeptTopics) -> Bytes {
     to.freeze()
 }
 
-/// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
+/// Decodes a record after its key `version` was read. `None` if it is not a share group record.
 pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],

@@ -1,11 +1,11 @@
-//! The settings of share groups: the broker's, and those of one group.
+//! Share group settings: broker defaults and per-group overrides.
 
 use thalweg_model::security::acl::Rights;
 
 use crate::group::consumer::{ConsumerConfig, Terms};
 use crate::group::shard::GroupShard;
 
-/// Kafka's settings, with its defaults. A group's own go before those of the broker.
+/// The settings, with Kafka's defaults. A group's own settings override the broker's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareConfig {
     /// `group.share.session.timeout.ms`
@@ -30,7 +30,7 @@ impl Default for ShareConfig {
 }
 
 impl GroupShard {
-    /// What the flow of one request depends on, with the settings of one share group.
+    /// The inputs of a request, with one share group's settings.
     pub(crate) fn share_terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let broker = &self.cx.config.share;

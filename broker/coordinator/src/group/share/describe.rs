@@ -1,4 +1,4 @@
-//! ShareGroupDescribe: what of a group is durable.
+//! ShareGroupDescribe: reports a group's durable state.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::group::ErrorCode;
 use crate::group::consumer::{Cluster, ConsumerGroup, Kind, Member, Refusal};
 use crate::group::shard::GroupShard;
 
-/// The only assignor there is.
+/// The only assignor for share groups.
 const ASSIGNOR: &str = "simple";
 
 impl GroupShard {
-    /// One group of a ShareGroupDescribe.
+    /// Describes one group of a ShareGroupDescribe request.
     #[must_use]
     pub fn describe_share(&self, id: &GroupId) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(id.clone());
@@ -42,13 +42,13 @@ impl GroupShard {
         durable.ok_or_else(|| if self.share_group(id).is_ok() { Refusal::not_found(id) } else { not_share(id) })
     }
 
-    /// Whether a share group may be made under this id.
+    /// Whether a share group can be created with this id.
     pub fn is_id_free(&self, id: &str) -> Result<bool, ErrorCode> {
         self.check_serving()?;
         Ok(self.group(id).is_none())
     }
 
-    /// Whether there is a share group of this id, and it has members.
+    /// Whether the share group has members. Fails if it does not exist.
     pub fn share_group_has_members(&self, id: &str) -> Result<bool, ErrorCode> {
         self.check_serving()?;
         self.share_group(id).map(|group| !group.is_empty()).map_err(|refusal| refusal.code)
@@ -67,7 +67,7 @@ fn told(member: &Member, cluster: &Cluster) -> DescribedMember {
         .with_assignment(assignment(member, cluster))
 }
 
-/// Topics that are gone by now are left out.
+/// Deleted topics are omitted.
 fn assignment(member: &Member, cluster: &Cluster) -> Assignment {
     let assigned = &member.current.assigned;
     let named: BTreeMap<&str, _> =

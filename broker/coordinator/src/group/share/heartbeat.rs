@@ -1,4 +1,4 @@
-//! ShareGroupHeartbeat: joins, keeps the session, leaves, and learns which partitions to read from (KIP-932). Follows Kafka
+//! ShareGroupHeartbeat (KIP-932): a member joins, renews its session, receives its assignment or leaves. Follows Kafka
 //! 4.3's `GroupMetadataManager.shareGroupHeartbeat`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use crate::group::limits::{GROUP_MEMBERS_MAX, GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// Answered once what it changes is durable.
+    /// Handles a heartbeat. Responds once its changes are durable.
     pub fn share_heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,
@@ -86,14 +86,14 @@ impl GroupShard {
         self.dismiss_members(&request.group_id, &[id], Some((caller.token, ShareBeat::answer(response))))
     }
 
-    /// The group as its last request left it.
+    /// The group's current state, including in-flight writes.
     pub(super) fn share_group(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         let share = group.modern.current().filter(|group| group.kind == Kind::Share);
         share.ok_or_else(|| not_share(id))
     }
 
-    /// A draft of the group; with `create` it is made where nothing of its id exists.
+    /// Opens a draft of the group. With `create`, the group is created if its id is unused.
     pub(super) fn open_share_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
         let opened = |group: &ConsumerGroup| Opened { draft: Draft::new(group), ends_classic: false };
         match self.group(id) {
@@ -109,7 +109,7 @@ pub(super) fn not_share(group: &str) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a share group."))
 }
 
-/// Kafka's `GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid`, and the limits of what is kept.
+/// Kafka's `GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid`, plus size limits.
 fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refusal> {
     let given = |text: Option<&str>, message: &str| match text {
         Some(text) if text.trim().is_empty() => Err(Refusal::invalid(message)),
@@ -144,7 +144,7 @@ fn check_room(group: &ConsumerGroup, member: &str, terms: &Terms) -> Result<(), 
     Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
 }
 
-/// A member may name the epoch before its own: the answer that told it the new one may have been lost.
+/// A member may send its previous epoch, because the response with the new one may have been lost.
 fn check_epoch(member: &Member, received: i32) -> Result<(), Refusal> {
     let known = member.current.epoch;
     if received == EPOCH_JOIN || received == known || (received < known && received == member.current.previous_epoch) {
@@ -157,7 +157,7 @@ fn check_epoch(member: &Member, received: i32) -> Result<(), Refusal> {
     )))
 }
 
-/// What the request does not say stays as it was.
+/// Fields that the request omits keep their values.
 fn updated(before: &MemberMetadata, request: &ShareGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
     let topics = request.subscribed_topic_names.as_ref().map(|names| {
         let names: BTreeSet<StrBytes> = names.iter().map(|name| own(name)).collect();
@@ -172,7 +172,7 @@ fn updated(before: &MemberMetadata, request: &ShareGroupHeartbeatRequest, caller
     }
 }
 
-/// Takes what `member`, which may be new, now says of itself.
+/// Applies the metadata reported by `member`, which may be new.
 fn advance(draft: &mut Draft, member: &Member, metadata: MemberMetadata, terms: &Terms) {
     let is_new = draft.group.epoch.epoch == 0;
     let subscription_changed = member.metadata.topics != metadata.topics;
@@ -198,7 +198,7 @@ fn advance(draft: &mut Draft, member: &Member, metadata: MemberMetadata, terms: 
     }
 }
 
-/// Computes the target of the group's epoch, and writes down whose changed.
+/// Computes the target for the group epoch, and writes a record for each member whose target changed.
 fn retarget(draft: &mut Draft, terms: &Terms) {
     let mut targets = assignor::assign(&draft.group, &terms.cluster);
     let ids: Vec<StrBytes> = draft.group.members.keys().cloned().collect();
@@ -213,7 +213,7 @@ fn retarget(draft: &mut Draft, terms: &Terms) {
     draft.write(ConsumerRecord::TargetEpoch(Some(TargetEpoch { epoch, computed_at: terms.now })));
 }
 
-/// Since when a member has a partition does not matter: others have it too.
+/// Assignment epochs are 0, because ownership is not exclusive.
 fn assigned(partitions: &Partitions) -> Owned {
     let topic = |(topic, partitions): (&uuid::Uuid, &BTreeSet<i32>)| {
         (*topic, partitions.iter().map(|index| (*index, 0)).collect::<BTreeMap<i32, i32>>())

@@ -1,5 +1,5 @@
-//! Of which partitions the share coordinator keeps what a group has done: it begins with them as soon as a member subscribes, so
-//! that tools show the group there before anybody has read. What it could not begin with then, the first ShareFetch does.
+//! Tracks the partitions for which the share coordinator holds a group's state. Initialization starts when a member
+//! subscribes, so tools list the partitions before the first fetch. If it fails, the first ShareFetch initializes them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,8 +18,8 @@ const RETRY_INTERVAL_MS: i64 = 30_000;
 
 type Topics = BTreeMap<Uuid, KeptTopic>;
 
-/// Writes down what is now to be kept of the topics that members name; the partitions that the share coordinator is to be asked
-/// to begin with.
+/// Marks new partitions of the subscribed topics as initializing. Returns the partitions that the share coordinator
+/// must initialize.
 pub(super) fn begin_new(draft: &mut Draft, terms: &Terms) -> Vec<(Uuid, i32)> {
     let kept = draft.group.kept.clone().unwrap_or_default();
     let asks_again = terms.now.0.saturating_sub(draft.group.kept_asked_at.0) >= RETRY_INTERVAL_MS;
@@ -49,8 +49,8 @@ fn named(name: &str) -> KeptTopic {
 }
 
 impl GroupShard {
-    /// The share coordinator has begun with these partitions; answered once that is written down. With `create`, also for a group that
-    /// does not exist yet.
+    /// Records that the share coordinator initialized these partitions. Responds once the record is durable. With
+    /// `create`, a missing group is created.
     pub fn share_begun(
         &mut self,
         group: &str,
@@ -62,7 +62,7 @@ impl GroupShard {
         let cluster = self.cx.cluster.clone();
         self.change_kept(group, create, caller, now, |kept| {
             for (id, index) in partitions {
-                // A topic that is gone by now is forgotten in any case.
+                // The state of a deleted topic is dropped anyway.
                 let Some(name) = cluster.name_of(*id) else { continue };
                 kept.initialized.entry(*id).or_insert_with(|| named(name)).partitions.insert(*index);
                 if let Some(topic) = kept.initializing.get_mut(id) {
@@ -73,7 +73,7 @@ impl GroupShard {
         })
     }
 
-    /// The share coordinator has forgotten what the group did with a topic.
+    /// Records that the share coordinator deleted the group's state for a topic.
     pub fn share_forgotten(&mut self, group: &str, topic: Uuid, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
         self.change_kept(group, false, caller, now, |kept| forget(kept, |id| *id == topic))
     }
@@ -106,7 +106,7 @@ impl GroupShard {
         Ok(opened)
     }
 
-    /// A topic is gone, and what share groups did with it.
+    /// Removes a deleted topic from all share groups.
     pub(crate) fn drop_kept(&mut self, topic: Uuid) {
         let knows = |kept: &KeptTopics| {
             let begun = kept.initializing.contains_key(&topic) || kept.initialized.contains_key(&topic);

@@ -1,8 +1,8 @@
-//! Share groups of KIP-932, as far as the group coordinator goes: who is in a group and which partitions each member reads
-//! from. Any number of members read from the same partition; what they get of it is the business of `crate::share::partition`.
+//! Membership and assignment of share groups (KIP-932). Any number of members can read one partition.
+//! `crate::share::partition` decides which records each receives.
 //!
-//! A share group is a consumer group of another kind ([`super::consumer`]): the same state, without static members,
-//! expressions, and steps between one assignment and the next.
+//! A share group reuses the state of a consumer group ([`super::consumer`]), without static members, regular
+//! expressions or stepwise reconciliation.
 
 mod assignor;
 pub(super) mod codec;

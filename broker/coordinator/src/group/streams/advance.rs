@@ -1,5 +1,5 @@
-//! What a heartbeat does to its group: takes what the member says, holds the topology against the topics that there are, and
-//! from there to a new epoch, a new target, and the member's next step (Kafka's `streamsGroupHeartbeat`).
+//! Applies a heartbeat to its group (Kafka's `streamsGroupHeartbeat`). It updates the member and checks the topology
+//! against the existing topics. It then updates the epoch and the target assignment, and reconciles the member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -20,22 +20,22 @@ use super::topology::configure::{Configured, Status, StatusCode, configure};
 use crate::group::caller::own;
 use crate::group::consumer::{Refusal, is_over};
 
-/// What a heartbeat says.
+/// The contents of a heartbeat.
 pub(crate) struct Said<'a> {
-    /// The member as it was; it may be new.
+    /// The member before the heartbeat. It may be new.
     pub(crate) member: &'a Member,
     pub(crate) metadata: MemberMetadata,
-    /// Of a member that joins.
+    /// Sent only by a joining member.
     pub(crate) topology: Option<Topology>,
-    /// What the member has, where it says so.
+    /// The owned tasks, if the request reports them.
     pub(crate) owned: Option<&'a TaskSet>,
-    /// How far its state is, where it says so.
+    /// The task offsets, if the request reports them.
     pub(crate) progress: Option<Progress>,
-    /// The first target waits for more members.
+    /// The initial rebalance delay is running.
     pub(crate) delayed: bool,
 }
 
-/// What there is to tell besides the member's own tasks.
+/// The response's contents other than the member's tasks.
 pub(crate) struct Told {
     pub(crate) configured: Rc<Configured>,
     pub(crate) statuses: Vec<Status>,
@@ -76,7 +76,8 @@ pub(crate) fn advance(draft: &mut Draft, said: Said<'_>, terms: &Terms) -> Resul
     Ok(Told { configured, statuses })
 }
 
-/// Whether the member is new or says other things of itself, and if it is a static one, things that matter to who does what.
+/// Returns whether the member is new or its metadata changed. For a static member, only changes that affect the
+/// assignment count.
 fn update_member(draft: &mut Draft, member: &Member, metadata: MemberMetadata) -> bool {
     let is_new = draft.group.member(&member.id).is_none();
     if !is_new && *member.metadata == metadata {
@@ -89,7 +90,7 @@ fn update_member(draft: &mut Draft, member: &Member, metadata: MemberMetadata) -
     matters
 }
 
-/// The first member's topology is the group's; others must bring the same, or may be behind.
+/// The first member sets the group's topology. Later members must send the same topology or an older epoch.
 fn update_topology(draft: &mut Draft, sent: Option<Topology>) -> Result<Rc<Topology>, Refusal> {
     match (draft.group.topology.clone(), sent) {
         (Some(known), Some(sent)) if sent.epoch >= known.epoch && !sent.is_same(&known) => {
@@ -108,7 +109,7 @@ fn update_topology(draft: &mut Draft, sent: Option<Topology>) -> Result<Rc<Topol
     }
 }
 
-/// Works the topology out again where its topics may have changed, and gives it with the hash over its topics.
+/// Reconfigures the topology if its topics changed. Returns it with the hash of its topics.
 fn look_at_topics(draft: &mut Draft, topology: &Topology, terms: &Terms) -> Result<(Rc<Configured>, i64), Refusal> {
     let version = terms.cluster.topics_version();
     let known = draft.group.soft.configured.clone();
@@ -131,7 +132,7 @@ fn look_at_topics(draft: &mut Draft, topology: &Topology, terms: &Terms) -> Resu
     Ok((configured, now))
 }
 
-/// A member can only have tasks that there are.
+/// Rejects owned tasks that are not in the topology.
 fn check_tasks(configured: &Configured, owned: &TaskSet) -> Result<(), Refusal> {
     let Some(counts) = &configured.tasks else { return Ok(()) };
     for (id, partitions) in owned.active.iter().chain(&owned.standby).chain(&owned.warmup) {
@@ -147,7 +148,7 @@ fn check_tasks(configured: &Configured, owned: &TaskSet) -> Result<(), Refusal> 
     Ok(())
 }
 
-/// Computes the target of the group's epoch if it is time to; else, why members have to wait.
+/// Computes the target for the group epoch if it is due. Returns a status if the assignment is delayed.
 pub(crate) fn update_target(
     draft: &mut Draft,
     configured: &Configured,
@@ -171,7 +172,7 @@ pub(crate) fn update_target(
     None
 }
 
-/// Writes down whose target changed. Where the topics are not as they should be, nobody has anything to do.
+/// Writes a record for each member whose target changed. All targets are empty until the topics are ready.
 fn retarget(draft: &mut Draft, configured: &Configured, terms: &Terms) {
     let mut targets = match (&configured.tasks, configured.is_ready()) {
         (Some(tasks), true) => assignor::assign(&specs(&draft.group), &work(&draft.group, tasks)),
@@ -205,7 +206,7 @@ fn specs(group: &StreamsGroup) -> BTreeMap<StrBytes, MemberSpec> {
     group.members.iter().map(|(id, member)| (id.clone(), spec(member))).collect()
 }
 
-/// What the assignor is told is what the group's epoch records, as in Kafka.
+/// Reads an assignor setting from the group's epoch record, as Kafka does.
 fn told<'a>(group: &'a StreamsGroup, name: &str) -> Option<&'a str> {
     group.epoch.assignment_configs.iter().find(|(key, _)| &**key == name).map(|(_, value)| &**value)
 }
@@ -233,7 +234,7 @@ fn step(draft: &mut Draft, id: &StrBytes, owned: Option<&TaskSet>, delayed: bool
     Ok(())
 }
 
-/// Tasks as a member sent them.
+/// Converts the task lists of a request.
 pub(crate) fn tasks_from<'a>(
     lists: impl Iterator<Item = &'a thalweg_protocol::messages::streams_group_heartbeat_request::TaskIds>,
 ) -> Tasks {

@@ -1,4 +1,4 @@
-//! The answer to a member's heartbeat.
+//! Builds the StreamsGroupHeartbeat response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,20 +17,21 @@ use super::topology::configure::{Status, StatusCode};
 use crate::group::consumer::Cluster;
 use crate::group::effect::StreamsBeat;
 
-/// What is answered.
+/// The request to respond to.
 pub(crate) struct Heard<'a> {
     pub(crate) request: &'a StreamsGroupHeartbeatRequest,
     pub(crate) version: i16,
-    /// The tasks that the member says that it has.
+    /// The owned tasks, if the request reports them.
     pub(crate) owned: Option<&'a TaskSet>,
 }
 
-/// Version that knows of descriptions of the topology, and of client tags that are missing.
+/// The first version with topology descriptions and the status for missing client tags.
 const VERSION_OF_TAGS: i16 = 1;
 
-/// Tasks are told where they changed, to who begins from nothing, and to who says that it has others: the answer that told them
-/// may have been lost. (Kafka does not tell them again: nobody would do them until the next rebalance.) Who has what is told
-/// to members that have not heard of it.
+/// The response includes the tasks if they changed, the member is joining, or it reports different tasks. The last case
+/// covers a lost response. Kafka does not resend them, which leaves them idle until the next rebalance.
+///
+/// Endpoint information goes to members whose copy is out of date.
 pub(crate) fn heartbeat(
     group: &mut StreamsGroup,
     &Heard { request, version, owned }: &Heard<'_>,
@@ -81,7 +82,7 @@ pub(crate) fn heartbeat(
     StreamsBeat { response, missing: told.configured.missing.clone() }
 }
 
-/// Without them the member's place is not known.
+/// Reports missing client tags, without which the member's rack is unknown.
 fn missing_tags(member: &Member, terms: &Terms) -> Option<Status> {
     let has = |tag: &&String| member.metadata.client_tags.iter().any(|(key, _)| **key == ***tag);
     let missing: Vec<&str> = terms.config.rack_tags.iter().filter(|tag| !has(tag)).map(String::as_str).collect();
@@ -104,7 +105,7 @@ fn task_ids(tasks: &Tasks) -> Vec<TaskIds> {
     tasks.iter().map(of).collect()
 }
 
-/// Where the state of which partitions can be asked for.
+/// The partitions that each endpoint serves for interactive queries.
 fn endpoints(group: &StreamsGroup, cluster: &Cluster) -> Vec<EndpointToPartitions> {
     let of = |member: &Member| {
         let (host, port) = member.metadata.user_endpoint.clone()?;
@@ -118,7 +119,7 @@ fn endpoints(group: &StreamsGroup, cluster: &Cluster) -> Vec<EndpointToPartition
     group.members.values().filter_map(|member| of(member)).collect()
 }
 
-/// A task reads the partition of its number of every topic of its subtopology that has as many.
+/// Task `n` reads partition `n` of each source topic of its subtopology, if that partition exists.
 fn partitions(tasks: &Tasks, group: &StreamsGroup, cluster: &Cluster) -> Vec<TopicPartition> {
     let parts = group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let parts: BTreeMap<&StrBytes, _> = parts.map(|part| (&part.id, part)).collect();

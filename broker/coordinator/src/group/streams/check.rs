@@ -1,4 +1,4 @@
-//! What is wrong with a heartbeat whatever the group is, in Kafka's order and words (`GroupCoordinatorService`).
+//! Stateless heartbeat validation, with the order of checks and the messages of Kafka's `GroupCoordinatorService`.
 
 use thalweg_protocol::messages::StreamsGroupHeartbeatRequest;
 use thalweg_protocol::messages::streams_group_heartbeat_request::{TaskIds, Topology};
@@ -48,7 +48,7 @@ fn texts(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
 
 fn joining(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     check(request.rebalance_timeout_ms != -1, "RebalanceTimeoutMs must be provided in first request.")?;
-    // Given, and with nothing in them.
+    // The lists must be non-null and empty.
     let empty = |tasks: &Option<Vec<TaskIds>>| tasks.as_ref().is_some_and(Vec::is_empty);
     check(empty(&request.active_tasks), "ActiveTasks must be empty when (re-)joining.")?;
     check(empty(&request.standby_tasks), "StandbyTasks must be empty when (re-)joining.")?;
@@ -69,7 +69,7 @@ fn topology(topology: &Topology) -> Result<(), Refusal> {
     Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
 }
 
-/// What the keys of records can hold.
+/// Enforces the length limits of record keys.
 fn sizes(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     if request.group_id.len() > STRING_LENGTH_MAX {
         return Err(ErrorCode::InvalidGroupId.into());

@@ -1,5 +1,5 @@
-//! Keys and values of a streams group's records, byte for byte as Kafka 4.4 writes them
-//! (`docs/formats/consumer-offsets.md`); how they are read is in [`super::decode`]. All values are of version 0 and flexible.
+//! Encodes a streams group's records, byte for byte as Kafka 4.4 writes them (`docs/formats/consumer-offsets.md`).
+//! [`super::decode`] reads them. All values use version 0 and are flexible.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;
@@ -23,9 +23,9 @@ pub(crate) const TOPOLOGY_KEY: i16 = 23;
 /// Tagged fields of a group's epoch.
 pub(crate) const TAG_VALIDATED: u64 = 0;
 pub(crate) const TAG_CONFIGS: u64 = 1;
-/// Of the tasks that a member has.
+/// The tagged field for a member's assignment epochs.
 pub(crate) const TAG_EPOCHS: u64 = 0;
-/// Of a topology, and none of Kafka's, which pass over it: what the application is made of.
+/// The tagged field for a topology's description. It is a Thalweg extension, which Kafka skips.
 pub(crate) const TAG_DESCRIPTION: u64 = 10_000;
 
 /// Key and value of a record of `group`.
@@ -72,7 +72,7 @@ fn encode_epoch(epoch: &GroupEpoch) -> Bytes {
         field.put_i32(epoch.validated_topology_epoch);
         fields.push((TAG_VALIDATED, field));
     }
-    // Written also where there are none: only an older version says nothing.
+    // Written even when empty. Only older versions omit the field.
     let mut field = BytesMut::new();
     put_list(&mut field, &epoch.assignment_configs, put_pair);
     fields.push((TAG_CONFIGS, field));
@@ -81,7 +81,7 @@ fn encode_epoch(epoch: &GroupEpoch) -> Bytes {
 }
 
 fn encode_target_epoch(target: &TargetEpoch) -> Bytes {
-    // As a consumer group's.
+    // The format is the same as for consumer groups.
     encode_computed_epoch(&crate::group::consumer::TargetEpoch { epoch: target.epoch, computed_at: target.computed_at })
 }
 

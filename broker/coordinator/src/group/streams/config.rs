@@ -1,15 +1,15 @@
-//! The settings of streams groups: the broker's, and those of one group.
+//! Streams group settings: broker defaults and per-group overrides.
 
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use crate::group::consumer::Cluster;
 use crate::group::shard::GroupShard;
 
-/// What the assignor is told, by the names that Kafka's records have for it.
+/// The names of the assignor's settings in Kafka's records.
 pub(crate) const STANDBY_REPLICAS: &str = "num.standby.replicas";
 pub(crate) const RACK_TAGS: &str = "rack.aware.assignment.tags";
 
-/// Kafka's settings, with its defaults. A group's own go before those of the broker.
+/// The settings, with Kafka's defaults. A group's own settings override the broker's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StreamsConfig {
     /// `group.streams.session.timeout.ms`
@@ -49,7 +49,7 @@ impl Default for StreamsConfig {
 }
 
 impl StreamsConfig {
-    /// What the assignor is told, as the group's epoch records it.
+    /// The assignor's settings, as stored in the group's epoch record.
     pub(crate) fn assignment_configs(&self) -> Vec<(StrBytes, StrBytes)> {
         let mut told = vec![(STANDBY_REPLICAS, self.num_standby_replicas.to_string())];
         if !self.rack_tags.is_empty() {
@@ -59,7 +59,7 @@ impl StreamsConfig {
     }
 }
 
-/// Everything that the flow of one request depends on besides the group.
+/// The inputs of a request other than the group.
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
     pub(crate) cluster: Cluster,
@@ -90,7 +90,7 @@ impl GroupShard {
     }
 }
 
-/// A list of Kafka's: names between commas.
+/// Parses a comma-separated list.
 fn tags(list: &str) -> Vec<String> {
     list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }

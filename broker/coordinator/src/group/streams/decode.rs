@@ -1,4 +1,4 @@
-//! How the records of a streams group are read; how they are written is in [`super::codec`].
+//! Decodes a streams group's records. [`super::codec`] writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::codec::{CodecError, compact, int32, int64, tagged, text};
 use crate::group::consumer::codec::{array, decode_target_epoch as decode_computed_epoch, decoded, int32s};
 use crate::group::consumer::words::{compact_nullable, int8};
 
-/// The group and record of a key of `version`, whose number was read already; `None` if it is not one of ours.
+/// Decodes a record after its key `version` was read. `None` if it is not a streams group record.
 pub(crate) fn decode(
     version: i16,
     key: &mut &[u8],
@@ -39,7 +39,7 @@ pub(crate) fn decode(
     Ok(Some((group, record)))
 }
 
-/// What came with a newer version is passed over.
+/// Skips tagged fields added by newer versions.
 fn end(from: &mut &[u8]) -> Result<(), CodecError> {
     tagged(from, |_, _| Ok(()))
 }
@@ -172,7 +172,7 @@ fn tasks(from: &mut &[u8]) -> Result<Tasks, CodecError> {
     Ok(found.into_iter().collect())
 }
 
-/// Before 4.2 nothing was said of when a task was assigned: then it counts from the member's epoch.
+/// Records before Kafka 4.2 have no assignment epochs. The member epoch is used instead.
 fn epoch_tasks(from: &mut &[u8], epoch: i32) -> Result<EpochTasks, CodecError> {
     let found = array(from, "tasks", |from| {
         let id = compact(from, "subtopology")?;

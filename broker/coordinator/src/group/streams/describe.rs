@@ -1,4 +1,4 @@
-//! StreamsGroupDescribe: what of a group is durable.
+//! StreamsGroupDescribe: reports a group's durable state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ use crate::group::consumer::Refusal;
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// One group of a StreamsGroupDescribe, and if that is asked for, what its application is made of.
+    /// Describes one group of a StreamsGroupDescribe request, optionally with its topology description.
     #[must_use]
     pub fn describe_streams(&self, id: &GroupId, with_description: bool) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(id.clone());
@@ -53,13 +53,13 @@ impl GroupShard {
         }
     }
 
-    /// The group as it is stored, and what is known of it besides.
+    /// The durable group and its current soft state.
     fn try_describe_streams(&self, id: &str) -> Result<(&StreamsGroup, &Soft), Refusal> {
         self.check_serving()?;
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         match (group.streams.durable(), group.streams.current()) {
             (Some(durable), current) => Ok((durable, &current.unwrap_or(durable).soft)),
-            // It is only about to be one.
+            // A group that is not durable yet is reported as not found.
             (None, Some(_)) => Err(Refusal::not_found(id)),
             (None, None) => Err(not_streams(id)),
         }
@@ -81,7 +81,7 @@ fn describe_topology(described: DescribedGroup, group: &StreamsGroup, asked: boo
     described.with_topology_description_status(status).with_topology_description(told)
 }
 
-/// With the partitions of internal topics where they are known.
+/// Includes the partition counts of internal topics, if known.
 fn told_topology(topology: &Topology, configured: Option<&Configured>) -> DescribedTopology {
     let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
     parts.sort_by(|a, b| a.id.cmp(&b.id));

@@ -1,5 +1,5 @@
-//! A change of a streams group in the making: the group as it will be, and the records that make it so. Whatever goes wrong
-//! on the way, the group itself is as it was.
+//! A pending change to a streams group: the resulting group and the records that produce it. An error discards the
+//! draft and leaves the group unchanged.
 
 use thalweg_protocol::StrBytes;
 
@@ -22,7 +22,8 @@ impl Draft {
         self.records.push(record);
     }
 
-    /// Takes a member out. The group's epoch grows, and who comes first after the last one does not wait for a target.
+    /// Removes a member and bumps the group epoch. The first member to join an emptied group skips the assignment
+    /// interval.
     pub(crate) fn remove_member(&mut self, id: &StrBytes) {
         self.forget_member(id);
         self.bump(self.group.epoch.clone());
@@ -32,7 +33,7 @@ impl Draft {
         }
     }
 
-    /// What there is of a member goes, in Kafka's order.
+    /// Writes a member's tombstones, in Kafka's order.
     pub(crate) fn forget_member(&mut self, id: &StrBytes) {
         self.write(StreamsRecord::Current(id.clone(), None));
         self.write(StreamsRecord::Target(id.clone(), None));
@@ -40,13 +41,13 @@ impl Draft {
         self.group.soft.progress.remove(id);
     }
 
-    /// The next epoch of the group, of which the rest is as `like` says.
+    /// Bumps the group epoch. The record's other fields come from `like`.
     pub(crate) fn bump(&mut self, like: GroupEpoch) {
         let epoch = self.group.epoch.epoch.saturating_add(1);
         self.write(StreamsRecord::Epoch(Some(GroupEpoch { epoch, ..like })));
     }
 
-    /// Everything of the group goes, in Kafka's order.
+    /// Writes tombstones for the whole group, in Kafka's order.
     pub(crate) fn erase(&mut self) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         members.iter().for_each(|id| self.write(StreamsRecord::Current(id.clone(), None)));
@@ -57,7 +58,7 @@ impl Draft {
         self.write(StreamsRecord::Topology(None));
     }
 
-    /// Whether the group is gone with these records.
+    /// Whether the draft deletes the group.
     pub(crate) fn erases(&self) -> bool {
         self.records.iter().any(|record| matches!(record, StreamsRecord::Epoch(None)))
     }

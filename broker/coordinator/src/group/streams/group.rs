@@ -1,5 +1,5 @@
-//! A streams group: what it is, and what each record makes of it. Maps are persistent: every change is made on a copy, which
-//! takes the group's place once all of it has worked out ([`super::draft`]).
+//! The state of a streams group, and the replay of its records. The maps are persistent. Every change works on a clone,
+//! which replaces the group on success ([`super::draft`]).
 
 use std::collections::{BTreeSet, HashSet};
 use std::rc::Rc;
@@ -20,11 +20,11 @@ use super::topology::description::Asked;
 pub(crate) enum StreamsState {
     /// No members.
     Empty,
-    /// Its topics are not as it needs them.
+    /// Required topics are missing or incorrectly partitioned.
     NotReady,
-    /// Waits for a target of its epoch.
+    /// Waits for the target assignment of the group epoch.
     Assigning,
-    /// Has its target; not all members have come there.
+    /// Some members have not reached the target assignment.
     Reconciling,
     Stable,
 }
@@ -46,50 +46,50 @@ pub(crate) struct StreamsGroup {
     pub(crate) epoch: GroupEpoch,
     pub(crate) target_epoch: TargetEpoch,
     pub(crate) members: OrdMap<StrBytes, Rc<Member>>,
-    /// Members by instance.
+    /// Instance id to member id.
     static_members: OrdMap<StrBytes, StrBytes>,
-    /// What each member is to do.
+    /// Each member's target assignment.
     pub(crate) target: OrdMap<StrBytes, Rc<TaskSet>>,
     pub(crate) topology: Option<Rc<Topology>>,
     pub(crate) soft: Soft,
 }
 
-/// What is in no record: a new coordinator finds it out anew, or does without.
+/// State that is not persisted. A new coordinator rebuilds it or works without it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Soft {
-    /// The topology over the topics that there are.
+    /// The topology, resolved against the existing topics.
     pub(crate) configured: Option<Rc<Configured>>,
-    /// The version of the cluster's topics for which that, and [`GroupEpoch::metadata_hash`], was last computed.
+    /// The topics version at which `configured` and [`GroupEpoch::metadata_hash`] were last computed.
     pub(crate) checked_version: u64,
-    /// Counts changes of what members with endpoints have.
+    /// Increases when an endpoint or its member's tasks change.
     pub(crate) endpoint_epoch: i32,
-    /// Who wants the whole application to end.
+    /// The member that requested the application's shutdown.
     pub(crate) shutdown_by: Option<StrBytes>,
-    /// What members say of the state of tasks.
+    /// The task offsets that each member reported.
     pub(crate) progress: OrdMap<StrBytes, Rc<Progress>>,
-    /// Since when a description of the topology is waited for.
+    /// The backoff of an outstanding request for the topology description.
     pub(crate) asked: Option<Asked>,
 }
 
-/// Who has what, as far as it stands in the way of a member.
+/// The task ownership that can block one member's assignment.
 #[derive(Debug, Default)]
 pub(crate) struct Held<'a> {
-    /// Tasks that somebody has, or has not given up yet.
+    /// Active tasks of any member, including those pending revocation.
     active: HashSet<(&'a StrBytes, i32)>,
-    /// Tasks that other members of its process have, in whatever role: their state is in use.
+    /// Tasks that other members of the same process hold in any role. Their local state is in use.
     by_others: HashSet<(&'a StrBytes, i32)>,
     /// Tasks of which the process has a copy.
     copies: HashSet<(&'a StrBytes, i32)>,
 }
 
 impl Held<'_> {
-    /// Whether the member may take a task on as its own; of a copy of its own it makes the task.
+    /// Whether the member can take the task as active. Its own standby can be promoted.
     pub(crate) fn is_free(&self, subtopology: &StrBytes, partition: i32) -> bool {
         let task = (subtopology, partition);
         !self.active.contains(&task) && !self.by_others.contains(&task)
     }
 
-    /// Whether it may take on a copy; of a task of its own it makes one.
+    /// Whether the member can take the task as a standby or warm-up. Its own active task can be demoted.
     pub(crate) fn is_free_for_copy(&self, subtopology: &StrBytes, partition: i32) -> bool {
         let task = (subtopology, partition);
         !self.copies.contains(&task) && !self.by_others.contains(&task)
@@ -148,17 +148,17 @@ impl StreamsGroup {
         held
     }
 
-    /// Whether the group reads the topic; one without members reads nothing.
+    /// Whether the group reads the topic. An empty group reads none.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty() && self.topology.as_ref().is_some_and(|topology| topology.reader_of(topic).is_some())
     }
 
-    /// The topics whose coming, growing and going matter.
+    /// The topics whose creation, expansion or deletion affects the group.
     pub(crate) fn required_topics(topology: &Topology) -> BTreeSet<StrBytes> {
         topology.required().cloned().collect()
     }
 
-    /// What a record makes of the group.
+    /// Applies a record to the group.
     pub(crate) fn replay(&mut self, record: &StreamsRecord) {
         match record {
             StreamsRecord::Epoch(epoch) => self.epoch = epoch.clone().unwrap_or_default(),
@@ -191,7 +191,7 @@ impl StreamsGroup {
         self.members.insert(id.clone(), Rc::new(Member { id: id.clone(), metadata: Rc::clone(metadata), current }));
     }
 
-    /// The instance may be another member's by now.
+    /// The instance id may already belong to another member.
     fn release_instance(&mut self, id: &StrBytes) {
         let instance = self.member(id).and_then(|member| member.metadata.instance_id.clone());
         if let Some(instance) = instance.filter(|instance| self.static_members.get(instance) == Some(id)) {

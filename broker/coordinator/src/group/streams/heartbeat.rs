@@ -1,4 +1,4 @@
-//! StreamsGroupHeartbeat: joins, keeps the session, says what the member has, and learns what it is to have (KIP-1071).
+//! StreamsGroupHeartbeat (KIP-1071): a member joins, renews its session, reports its tasks and receives its assignment.
 
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::messages::StreamsGroupHeartbeatResponse;
@@ -22,7 +22,7 @@ use crate::group::limits::GROUP_MEMBERS_MAX;
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
-    /// Answered once what it changes is durable. The answer names the internal topics that are to be made.
+    /// Handles a heartbeat. Responds once its changes are durable, and lists the internal topics to create.
     pub fn streams_heartbeat(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
@@ -56,7 +56,7 @@ impl GroupShard {
         let (joins, id) = (request.member_epoch == EPOCH_JOIN, &request.group_id);
         let terms = self.streams_terms(id);
         if joins && request.instance_id.is_some() && terms.cluster.level() < ClusterLevel::FULL_NODES {
-            // An older node would refuse the member, which ends it.
+            // An older node that became coordinator would reject the member with a fatal error.
             return Err(Refusal::invalid("Static membership is not yet supported."));
         }
         let mut opened = self.open_streams_group(id, joins)?;
@@ -95,7 +95,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// Sets the timers of a member that was heard of.
+    /// Resets a member's timers after a heartbeat.
     fn watch_streams_member(&mut self, group: &str, before: &Member, after: &Member, terms: &Terms) {
         self.schedule_session(group, &after.id, terms.config.session_timeout_ms);
         if before.current == after.current {
@@ -109,7 +109,7 @@ impl GroupShard {
     }
 }
 
-/// A group that has grown to its limit takes in nobody new.
+/// A full group rejects new members.
 fn check_room(group: &StreamsGroup, request: &StreamsGroupHeartbeatRequest, terms: &Terms) -> Result<(), Refusal> {
     let members_max = terms.config.group_size_max.min(GROUP_MEMBERS_MAX);
     let by_instance = || group.static_member(request.instance_id.as_deref()?);
@@ -140,7 +140,7 @@ fn member(draft: &Draft, request: &StreamsGroupHeartbeatRequest, owned: Option<&
     }
 }
 
-/// A member may name the epoch before its own: the answer that told it the new one may have been lost.
+/// A member may send its previous epoch, because the response with the new one may have been lost.
 pub(crate) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet>) -> Result<(), Refusal> {
     let known = member.current.epoch;
     let lost_answer = received < known
@@ -156,7 +156,7 @@ pub(crate) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet
     )))
 }
 
-/// What the request does not say stays as it was.
+/// Fields that the request omits keep their values.
 fn updated(before: &MemberMetadata, request: &StreamsGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
     let tags = request.client_tags.as_ref().map(|tags| {
         let mut tags: Vec<(StrBytes, StrBytes)> = tags.iter().map(|tag| (own(&tag.key), own(&tag.value))).collect();

@@ -1,4 +1,4 @@
-//! Members that go: by their own will, or because they were not heard of or did not give up in time.
+//! Removes members that leave, or that miss their session or revocation deadline.
 
 use std::rc::Rc;
 
@@ -22,7 +22,7 @@ impl GroupShard {
         let id = &request.group_id;
         self.streams_group(id)?;
         if request.shutdown_application {
-            // Also where the member is not known, as in Kafka.
+            // As in Kafka, this applies even to an unknown member.
             self.ask_to_shut_down(id, &request.member_id);
         }
         let group = self.streams_group(id)?;
@@ -67,7 +67,7 @@ impl GroupShard {
         self.commit_streams(id, opened, reply);
     }
 
-    /// A member's session has ended, or it did not do in time what it was asked to.
+    /// Removes a member that missed its session timeout or another deadline.
     pub(crate) fn fence_streams(&mut self, id: &str, member: &StrBytes) {
         let Ok(opened) = self.open_streams_group(id, false) else { return };
         if opened.draft.group.member(member).is_some() {
@@ -75,7 +75,7 @@ impl GroupShard {
         }
     }
 
-    /// Deadline for a member to give up what it has to.
+    /// Fences a member that has not finished its revocation in time.
     pub(crate) fn on_streams_revocation_timeout(&mut self, id: &str, member: &StrBytes) {
         let is_late = self.streams_group(id).is_ok_and(|group| {
             let current = group.member(member).map(|member| &member.current);

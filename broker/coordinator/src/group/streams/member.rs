@@ -6,23 +6,23 @@ use thalweg_protocol::StrBytes;
 
 use super::tasks::GivenTasks;
 
-/// A member's epochs when it joins, and when it leaves.
+/// The member epochs for joining and leaving.
 pub(crate) const EPOCH_JOIN: i32 = 0;
 pub(crate) const EPOCH_LEFT: i32 = -1;
-/// Of a static member that goes for a while.
+/// The epoch of a static member that has left temporarily.
 pub(crate) const EPOCH_LEFT_FOR_NOW: i32 = -2;
 
-/// Kafka's `streams.MemberState`, by its numbers.
+/// Kafka's `streams.MemberState`, with the same numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[repr(i8)]
 pub(crate) enum MemberState {
     #[default]
     Stable = 1,
-    /// Has yet to give up tasks.
+    /// Must revoke tasks before it can advance.
     Unrevoked = 2,
-    /// Waits for tasks that others have.
+    /// Waits for other members to release tasks.
     Unreleased = 3,
-    /// Written by a version that knows more.
+    /// Written by a newer version.
     Unknown = 127,
 }
 
@@ -46,11 +46,11 @@ pub(crate) struct MemberMetadata {
     pub(crate) client_host: StrBytes,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) topology_epoch: i32,
-    /// Of the instance: its threads are as good as one where tasks and their copies are concerned.
+    /// Identifies the application instance. Its threads count as one location for a task and its standbys.
     pub(crate) process_id: StrBytes,
-    /// Where the instance answers queries.
+    /// The instance's endpoint for interactive queries.
     pub(crate) user_endpoint: Option<(StrBytes, u16)>,
-    /// In order of their keys.
+    /// Sorted by key.
     pub(crate) client_tags: Vec<(StrBytes, StrBytes)>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct MemberMetadata {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CurrentTasks {
     pub(crate) epoch: i32,
-    /// Its epoch before, which it may still name if an answer was lost.
+    /// The member may still send this epoch after a lost response.
     pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: GivenTasks,
@@ -81,7 +81,7 @@ impl Member {
         self.current.state == MemberState::Stable && self.current.epoch == epoch
     }
 
-    /// The epoch in which it got a task that it has or is giving up.
+    /// The assignment epoch of an active task that is assigned or pending revocation.
     pub(crate) fn epoch_of(&self, subtopology: &str, partition: i32) -> Option<i32> {
         let find = |tasks: &GivenTasks| tasks.active.get(subtopology.as_bytes())?.get(&partition).copied();
         find(&self.current.assigned).or_else(|| find(&self.current.revoking))

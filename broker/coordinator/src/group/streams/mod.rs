@@ -1,8 +1,8 @@
-//! Streams groups (KIP-1071): the coordinator makes the application's internal topics, and gives its tasks to its members.
+//! Streams groups (KIP-1071): the coordinator creates the application's internal topics and assigns its tasks.
 //!
-//! Built as consumer groups are ([`super::consumer`]): a group is what its records say ([`group::StreamsGroup::replay`]),
-//! each request works on a copy ([`draft::Draft`]), and what is not durable yet is kept apart from what is ([`versions`]).
-//! What the group knows beyond its records ([`group::Soft`]) a new coordinator finds out anew.
+//! The design matches consumer groups ([`super::consumer`]). A group's state is the replay of its records
+//! ([`group::StreamsGroup::replay`]). Each request works on a copy ([`draft::Draft`]), and the durable state is kept
+//! separately ([`versions`]). A new coordinator rebuilds the state that is not persisted ([`group::Soft`]).
 //!
 //! Behaviour follows Kafka 4.4's `GroupMetadataManager.streamsGroupHeartbeat`.
 

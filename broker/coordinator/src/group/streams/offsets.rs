@@ -1,4 +1,4 @@
-//! Offsets of a streams group: who may commit and fetch them, by the member's epoch.
+//! Validates a streams group's offset commits and fetches against the member epoch.
 
 use thalweg_protocol::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 
@@ -13,7 +13,7 @@ impl StreamsGroup {
     /// Kafka's `StreamsGroup.validateOffsetCommit`.
     pub(crate) fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
-        // An administrator, or somebody who assigns partitions to itself.
+        // An admin client, or a consumer with manual assignment.
         if epoch < 0 && self.is_empty() {
             return Ok(());
         }
@@ -27,8 +27,7 @@ impl StreamsGroup {
         self.check_epoch(member, epoch, partitions)
     }
 
-    /// The same within a transaction. Who names no member may commit whoever is in the group; an epoch of the past is told as
-    /// clients of transactions know it.
+    /// Validates a transactional commit. Commits without a member id are accepted even if the group has members.
     pub(crate) fn check_commit_in_transaction(&self, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         let names_member = !request.member_id.is_empty() || request.group_instance_id.is_some();
@@ -51,8 +50,8 @@ impl StreamsGroup {
         if epoch == member.current.epoch { Ok(()) } else { Err(ErrorCode::StaleMemberEpoch) }
     }
 
-    /// An epoch of the past is good for tasks that the member has had since then: a commit may be on its way while the
-    /// member goes on to its next epoch.
+    /// An older epoch is valid for tasks that the member has owned since that epoch. A commit may be in flight while
+    /// the member epoch advances.
     fn check_epoch<'a>(
         &self,
         member: &Member,

@@ -1,4 +1,4 @@
-//! Between the shard and the drafts of its streams groups: opening one, putting it in its group's place, timers.
+//! Opens and commits drafts of streams groups, and manages their timers.
 
 use thalweg_protocol::StrBytes;
 
@@ -22,18 +22,18 @@ use crate::group::{ErrorCode, ReplyToken};
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) draft: Draft,
-    /// A classic group of this id, which has no members, ends with it.
+    /// The commit ends an empty classic group with this id.
     pub(crate) ends_classic: bool,
 }
 
 impl GroupShard {
-    /// The group as its last request left it.
+    /// The group's current state, including in-flight writes.
     pub(crate) fn streams_group(&self, id: &str) -> Result<&StreamsGroup, Refusal> {
         let group = self.group(id).ok_or_else(|| Refusal::not_found(id))?;
         group.streams.current().ok_or_else(|| not_streams(id))
     }
 
-    /// A draft of the group. With `create` it is made where it does not exist, and takes the place of an empty classic one.
+    /// Opens a draft of the group. With `create`, a missing group is created and an empty classic group is replaced.
     pub(crate) fn open_streams_group(&self, id: &str, create: bool) -> Result<Opened, Refusal> {
         let new = |ends_classic| Opened { draft: Draft::new(&StreamsGroup::default()), ends_classic };
         let Some(group) = self.group(id) else {
@@ -56,13 +56,13 @@ impl GroupShard {
         }
     }
 
-    /// Makes a draft the group; who waits for that is answered once it is durable.
+    /// Replaces the group with the draft. Sends `reply` once its records are durable.
     pub(crate) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
         let Opened { draft, ends_classic } = opened;
         let erased = draft.erases();
         let Draft { group: mut next, records } = draft;
         if next.is_empty() {
-            // Whoever comes next begins anew.
+            // The shutdown request does not apply to future members.
             next.soft.shutdown_by = None;
         }
         self.create_group(id);
@@ -78,17 +78,17 @@ impl GroupShard {
         let in_flight = group.streams.has_in_flight();
         let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
         if !changes.is_empty() {
-            // What is refused, as it is too large, leaves the classic group as it is.
+            // A batch rejected as too large leaves the classic group unchanged.
             if cx.append(changes, completion) && ends_classic {
                 group.end_classic(cx);
             }
         } else if let Completion::Reply(token, response) = completion {
-            // What it says may rest on what is not durable yet.
+            // The response may depend on records that are not durable yet.
             if in_flight { cx.reply_behind_appends(token, response) } else { cx.reply(token, response) }
         }
     }
 
-    /// Whether the first target of the group waits for more members.
+    /// Whether the group's initial rebalance delay is running.
     pub(crate) fn is_streams_delayed(&self, id: &str) -> bool {
         self.cx.timers.is_set(&delay_key(id))
     }
@@ -98,7 +98,7 @@ impl GroupShard {
         self.cx.timers.schedule_unless(delay_key(id), at);
     }
 
-    /// The group has waited long enough for more members.
+    /// Computes the first target after the initial rebalance delay.
     pub(crate) fn on_streams_delay_over(&mut self, id: &str) {
         let Ok(mut opened) = self.open_streams_group(id, false) else { return };
         let configured = opened.draft.group.soft.configured.clone();
@@ -108,7 +108,7 @@ impl GroupShard {
         self.commit_streams(id, opened, None);
     }
 
-    /// Members get a whole session to be heard of, and as long as ever to give up what they have to.
+    /// Gives each member a full session timeout, and a full rebalance timeout for a pending revocation.
     pub(crate) fn watch_streams(&mut self, id: &StrBytes) {
         let Ok(group) = self.streams_group(id) else { return };
         let members = group.members.clone();
@@ -122,7 +122,7 @@ impl GroupShard {
         }
     }
 
-    /// A streams group without members gives its id to a classic one.
+    /// Deletes an empty streams group, so a classic group can use its id.
     pub(crate) fn end_empty_streams(&mut self, id: &str) {
         let (group, cx) = self.group_and_context(id);
         if let Some(group) = group {
@@ -133,7 +133,7 @@ impl GroupShard {
 }
 
 impl Group {
-    /// Ends the streams group; its records are to be written.
+    /// Deletes the streams group. Returns the tombstones to write.
     pub(crate) fn erase_streams(&mut self, cx: &mut Context) -> Vec<Change> {
         cx.timers.cancel(&delay_key(&self.id));
         let Some(group) = self.streams.current() else { return Vec::new() };

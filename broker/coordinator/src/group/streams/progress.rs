@@ -1,5 +1,5 @@
-//! How far the state of tasks is on the disks of a group's members. They say it with their heartbeats, and it is in no record: a new
-//! coordinator hears of it as it changes.
+//! The offsets of members' local task state, reported in heartbeats. They are not persisted. A new coordinator receives
+//! them when they next change.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// With what a heartbeat says; `None` if it says nothing.
+    /// Merges in a heartbeat's offsets. `None` if it has none.
     pub(crate) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Option<Self>, Refusal> {
         if request.task_offsets.is_none() && request.task_end_offsets.is_none() {
             return Ok(None);

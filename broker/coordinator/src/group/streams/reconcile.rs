@@ -1,6 +1,6 @@
-//! A member's next step towards its target (Kafka's `CurrentAssignmentBuilder` for tasks): it gives up what it is not to
-//! have, and only then goes on to the new epoch, and it gets what others have given up. Where only its role in a task changes, the
-//! state stays in use all the while.
+//! Moves a member towards its target assignment (Kafka's `CurrentAssignmentBuilder` for tasks). The member first
+//! revokes tasks outside its target. It then advances to the new epoch and receives tasks as others release them. A
+//! task that only changes role keeps its state open throughout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +11,16 @@ use super::member::{CurrentTasks, MemberState};
 use super::tasks::{EpochTasks, GivenTasks, TaskSet, Tasks};
 use crate::group::consumer::Refusal;
 
-/// What the next step depends on.
+/// The inputs of one reconciliation step.
 pub(crate) struct Situation<'a> {
     pub(crate) target_epoch: i32,
     pub(crate) target: &'a TaskSet,
-    /// What the member says that it has, if it says so.
+    /// The owned tasks, if the request reports them.
     pub(crate) owned: Option<&'a TaskSet>,
     pub(crate) held: &'a Held<'a>,
 }
 
-/// Where the member is after the step; as it was, if it cannot go on.
+/// Returns the member's next assignment, or the current one if it cannot advance.
 pub(crate) fn reconcile(current: &CurrentTasks, to: &Situation<'_>) -> Result<CurrentTasks, Refusal> {
     match current.state {
         MemberState::Stable if current.epoch == to.target_epoch => Ok(current.clone()),
@@ -34,7 +34,7 @@ pub(crate) fn reconcile(current: &CurrentTasks, to: &Situation<'_>) -> Result<Cu
     }
 }
 
-/// What stays, what is to go, what is new, and whether something new is not free yet.
+/// The difference between assignment and target. `waits` is set if a new task is not released yet.
 #[derive(Default)]
 struct Difference {
     kept: GivenTasks,
@@ -44,7 +44,7 @@ struct Difference {
 }
 
 impl Difference {
-    /// Of a task that the member is not to run any more, but to keep a copy of, it makes the copy at once.
+    /// Converts active tasks directly to standbys when the target demotes them.
     fn demote(&mut self, assigned: &GivenTasks) {
         for (id, partitions) in &assigned.active {
             for partition in partitions.keys() {
@@ -60,7 +60,7 @@ fn tasks(of: &Tasks) -> impl Iterator<Item = (&StrBytes, i32)> {
     of.iter().flat_map(|(id, partitions)| partitions.iter().map(move |partition| (id, *partition)))
 }
 
-/// Whether the task was among them.
+/// Removes the task. Returns whether it was present.
 fn take(from: &mut Tasks, id: &StrBytes, partition: i32) -> bool {
     let Some(partitions) = from.get_mut(id) else { return false };
     let was_there = partitions.remove(&partition);
@@ -71,7 +71,7 @@ fn take(from: &mut Tasks, id: &StrBytes, partition: i32) -> bool {
 }
 
 impl Situation<'_> {
-    /// As long as the member does not say what it has, it has everything.
+    /// Assumed true if the request omits the member's tasks.
     fn still_has(&self, revoking: &GivenTasks) -> bool {
         self.owned.is_none_or(|owned| owned.contains_any(revoking))
     }
@@ -92,8 +92,8 @@ impl Situation<'_> {
         moved(current, state, self.target_epoch, kept.merged(added), GivenTasks::default())
     }
 
-    /// A copy of a task that the member is to run is not given up, but kept until the task is the member's. Whether there is something else
-    /// that it has to give up first.
+    /// Keeps a standby that the target promotes until the active task is assigned. Returns whether the member must
+    /// revoke other tasks first.
     fn promote(&self, assigned: &GivenTasks, difference: &mut Difference) -> bool {
         let is_promoted = |(id, partition): &(&StrBytes, i32)| {
             self.target.active.get(*id).is_some_and(|partitions| partitions.contains(partition))
@@ -156,7 +156,7 @@ impl Situation<'_> {
     }
 }
 
-/// What a member keeps copies of a task's state for.
+/// The roles in which a member holds a copy of a task's state.
 #[derive(Clone, Copy)]
 enum Copies {
     Standby,

@@ -1,4 +1,4 @@
-//! The records of `__consumer_offsets` that make up a streams group. Their bytes are in [`super::codec`].
+//! A streams group's records in `__consumer_offsets`. [`super::codec`] encodes them.
 
 use std::rc::Rc;
 
@@ -8,10 +8,10 @@ use super::member::{CurrentTasks, MemberMetadata};
 use super::tasks::TaskSet;
 use super::topology::Topology;
 
-/// No topology has been found to have all of its topics.
+/// No topology has passed validation against its topics.
 pub(crate) const NOT_VALIDATED: i32 = -1;
 
-/// The epochs of a group of which nothing is written yet.
+/// The group epoch and target epoch before the first record.
 const EPOCH_INITIAL: i32 = 1;
 
 /// Kafka's `StreamsGroupMetadataValue`.
@@ -19,9 +19,9 @@ const EPOCH_INITIAL: i32 = 1;
 pub(crate) struct GroupEpoch {
     pub(crate) epoch: i32,
     pub(crate) metadata_hash: i64,
-    /// The topology whose topics were all found as they should be.
+    /// The epoch of the topology whose topics passed validation.
     pub(crate) validated_topology_epoch: i32,
-    /// What the assignor was told last.
+    /// The assignor's most recent settings.
     pub(crate) assignment_configs: Vec<(StrBytes, StrBytes)>,
 }
 
@@ -40,7 +40,7 @@ impl Default for GroupEpoch {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct TargetEpoch {
     pub(crate) epoch: i32,
-    /// When the target was computed; 0 where that is not known.
+    /// When the target was computed, or 0 if unknown.
     pub(crate) computed_at: TimestampMs,
 }
 

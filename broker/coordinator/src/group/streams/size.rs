@@ -1,4 +1,5 @@
-//! What a streams group takes in memory. As with consumer groups, tables are there twice, and what members say is shared.
+//! Memory estimates for streams groups. The current and durable versions have separate tables but share member
+//! metadata.
 
 use bytes::Bytes;
 
@@ -13,11 +14,11 @@ use crate::group::weight::{Size, size_of_assigned};
 /// A member with empty names, in both tables, with its target and its timers.
 const MEMBER_BYTES: usize = 2 * (size_of::<Member>() + 256) + size_of::<MemberMetadata>() + 512;
 
-/// A part of the application in somebody's tasks, and a task: in the target, and with the member.
+/// An assigned subtopology and an assigned task. Each covers the target and the member.
 const ASSIGNED_PART_BYTES: usize = 512;
 const ASSIGNED_TASK_BYTES: usize = 64;
 
-/// A name in a topology, in one of its lists and in the one that was worked out of it.
+/// A name, held in both the topology and its configured form.
 const NAME_BYTES: usize = 256;
 
 impl Versions {
@@ -35,7 +36,7 @@ impl StreamsGroup {
         members.chain(progress).chain(targets).sum::<Size>() + topology
     }
 
-    /// What comes with a member, and does not depend on the others: what it says of itself and of the application.
+    /// The bytes that one member's requests can add: its metadata, its task offsets and the topology.
     pub(crate) fn size_with(&self, member: &str) -> usize {
         let topology = self.topology.as_ref().map_or(0, |topology| size_of_topology(topology).bytes);
         let progress = self.soft.progress.get(member.as_bytes()).map_or(0, |progress| size_of_progress(progress).bytes);

@@ -1,4 +1,5 @@
-//! Static members (`group.instance.id`): one that says that it will be back keeps its tasks, and whoever comes under its name has them.
+//! Static members (`group.instance.id`). A member that leaves temporarily keeps its tasks, and the next member with its
+//! instance id inherits them.
 
 use std::rc::Rc;
 
@@ -14,7 +15,7 @@ use crate::group::ErrorCode;
 use crate::group::caller::own;
 use crate::group::consumer::Refusal;
 
-/// The member that a heartbeat is of. One that comes back under another id gets its old place.
+/// Finds the static member for a heartbeat. A member that returns under a new id takes over its old place.
 pub(crate) fn find(
     draft: &mut Draft,
     instance: &str,
@@ -32,7 +33,7 @@ pub(crate) fn find(
     };
     if existing.current.epoch != EPOCH_LEFT_FOR_NOW {
         if existing.id == *id {
-            // The same process: an answer was lost, or an error had it begin anew. Kafka takes it for another one.
+            // The same process rejoins after a lost response or an error. Kafka treats it as a different process.
             return Ok(Member::clone(&existing));
         }
         let owner = &existing.id;
@@ -46,7 +47,7 @@ pub(crate) fn find(
     draft.group.member(id).map(|member| Member::clone(member)).ok_or_else(|| ErrorCode::UnknownServerError.into())
 }
 
-/// The instance is known, and the caller is it.
+/// Checks that the instance id is known and belongs to the caller.
 pub(crate) fn check<'a>(existing: Option<&'a Rc<Member>>, id: &str, instance: &str) -> Result<&'a Rc<Member>, Refusal> {
     let Some(existing) = existing else {
         return Err(Refusal::new(ErrorCode::UnknownMemberId, format!("Instance id {instance} is unknown.")));
@@ -59,7 +60,7 @@ pub(crate) fn check<'a>(existing: Option<&'a Rc<Member>>, id: &str, instance: &s
     Ok(existing)
 }
 
-/// The order is Kafka's. The group's epoch stays: nobody else has anything else to do.
+/// Writes the records in Kafka's order. The group epoch stays, because no other member's tasks change.
 fn replace(draft: &mut Draft, old: &Member, id: &StrBytes) {
     let target = draft.group.target_of(&old.id);
     draft.forget_member(&old.id);
@@ -69,7 +70,7 @@ fn replace(draft: &mut Draft, old: &Member, id: &StrBytes) {
     draft.write(StreamsRecord::Current(id.clone(), Some(current)));
 }
 
-/// The member keeps its tasks; since when does not matter to who takes its place.
+/// The member keeps its tasks. Their assignment epochs do not matter to its successor and are reset to 0.
 pub(crate) fn leave_for_now(draft: &mut Draft, member: &Member) {
     let mut assigned = member.current.assigned.clone();
     assigned.active.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|since| *since = 0);

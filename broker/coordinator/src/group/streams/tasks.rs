@@ -1,16 +1,16 @@
-//! Tasks: a subtopology of the application on one partition of what it reads.
+//! Task sets. A task is one subtopology on one partition of its source topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
 
-/// By subtopology.
+/// Partitions by subtopology.
 pub(crate) type Tasks = BTreeMap<StrBytes, BTreeSet<i32>>;
 
-/// The same, each with the epoch in which its owner got it.
+/// Tasks with their assignment epochs.
 pub(crate) type EpochTasks = BTreeMap<StrBytes, BTreeMap<i32, i32>>;
 
-/// What a member is to do, or says that it does.
+/// A member's target tasks, or the tasks that it reports.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct TaskSet {
     pub(crate) active: Tasks,
@@ -18,7 +18,7 @@ pub(crate) struct TaskSet {
     pub(crate) warmup: Tasks,
 }
 
-/// What a member was given.
+/// The tasks assigned to a member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct GivenTasks {
     pub(crate) active: EpochTasks,
@@ -31,7 +31,7 @@ impl TaskSet {
         self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
     }
 
-    /// Whether any of these tasks is among them, in the same role.
+    /// Whether the set contains any task of `given` in the same role.
     pub(crate) fn contains_any(&self, given: &GivenTasks) -> bool {
         let active = given.active.iter().any(|(id, partitions)| {
             self.active.get(id).is_some_and(|mine| partitions.keys().any(|partition| mine.contains(partition)))
@@ -39,7 +39,7 @@ impl TaskSet {
         active || overlap(&self.standby, &given.standby) || overlap(&self.warmup, &given.warmup)
     }
 
-    /// Whether they all are among what was given.
+    /// Whether the set is a subset of `given`.
     pub(crate) fn is_within(&self, given: &GivenTasks) -> bool {
         let active = self.active.iter().all(|(id, partitions)| {
             given.active.get(id).is_some_and(|given| partitions.iter().all(|partition| given.contains_key(partition)))

@@ -1,15 +1,15 @@
-//! The streams group that an id may stand for, twice: as its last request left it, and as far as it is durable.
+//! The two versions of a streams group: current and durable.
 
 use super::group::{Soft, StreamsGroup};
 use super::record::StreamsRecord;
 
 #[derive(Debug, Default)]
 pub(crate) struct Versions {
-    /// With every write under way.
+    /// Includes all in-flight writes.
     current: Option<StreamsGroup>,
-    /// Without: what a restart would find.
+    /// The state that a restart would load.
     durable: Option<StreamsGroup>,
-    /// Records under way.
+    /// The number of records in flight.
     in_flight: usize,
 }
 
@@ -34,18 +34,18 @@ impl Versions {
         self.in_flight > 0
     }
 
-    /// `records` of them are now to be written.
+    /// Replaces the current state and counts `records` more records in flight.
     pub(crate) fn advance(&mut self, group: Option<StreamsGroup>, records: usize) {
         self.current = group;
         self.in_flight += records;
     }
 
-    /// A record was read from the log, or is durable now.
+    /// Applies a record that was loaded from the log or has become durable.
     pub(crate) fn replay(&mut self, record: &StreamsRecord) {
         replay(&mut self.durable, record);
     }
 
-    /// The log was read to its end.
+    /// Called after the whole log is replayed.
     pub(crate) fn loaded(&mut self) {
         self.current.clone_from(&self.durable);
     }
@@ -58,13 +58,13 @@ impl Versions {
         }
     }
 
-    /// A write failed: the group is what is durable, and what is still under way.
+    /// After a failed write, rebuilds the group from its durable state and the records still in flight.
     pub(crate) fn rebuild<'a>(&mut self, under_way: impl Iterator<Item = &'a StreamsRecord>) {
         let soft = self.current.take().map(|group| group.soft);
         self.current.clone_from(&self.durable);
         under_way.for_each(|record| replay(&mut self.current, record));
         if let (Some(group), Some(soft)) = (&mut self.current, soft) {
-            // The topics are looked at again, and members learn of endpoints anew.
+            // The topics are checked again, and the endpoints are resent to all members.
             group.soft.endpoint_epoch = soft.endpoint_epoch.wrapping_add(1);
             group.soft.progress = soft.progress.into_iter().filter(|(id, _)| group.members.contains_key(id)).collect();
             group.soft.asked = soft.asked;
@@ -73,8 +73,8 @@ impl Versions {
     }
 }
 
-/// The first record of a group makes it, and the tombstone of its epoch ends it; that of its topology comes after. In a
-/// compacted log other records may stand before the epoch's.
+/// Any first record creates the group, because compaction can leave others before the epoch record. The epoch's
+/// tombstone deletes the group, and the topology's tombstone follows it.
 fn replay(group: &mut Option<StreamsGroup>, record: &StreamsRecord) {
     match record {
         StreamsRecord::Epoch(None) => *group = None,

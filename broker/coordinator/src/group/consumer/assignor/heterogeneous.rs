@@ -1,6 +1,6 @@
-//! `uniform` where members read different topics. What is free goes to those with the least, topic by topic; then partitions
-//! move from those with the most to those with the least until that improves nothing more (Kafka's
-//! `UniformHeterogeneousAssignmentBuilder`).
+//! The `uniform` assignor for differing subscriptions (Kafka's `UniformHeterogeneousAssignmentBuilder`). Unassigned
+//! partitions go to the least loaded subscribers, topic by topic. Partitions then move from the most to the least
+//! loaded members until the balance stops improving.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +10,15 @@ use uuid::Uuid;
 use super::super::member::Partitions;
 use super::Spec;
 
-/// Passes over all topics while balancing. Where subscriptions overlap without being the same it takes long to come to rest,
-/// and each pass about halves what is uneven.
+/// Balancing passes over all topics. Partly overlapping subscriptions converge slowly: each pass roughly halves the
+/// imbalance.
 const PASSES_MAX: usize = 16;
 
 struct Topic {
     id: Uuid,
     /// Indexes of members, in order.
     subscribers: Vec<usize>,
-    /// Who is to have each partition.
+    /// The target owner of each partition.
     owners: Vec<Option<usize>>,
 }
 
@@ -53,7 +53,7 @@ impl Builder {
         Self { topics, loads: vec![0; spec.members.len()] }
     }
 
-    /// Members keep what they had of topics that they still read.
+    /// Members keep their partitions of topics that they still subscribe to.
     fn keep(&mut self, spec: &Spec) {
         for topic in &mut self.topics {
             for &subscriber in &topic.subscribers {
@@ -107,7 +107,7 @@ impl Builder {
     }
 }
 
-/// Members by how much they have, those with the least first.
+/// Members in ascending order of load.
 fn queue(members: &[usize], loads: &[usize]) -> BTreeSet<(usize, usize)> {
     members.iter().map(|member| (loads.get(*member).copied().unwrap_or(0), *member)).collect()
 }
@@ -130,7 +130,7 @@ impl Topic {
             .then(self.id.cmp(&other.id))
     }
 
-    /// Moves partitions of this topic from those with the most to those with the least; whether any was.
+    /// Moves this topic's partitions from the most to the least loaded subscribers. Returns whether any moved.
     fn balance(&mut self, loads: &mut [usize]) -> bool {
         let mut queue = queue(&self.subscribers, loads);
         let mut has: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -140,7 +140,7 @@ impl Topic {
             }
         }
         let mut moved = false;
-        // Those without a partition of this topic have nothing to give, however much they have.
+        // Only members with a partition of this topic can donate one, regardless of load.
         let mut givers: BTreeSet<(usize, usize)> =
             queue.iter().filter(|(_, member)| has.contains_key(member)).copied().collect();
         while let (Some(&(least, to)), Some((most, from))) = (queue.first(), givers.pop_last()) {

@@ -1,5 +1,5 @@
-//! `uniform` where all members read the same topics: everybody gets as many, give or take one, and keeps what it has as far
-//! as that goes (Kafka's `UniformHomogeneousAssignmentBuilder`).
+//! The `uniform` assignor for identical subscriptions (Kafka's `UniformHomogeneousAssignmentBuilder`). Partition counts
+//! differ by at most one, and members keep their partitions where possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ fn count(spec: &Spec, topic: &Uuid) -> usize {
     spec.partitions.get(topic).and_then(|count| usize::try_from(*count).ok()).unwrap_or(0)
 }
 
-/// Partitions that nobody was to have.
+/// Partitions that are missing from the previous target.
 fn unassigned(spec: &Spec, topics: &BTreeSet<Uuid>) -> Vec<(Uuid, i32)> {
     let mut taken: BTreeMap<Uuid, BTreeSet<i32>> = BTreeMap::new();
     for (topic, partitions) in spec.members.iter().flat_map(|member| member.assigned.iter()) {
@@ -50,7 +50,7 @@ fn unassigned(spec: &Spec, topics: &BTreeSet<Uuid>) -> Vec<(Uuid, i32)> {
     all.filter(|(topic, index)| taken.get(topic).is_none_or(|taken| !taken.contains(index))).collect()
 }
 
-/// As much of what a member had as its quota allows; what is beyond that becomes free. Also the room that is left.
+/// Keeps a member's partitions up to its quota and frees the rest. Also returns the unused quota.
 fn keep(
     assigned: &Partitions,
     topics: &BTreeSet<Uuid>,

@@ -1,5 +1,5 @@
-//! The assignors of the server's side: who is to have which partition. Pure functions; who has what so far is the last
-//! target, not what members have come to yet.
+//! Server-side assignors, as pure functions. They start from the previous target assignment, which members may not have
+//! reached yet.
 
 mod heterogeneous;
 mod homogeneous;
@@ -15,12 +15,12 @@ use uuid::Uuid;
 
 use super::member::Partitions;
 
-/// Which assignor a group uses, of those that Kafka has built in.
+/// Kafka's built-in assignors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Assignor {
-    /// Balanced over all topics, moving as little as can be.
+    /// Balanced over all topics, with minimal movement.
     Uniform,
-    /// Consecutive partitions of each topic; topics of the same size are cut at the same places.
+    /// Consecutive partitions of each topic. Topics with equal partition counts are split identically.
     Range,
 }
 
@@ -31,7 +31,7 @@ impl Assignor {
         [Self::Uniform, Self::Range].into_iter().find(|assignor| assignor.name() == name)
     }
 
-    /// Kafka's name of it.
+    /// Kafka's name for the assignor.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -40,7 +40,7 @@ impl Assignor {
         }
     }
 
-    /// What each member is to have, in the order of [`Spec::members`].
+    /// Each member's target, in the order of [`Spec::members`].
     pub(super) fn assign(self, spec: &Spec) -> Vec<Partitions> {
         if spec.members.is_empty() {
             return Vec::new();
@@ -58,19 +58,19 @@ impl Assignor {
 pub(super) struct Subscriber {
     pub(super) id: StrBytes,
     pub(super) instance_id: Option<StrBytes>,
-    /// Topics that exist.
+    /// The subscribed topics that exist.
     pub(super) topics: Rc<BTreeSet<Uuid>>,
-    /// What it was to have so far.
+    /// The member's previous target.
     pub(super) assigned: Rc<Partitions>,
 }
 
-/// All that an assignment depends on.
+/// The input of an assignor.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Spec {
-    /// In the order of their ids.
+    /// Sorted by id.
     pub(super) members: Vec<Subscriber>,
     /// How many partitions each subscribed topic has.
     pub(super) partitions: BTreeMap<Uuid, i32>,
-    /// All members read the same topics.
+    /// All members subscribe to the same topics.
     pub(super) homogeneous: bool,
 }

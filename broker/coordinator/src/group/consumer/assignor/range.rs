@@ -1,6 +1,6 @@
-//! `range`: each topic is cut into consecutive pieces, one for each of its subscribers. Members are in the order of their
-//! instance ids, those without one behind them in the order of their member ids, so that topics with as many partitions are
-//! cut at the same places (co-partitioning) and a static member that returns gets what it had.
+//! The `range` assignor splits each topic into one consecutive range per subscriber. Static members come first, sorted
+//! by instance id, then the others by member id. Topics with equal partition counts are therefore co-partitioned, and a
+//! returning static member gets its previous partitions.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::super::member::Partitions;
 use super::{Spec, Subscriber};
 
-/// What is left of a topic while it is dealt out.
+/// The unassigned remainder of a topic.
 struct Cut {
     partitions: i32,
     subscribers: i32,

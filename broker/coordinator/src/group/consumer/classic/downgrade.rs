@@ -1,5 +1,5 @@
-//! A consumer group becomes a classic one, as its last member of the consumer protocol leaves or a static member of the
-//! classic protocol takes that one's place (Kafka's `convertToClassicGroup`).
+//! Downgrades a consumer group to a classic group (Kafka's `convertToClassicGroup`). This happens when the last
+//! consumer-protocol member leaves or is replaced by a static classic member.
 
 use std::rc::Rc;
 
@@ -24,7 +24,7 @@ impl ConsumerGroup {
         self.members.values().filter(|member| member.is_classic()).count()
     }
 
-    /// All members but this one speak the classic protocol.
+    /// Whether `member` is the only one that uses the consumer protocol.
     fn is_classic_but_for(&self, member: &str) -> bool {
         self.member(member).is_some_and(|member| !member.is_classic())
             && self.classic_members() + 1 == self.members.len()
@@ -32,7 +32,7 @@ impl ConsumerGroup {
 }
 
 impl GroupShard {
-    /// Whether the group becomes a classic one when `leaving` goes, and `others` are left.
+    /// Whether the group is downgraded when `leaving` leaves and `others` members remain.
     pub(crate) fn may_downgrade(&self, group: &ConsumerGroup, leaving: &str, others: usize) -> bool {
         let config = &self.cx.config;
         group.is_classic_but_for(leaving)
@@ -43,8 +43,8 @@ impl GroupShard {
 }
 
 impl Group {
-    /// Becomes the classic group of those members of `draft` that are left, and ends the draft's group. Gives what is to be
-    /// written after the draft's records.
+    /// Builds a classic group from the remaining members of `draft` and erases the draft's group. Returns the record to
+    /// write after the draft's records.
     pub(crate) fn become_classic(&mut self, draft: &mut Draft, cluster: &Cluster, cx: &mut Context) -> Change {
         self.end_classic(cx);
         self.generation = draft.group.epoch.epoch;
@@ -94,13 +94,13 @@ fn joined(member: &Member) -> Joined {
     }
 }
 
-/// What the member is to have, as it will read it.
+/// The member's target assignment in the classic encoding.
 fn target_of(group: &ConsumerGroup, member: &str, cluster: &Cluster) -> Bytes {
     let Some(of) = group.member(member).map(Rc::clone) else { return Bytes::new() };
     encode_assignment(version_of(&of), &group.target_of(member), cluster)
 }
 
-/// The version of the classic protocol's messages that the member spoke when it joined.
+/// The embedded protocol version that the member joined with.
 pub(crate) fn version_of(member: &Member) -> i16 {
     let protocol = member.metadata.classic.as_deref().and_then(|classic| classic.protocols.first());
     protocol

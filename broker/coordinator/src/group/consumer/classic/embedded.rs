@@ -1,5 +1,5 @@
-//! The classic protocol's own messages, which carry subscriptions and assignments as bytes (Kafka's
-//! `ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`).
+//! The subscriptions and assignments that the classic protocol embeds as bytes (Kafka's `ConsumerProtocolSubscription`
+//! and `ConsumerProtocolAssignment`).
 
 use std::collections::BTreeSet;
 
@@ -11,22 +11,22 @@ use crate::codec::own;
 use crate::group::consumer::member::Partitions;
 use crate::group::consumer::topics::Cluster;
 
-/// The newest version that is known; of a newer one this much is read.
+/// The newest known version. Newer versions are read as this one.
 const VERSION_MAX: i16 = 3;
 
-/// What a member of the classic protocol says when it joins.
+/// The subscription in a classic member's JoinGroup.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Subscription {
     pub(crate) version: i16,
     pub(crate) topics: BTreeSet<StrBytes>,
-    /// By topic name: what it had. From version 1 on.
+    /// Owned partitions by topic name, from version 1 on.
     owned: Vec<(StrBytes, Vec<i32>)>,
     /// From version 3 on.
     pub(crate) rack_id: Option<StrBytes>,
 }
 
 impl Subscription {
-    /// `None` if the bytes are something else.
+    /// `None` if the bytes are malformed.
     pub(crate) fn decode(mut from: &[u8]) -> Option<Self> {
         let from = &mut from;
         let version = from.try_get_i16().ok().filter(|version| *version >= 0)?.min(VERSION_MAX);
@@ -40,13 +40,13 @@ impl Subscription {
         Some(Self { version, topics, owned, rack_id })
     }
 
-    /// What it had, of topics that exist.
+    /// The owned partitions, without unknown topics.
     pub(crate) fn owned(&self, cluster: &Cluster) -> Partitions {
         by_id(&self.owned, cluster)
     }
 }
 
-/// The partitions in an assignment, of topics that exist. Empty bytes are no assignment.
+/// Decodes an assignment, without unknown topics. Empty bytes mean an empty assignment.
 pub(crate) fn decode_assignment(mut from: &[u8], cluster: &Cluster) -> Option<Partitions> {
     if from.is_empty() {
         return Some(Partitions::new());
@@ -57,7 +57,7 @@ pub(crate) fn decode_assignment(mut from: &[u8], cluster: &Cluster) -> Option<Pa
     Some(by_id(&topics, cluster))
 }
 
-/// An assignment as a member reads it that spoke `version` when it joined.
+/// Encodes an assignment for a member that joined with `version`.
 pub(crate) fn encode_assignment(version: i16, partitions: &Partitions, cluster: &Cluster) -> Bytes {
     let named: Vec<(&str, &BTreeSet<i32>)> =
         partitions.iter().filter_map(|(id, partitions)| Some((cluster.name_of(*id)?, partitions))).collect();
@@ -90,7 +90,7 @@ fn by_id(topics: &[(StrBytes, Vec<i32>)], cluster: &Cluster) -> Partitions {
     found
 }
 
-/// Elements are not counted on: each must really be there.
+/// The count is untrusted, so nothing is preallocated.
 fn array<T>(from: &mut &[u8], element: fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
     let count = from.try_get_i32().ok()?;
     (0..count.max(0)).map(|_| element(from)).collect()

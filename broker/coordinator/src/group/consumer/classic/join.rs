@@ -1,4 +1,4 @@
-//! JoinGroup of a member that speaks the classic protocol, to a consumer group.
+//! JoinGroup from a classic member to a consumer group.
 
 use std::rc::Rc;
 
@@ -25,7 +25,7 @@ use crate::group::timers::{GroupTimer, TimerKey};
 impl GroupShard {
     pub(crate) fn join_consumer(&mut self, id: &StrBytes, joining: Joining) -> Result<(), ErrorCode> {
         if self.consumer_group(id).is_err() {
-            // A share group has no such members.
+            // Share and streams groups have no classic members.
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         self.try_join_consumer(id, joining).map_err(|refusal| refusal.code)
@@ -35,7 +35,7 @@ impl GroupShard {
         let mut opened = self.open_consumer_group(id, false)?;
         let draft = &mut opened.draft;
         if draft.group.is_empty() {
-            // Whoever begins a group has no member id yet, and would have ended this one.
+            // The member id is stale: a join without one would already have replaced the empty group.
             return Err(ErrorCode::UnknownMemberId.into());
         }
         self.check_room(draft, &joining.member_id, joining.instance_id.as_deref())?;
@@ -70,7 +70,7 @@ impl GroupShard {
             self.downgrade(id, opened, Completion::Reply(token, response));
             let (group, cx) = self.group_and_context(id);
             if let Some(group) = group.filter(|group| reads_others && group.is(GroupState::Stable)) {
-                // Others still have what it is to get.
+                // Other members still own partitions of this member's target.
                 group.prepare_rebalance(cx);
             }
         } else {
@@ -82,7 +82,7 @@ impl GroupShard {
     }
 }
 
-/// All members of the classic protocol must have one assignment protocol in common. What the one that joins offered before is over.
+/// All classic members must share an assignment protocol. The joining member's previous protocols are ignored.
 fn check_protocols(draft: &Draft, joining: &Joining) -> Result<(), Refusal> {
     let instance = joining.instance_id.as_ref().filter(|_| joining.member_id.is_empty());
     let known = instance.and_then(|instance| draft.group.static_member(instance)).map(|member| &member.id);
@@ -118,7 +118,7 @@ fn updated(before: &MemberMetadata, subscription: Subscription, joining: Joining
         client_id: own(&joining.client_id),
         client_host: own(&joining.client_host),
         topics: if same_topics { Rc::clone(&before.topics) } else { Rc::new(subscription.topics) },
-        // The classic protocol has none.
+        // The classic protocol has no server-side regular expressions.
         regex: StrBytes::default(),
         rebalance_timeout_ms: joining.rebalance_timeout_ms,
         assignor: before.assignor.clone(),

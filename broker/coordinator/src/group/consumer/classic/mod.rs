@@ -1,6 +1,5 @@
-//! Members that speak the classic protocol within a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup of theirs
-//! are served out of the group's target assignment (Kafka's `classicGroup…ToConsumerGroup`). Their generation is their
-//! member epoch.
+//! Classic members of a consumer group. Their JoinGroup, SyncGroup, Heartbeat and LeaveGroup requests are served from
+//! the group's target assignment (Kafka's `classicGroup…ToConsumerGroup`). Their generation is their member epoch.
 
 pub(super) mod downgrade;
 pub(super) mod embedded;
@@ -29,7 +28,7 @@ use crate::group::shard::GroupShard;
 use crate::group::timers::{GroupTimer, TimerKey};
 
 impl GroupShard {
-    /// Whether requests of the classic protocol for this id go to a consumer group, or to a share group or streams group, which refuse them.
+    /// Whether the id belongs to a consumer, share or streams group. The last two reject classic requests.
     pub(crate) fn is_consumer(&self, id: &str) -> bool {
         self.group(id).is_some_and(|group| group.is_modern())
     }
@@ -37,7 +36,7 @@ impl GroupShard {
     pub(crate) fn sync_consumer(&mut self, request: &SyncGroupRequest, caller: &Caller) -> Result<(), ErrorCode> {
         let id = &request.group_id;
         let terms = self.terms(id);
-        // A share group has no such members.
+        // Share and streams groups have no classic members.
         let group = self.consumer_group(id).map_err(|_| ErrorCode::UnknownMemberId)?;
         let member = classic_member(group, &request.member_id, request.group_instance_id.as_deref())?;
         check_generation(&member, request.generation_id)?;
@@ -64,7 +63,7 @@ impl GroupShard {
     pub(crate) fn heartbeat_consumer(&mut self, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
         let id = &request.group_id;
         let terms = self.terms(id);
-        // A share group has no such members.
+        // Share and streams groups have no classic members.
         let group = self.consumer_group(id).map_err(|_| ErrorCode::UnknownMemberId)?;
         let member = classic_member(group, &request.member_id, request.group_instance_id.as_deref())?;
         check_generation(&member, request.generation_id)?;
@@ -79,7 +78,7 @@ impl GroupShard {
         Ok(())
     }
 
-    /// Takes out members that go, and gives an answer for each.
+    /// Removes the leaving members and reports a result for each.
     pub(crate) fn leave_consumer(
         &mut self,
         id: &str,
@@ -87,7 +86,7 @@ impl GroupShard {
         answer: impl FnOnce(Vec<MemberResponse>) -> Response,
         caller: &Caller,
     ) -> Result<(), ErrorCode> {
-        // A share group has no such members.
+        // Share and streams groups have no classic members.
         let group = self.consumer_group(id).map_err(|_| ErrorCode::UnknownMemberId)?;
         let mut gone: Vec<StrBytes> = Vec::new();
         let mut results = Vec::with_capacity(leaving.len());
@@ -114,7 +113,7 @@ impl GroupShard {
         self.dismiss_members(id, &gone, Some((caller.token, response))).map_err(|refusal| refusal.code)
     }
 
-    /// The member was told to join again, and has its rebalance timeout to do so.
+    /// Gives the member its rebalance timeout to rejoin.
     fn expect_rejoin(&mut self, group: &str, member: &Member) {
         let at = self.cx.after(member.metadata.rebalance_timeout_ms);
         let key = TimerKey { group: own(group), timer: GroupTimer::MemberJoin(member.id.clone()) };
@@ -122,7 +121,7 @@ impl GroupShard {
     }
 }
 
-/// The answer to a JoinGroup that has worked out. Nobody leads: the coordinator assigns.
+/// A successful JoinGroup response. It names no leader, because the coordinator assigns.
 pub(crate) fn joined(member: &Member) -> Response {
     let protocol = member.metadata.classic.as_deref().and_then(|classic| classic.protocols.first());
     Response::JoinGroup(
@@ -134,8 +133,8 @@ pub(crate) fn joined(member: &Member) -> Response {
     )
 }
 
-/// What a member can come to by joining again: while there is no target for the group's newest epoch, and none may be made yet, it would
-/// join again and again for nothing.
+/// The epoch that a member can reach by rejoining. While the assignment interval delays the next target, this is the
+/// target's epoch. The group epoch would make the member rejoin in a loop.
 fn epoch_to_have(group: &ConsumerGroup, terms: &Terms) -> i32 {
     if may_assign(group.target_epoch.computed_at, terms) { group.epoch.epoch } else { group.target_epoch.epoch }
 }
@@ -144,7 +143,7 @@ fn session_timeout_ms(member: &Member) -> i32 {
     member.metadata.classic.as_deref().map_or(0, |classic| classic.session_timeout_ms)
 }
 
-/// The caller, if it is who it says it is and speaks the classic protocol.
+/// Finds the caller, validates its ids and checks that it uses the classic protocol.
 fn classic_member(group: &ConsumerGroup, member: &str, instance: Option<&str>) -> Result<Rc<Member>, ErrorCode> {
     let found = match instance {
         None => group.member(member).ok_or(ErrorCode::UnknownMemberId)?,
@@ -176,7 +175,7 @@ fn check_protocol(member: &Member, request: &SyncGroupRequest) -> Result<(), Err
     if fits { Ok(()) } else { Err(ErrorCode::InconsistentGroupProtocol) }
 }
 
-/// Somebody else still has a partition that the member is to get.
+/// Whether another member still owns a partition of this member's target.
 fn waits_for_others(group: &ConsumerGroup, member: &Member) -> bool {
     group.target_of(&member.id).iter().any(|(topic, partitions)| {
         let has = member.current.assigned.get(topic);

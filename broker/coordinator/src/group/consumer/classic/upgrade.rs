@@ -1,5 +1,5 @@
-//! A classic group of consumers becomes a consumer group, as its first member of the consumer protocol joins: its members go
-//! on with what they have, as members of the classic protocol (Kafka's `convertToConsumerGroup`).
+//! Upgrades a classic group when its first consumer-protocol member joins (Kafka's `convertToConsumerGroup`). Existing
+//! members keep their partitions and continue as classic members.
 
 use std::rc::Rc;
 
@@ -96,7 +96,8 @@ fn convert(group: &Group, member: &Joined, terms: &Terms) -> Option<Converted> {
 }
 
 impl Group {
-    /// Its members are a consumer group's now, or are gone. Whoever waits joins again; sessions go on.
+    /// Clears the classic state after the members have migrated or left. Parked requests get REBALANCE_IN_PROGRESS.
+    /// Session timers keep running.
     pub(crate) fn end_classic(&mut self, cx: &mut Context) {
         let members: Vec<_> = self.members.keys().cloned().collect();
         for member in members {

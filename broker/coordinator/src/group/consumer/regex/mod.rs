@@ -1,5 +1,5 @@
-//! Subscriptions by regular expression. Kafka takes RE2J's syntax; the `regex` crate's is RE2's too, but for what is
-//! translated in `re2`. Both run in linear time, so that no expression can keep the core busy.
+//! Subscriptions by regular expression. Kafka accepts RE2/J syntax. The `regex` crate also follows RE2, and `re2`
+//! translates the differences. Both engines match in linear time, so no expression can stall the core.
 
 pub(super) mod re2;
 pub(super) mod re2_class;
@@ -20,10 +20,10 @@ const LENGTH_MAX: usize = 4096;
 /// Bytes that a compiled expression may take: 1 000 repetitions of a character class fit, nested ones do not.
 const SIZE_MAX_BYTES: usize = 1 << 20;
 
-/// Groups within groups.
+/// Maximum nesting depth.
 const NESTING_MAX: u32 = 100;
 
-/// The expression as it is asked for whole names; refused with Kafka's code.
+/// Compiles the pattern to match whole topic names. Fails with INVALID_REGULAR_EXPRESSION.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, Refusal> {
     let refused = |why: &str| {
         let message = format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {why}.");
@@ -35,7 +35,7 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, Refusal> {
             format!("SubscribedTopicRegex is longer than {LENGTH_MAX} bytes."),
         ));
     }
-    // By itself first: what closes a group too much must not close ours.
+    // Compile the bare pattern first, so a stray `)` cannot close the anchoring group.
     let translated = translate(pattern).map_err(refused)?;
     let build = |pattern: &str| {
         RegexBuilder::new(pattern).size_limit(SIZE_MAX_BYTES).nest_limit(NESTING_MAX).build().map_err(|error| {
@@ -47,7 +47,7 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, Refusal> {
     build(&format!(r"\A(?:{translated})\z"))
 }
 
-/// The topics that an expression means.
+/// The topics that match an expression.
 pub(crate) fn matches<'a>(regex: &Regex, names: impl Iterator<Item = &'a str>) -> BTreeSet<StrBytes> {
     names.filter(|name| regex.is_match(name)).map(own).collect()
 }

@@ -1,8 +1,8 @@
-//! RE2/J's syntax, which Kafka takes, written in that of the `regex` crate.
+//! Translates RE2/J syntax, which Kafka accepts, into the syntax of the `regex` crate.
 //!
-//! Read step by step as `com.google.re2j.Parser` 1.8 reads it, so that what it refuses is refused; `testdata/re2j.txt` holds its verdicts on some
-//! thousand generated expressions. Nothing is kept that makes no difference to whether a topic's name matches as a whole: names and numbers of
-//! groups, greed, and how line ends are treated.
+//! The parser follows `com.google.re2j.Parser` 1.8 step by step, so it rejects the same patterns. `testdata/re2j.txt`
+//! holds RE2/J's results for about 3 000 generated patterns. The translation drops features that cannot affect a full
+//! match of a topic name: group names and numbers, greediness and line-end handling.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -10,14 +10,14 @@ use std::ops::Range;
 
 use super::re2_class::{self, is_octal};
 
-/// Most that one repetition may ask for.
+/// The largest repeat count.
 const REPETITIONS_MAX: u32 = 1_000;
 
 const MISSING_GROUP_END: &str = "missing closing )";
 const INVALID_SYNTAX: &str = "invalid or unsupported Perl syntax";
 const INVALID_ESCAPE: &str = "invalid escape sequence";
 
-/// The expression for the `regex` crate, or why RE2/J refuses it.
+/// Returns the pattern for the `regex` crate, or RE2/J's error message.
 pub(crate) fn translate(pattern: &str) -> Result<String, &'static str> {
     let mut translation = Translation { rest: pattern, ..Translation::default() };
     while let Some(next) = translation.rest.chars().next() {
@@ -30,23 +30,23 @@ pub(crate) fn translate(pattern: &str) -> Result<String, &'static str> {
 pub(crate) struct Translation<'a> {
     pub(crate) rest: &'a str,
     out: String,
-    /// Those that are open.
+    /// The open groups.
     groups: Vec<Group>,
     names: BTreeSet<&'a str>,
-    /// Capitals are as good as small letters.
+    /// The `i` flag is set.
     ignores_case: bool,
-    /// What in `out` a repetition would repeat.
+    /// The range of `out` that a repetition operator would apply to.
     last: Option<Range<usize>>,
-    /// That is a repetition itself.
+    /// `last` is itself a repetition.
     last_repeats: bool,
-    /// The step before this one read a repetition: no other may follow.
+    /// The previous token was a repetition operator, so another is invalid.
     just_repeated: bool,
 }
 
 struct Group {
-    /// Where in `out` it begins.
+    /// The group's start in `out`.
     begin: usize,
-    /// As it was before.
+    /// The flag to restore when the group closes.
     ignores_case: bool,
 }
 
@@ -84,7 +84,7 @@ impl<'a> Translation<'a> {
                 }
                 None => {
                     self.literal_character(next);
-                    // For RE2/J it is a repetition all the same where another one follows.
+                    // RE2/J still treats the literal brace as a repetition if another operator follows.
                     self.just_repeated = true;
                 }
             },
@@ -98,14 +98,14 @@ impl<'a> Translation<'a> {
         self.rest = self.rest.get(length..).unwrap_or_default();
     }
 
-    /// Takes the next character if there is one.
+    /// Consumes the next character, if any.
     pub(crate) fn next(&mut self) -> Option<char> {
         let next = self.rest.chars().next()?;
         self.skip(next.len_utf8());
         Some(next)
     }
 
-    /// Writes something that can be repeated.
+    /// Writes an atom that can be repeated.
     fn put(&mut self, write: impl FnOnce(&mut String)) {
         let begin = self.out.len();
         write(&mut self.out);
@@ -135,7 +135,7 @@ impl<'a> Translation<'a> {
         Ok(())
     }
 
-    /// `(?`, and a name or flags behind it.
+    /// Parses `(?` followed by a name or flags.
     fn group_with_flags(&mut self) -> Result<(), &'static str> {
         let named = self.rest.strip_prefix("(?P<").or_else(|| self.rest.strip_prefix("(?<"));
         if let Some(named) = named {
@@ -164,7 +164,7 @@ impl<'a> Translation<'a> {
                     self.open_group(ignores_case);
                     return Ok(());
                 }
-                // For the rest of the group, and no part of it by itself.
+                // The flags apply to the rest of the enclosing group and form no atom.
                 ')' => {
                     self.ignores_case = ignores_case;
                     self.out.push_str(if ignores_case { "(?i)" } else { "(?-i)" });
@@ -177,11 +177,11 @@ impl<'a> Translation<'a> {
     }
 
     fn repeat(&mut self, repetition: &str, just_repeated: bool) -> Result<(), &'static str> {
-        // As little as possible.
+        // The non-greedy modifier.
         if self.rest.starts_with('?') {
             self.skip(1);
         }
-        // In Perl `a++` is something else.
+        // `a++` is possessive in Perl, so RE2/J rejects stacked operators.
         if just_repeated {
             return Err("invalid nested repetition operator");
         }
@@ -222,13 +222,13 @@ impl<'a> Translation<'a> {
         Ok(())
     }
 
-    /// A backslash and what it makes one character with. It may be one that no text has.
+    /// Parses an escape for one code point, which may be a surrogate.
     pub(crate) fn escaped_character(&mut self) -> Result<u32, &'static str> {
         self.skip(1);
         let next = self.next().ok_or("trailing backslash at end of expression")?;
         match next {
             '0' => Ok(self.octal(0)),
-            // One digit alone would be a reference to a group.
+            // A single digit would be a backreference.
             '1'..='7' if self.rest.starts_with(is_octal) => Ok(self.octal(next.to_digit(8).unwrap_or_default())),
             'x' => self.hexadecimal(),
             'a' => Ok(7),
@@ -273,7 +273,7 @@ impl<'a> Translation<'a> {
     }
 }
 
-/// The repetition in braces that the text begins with, and its length there; `None` where it begins with none.
+/// Parses a leading `{n,m}` repetition, if any. Returns its length in `text` and its translation.
 fn repetition(text: &str) -> Result<Option<(usize, String)>, &'static str> {
     let Some((inner, _)) = text.strip_prefix('{').and_then(|rest| rest.split_once('}')) else { return Ok(None) };
     let (least, most) = match inner.split_once(',') {
@@ -284,7 +284,7 @@ fn repetition(text: &str) -> Result<Option<(usize, String)>, &'static str> {
     if !is_number(least) || most.is_some_and(|most| !is_number(most)) {
         return Ok(None);
     }
-    // Too long for a number is too many.
+    // A count that overflows exceeds the limit.
     let count = |digits: &str| digits.parse::<u32>().unwrap_or(u32::MAX);
     let (least, most) = (count(least), most.map(count));
     if most.unwrap_or(least).max(least) > REPETITIONS_MAX || most.is_some_and(|most| most < least) {

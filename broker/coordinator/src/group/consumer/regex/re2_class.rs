@@ -1,4 +1,4 @@
-//! Sets of characters in RE2/J's syntax: between brackets, of a Unicode property, or of Perl's.
+//! RE2/J's character classes: bracketed, Unicode and Perl.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ const POSIX: &[&str] = &[
     "xdigit",
 ];
 
-/// Categories and scripts that RE2/J 1.8 knows, but for those that no text has: `Cs` and `Unknown`.
+/// The categories and scripts of RE2/J 1.8, except `Cs` and `Unknown`, which match nothing.
 const UNICODE: &[&str] = &[
     "Arabic",
     "Armenian",
@@ -150,7 +150,7 @@ pub(crate) fn is_octal(one: char) -> bool {
     one.is_digit(8)
 }
 
-/// Writes a character so that it stands for itself, anywhere. One half of a surrogate pair stands for nothing.
+/// Writes a character as a literal that is valid in any context. A surrogate matches nothing.
 pub(crate) fn write_character(out: &mut String, one: u32) {
     match char::from_u32(one) {
         Some(one) if one.is_ascii_alphanumeric() => out.push(one),
@@ -160,7 +160,7 @@ pub(crate) fn write_character(out: &mut String, one: u32) {
     }
 }
 
-/// A set between brackets, whose first one comes next.
+/// Parses a bracketed class, starting at its `[`.
 pub(crate) fn read(from: &mut Translation<'_>) -> Result<String, &'static str> {
     from.skip(1);
     let is_negated = from.rest.starts_with('^');
@@ -183,13 +183,13 @@ pub(crate) fn read(from: &mut Translation<'_>) -> Result<String, &'static str> {
         write_range(&mut items, low, high);
     }
     from.skip(1);
-    // Nothing is in it, or nothing is not.
+    // An empty class is written as the complement of the full range.
     let is_negated = is_negated ^ items.is_empty();
     let items = if items.is_empty() { EVERYTHING } else { &items };
     Ok(format!("[{}{items}]", if is_negated { "^" } else { "" }))
 }
 
-/// A single one between brackets.
+/// Parses one character inside brackets.
 fn character(from: &mut Translation<'_>) -> Result<u32, &'static str> {
     if from.rest.starts_with('\\') {
         from.escaped_character()
@@ -199,7 +199,7 @@ fn character(from: &mut Translation<'_>) -> Result<u32, &'static str> {
 }
 
 fn write_range(items: &mut String, low: u32, high: u32) {
-    // Of surrogates there are none.
+    // Surrogates are not valid characters.
     let low = if (0xD800..0xE000).contains(&low) { 0xE000 } else { low };
     let high = if (0xD800..0xE000).contains(&high) { 0xD7FF } else { high };
     if low <= high {
@@ -209,9 +209,9 @@ fn write_range(items: &mut String, low: u32, high: u32) {
     }
 }
 
-/// `[:alpha:]`, if that comes next.
+/// Parses a POSIX class such as `[:alpha:]`, if one is next.
 fn read_posix(from: &mut Translation<'_>, items: &mut String) -> Result<bool, &'static str> {
-    // `[:]` has an end, and no name.
+    // `[:]` counts as a terminated class with an empty name.
     let Some(end) = from.rest.find(":]").filter(|_| from.rest.starts_with("[:")) else { return Ok(false) };
     let (name, rest) = (from.rest.get(2..end).unwrap_or_default(), from.rest.get(end + 2..).unwrap_or_default());
     if !POSIX.contains(&name.strip_prefix('^').unwrap_or(name)) {
@@ -222,7 +222,7 @@ fn read_posix(from: &mut Translation<'_>, items: &mut String) -> Result<bool, &'
     Ok(true)
 }
 
-/// `\d`, `\pL` or `\p{Latin}`, if such comes next.
+/// Parses a class such as `\d`, `\pL` or `\p{Latin}`, if one is next.
 pub(crate) fn read_escaped(from: &mut Translation<'_>, items: &mut String) -> Result<bool, &'static str> {
     let Some(kind) = from.rest.strip_prefix('\\').and_then(|rest| rest.chars().next()) else { return Ok(false) };
     if "dDsSwW".contains(kind) {

@@ -1,4 +1,4 @@
-//! Who has a copy of a task's state: members that were told to keep one, and those that have it on their disks from before.
+//! Finds the members with a copy of a task's state: standbys, and members with local state from an earlier assignment.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,11 +10,11 @@ use super::{MemberSpec, TaskId, Work, ids};
 struct Copy {
     member: StrBytes,
     is_standby: bool,
-    /// How far it is, as far as the member says.
+    /// The task offset that the member reported.
     offset: i64,
 }
 
-/// By task. Who was told to keep a copy comes first, then who is farthest with it.
+/// The holders of each task's state: standbys first, then by descending offset.
 pub(super) fn owners(members: &BTreeMap<StrBytes, MemberSpec>, work: &Work) -> BTreeMap<TaskId, Vec<StrBytes>> {
     let mut owners = BTreeMap::<TaskId, Vec<Copy>>::new();
     for (id, member) in members {
@@ -35,7 +35,7 @@ fn copies(member: &MemberSpec, work: &Work) -> impl Iterator<Item = (TaskId, boo
         let offset = offsets.get(&task.subtopology).and_then(|offsets| offsets.get(&task.partition));
         (task, true, offset.copied().unwrap_or(0))
     });
-    // A disk may have the state of tasks that the application had in another version.
+    // Local state may include tasks from another version of the application.
     let known = offsets.iter().filter_map(|(id, offsets)| Some((id, offsets, *work.tasks.get(id)?)));
     let others = known.flat_map(|(id, offsets, count)| {
         let kept = member.standby.get(id);

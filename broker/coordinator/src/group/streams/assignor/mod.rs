@@ -1,6 +1,6 @@
-//! Kafka's `StickyTaskAssignor`: a task stays where it runs, else goes where its state is, else to the process with the
-//! least to do; standby copies go to other processes than their tasks. Among equals, where Kafka leaves the choice to its hash
-//! tables, the first by id is taken.
+//! Kafka's `StickyTaskAssignor`. An active task goes to its current owner, else to a member with its state, else to the
+//! least loaded process. Standbys go to other processes than the active task. The lowest id breaks ties, where Kafka
+//! depends on hash order.
 
 mod copies;
 mod racks;
@@ -22,41 +22,41 @@ struct TaskId {
     partition: i32,
 }
 
-/// What the assignor knows of a member.
+/// The assignor's view of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MemberSpec {
     pub(crate) process_id: StrBytes,
-    /// Values of the tags over which copies are spread, the most important tag first.
+    /// The values of the rack-aware tags, most important first.
     pub(crate) rack: Vec<Option<StrBytes>>,
-    /// Its target until now.
+    /// The member's previous target.
     pub(crate) active: Tasks,
     pub(crate) standby: Tasks,
-    /// The state on its disk: also that of tasks which it had before it was started anew.
+    /// Offsets of the member's local state, including tasks from before a restart.
     pub(crate) progress: Rc<Progress>,
 }
 
-/// What is to be shared out.
+/// The tasks to assign.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Work {
-    /// Tasks of each subtopology.
+    /// The task count of each subtopology.
     pub(crate) tasks: BTreeMap<StrBytes, i32>,
-    /// Those that keep state: only they have standby copies.
+    /// Stateful subtopologies. Only their tasks have standbys.
     pub(crate) stateful: BTreeSet<StrBytes>,
     pub(crate) standby_replicas: usize,
 }
 
-/// A process: members in it count one by one, the state on its disk for all of them.
+/// An application instance. Its members have separate task counts but share local state.
 #[derive(Debug, Default)]
 struct Process {
-    /// How many tasks each has.
+    /// The task count of each member.
     members: BTreeMap<StrBytes, usize>,
-    /// The same, the member with the fewest first.
+    /// Members in ascending order of task count.
     by_count: BTreeSet<(usize, StrBytes)>,
     tasks: usize,
     held: BTreeSet<TaskId>,
 }
 
-/// Tasks per member, as bits: these are in the order of the numbers, as none is negative.
+/// Tasks per member, as the bits of an `f64`. Non-negative floats sort like their bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Load(u64);
 
@@ -79,7 +79,7 @@ impl Process {
         self.by_count.first().map(|(_, id)| id.clone())
     }
 
-    /// How many tasks the member has now.
+    /// Returns the member's new task count.
     fn give(&mut self, member: &StrBytes, task: TaskId) -> usize {
         let count = self.members.entry(member.clone()).or_default();
         self.by_count.remove(&(*count, member.clone()));
@@ -91,8 +91,7 @@ impl Process {
     }
 }
 
-/// How many tasks a member may have before others are due: an even share of what is left, the remainder to whoever comes
-/// first.
+/// The task limit per member: an even share of the remaining tasks. The first members to fill up take the remainder.
 #[derive(Debug)]
 struct Quota {
     tasks: usize,
@@ -105,7 +104,7 @@ impl Quota {
         Self { tasks, members, share: share(tasks, members) }
     }
 
-    /// A member has this many now. With its share it is done, and what is left is the others'.
+    /// Records a member's new task count. Once it reaches the quota, the quota is recomputed for the other members.
     fn note(&mut self, count: usize) {
         if count == self.share {
             self.members = self.members.saturating_sub(1);
@@ -135,10 +134,10 @@ struct State<'a> {
     members: &'a BTreeMap<StrBytes, MemberSpec>,
     work: &'a Work,
     processes: BTreeMap<StrBytes, Process>,
-    /// The process with the least to do first.
+    /// Processes in ascending order of load.
     by_load: BTreeSet<(Load, StrBytes)>,
     active_before: BTreeMap<TaskId, StrBytes>,
-    /// Who has a copy of a task's state, the best first.
+    /// The members with a copy of each task's state, best first.
     standby_before: BTreeMap<TaskId, Vec<StrBytes>>,
     racks: Racks,
     targets: BTreeMap<StrBytes, TaskSet>,
@@ -178,7 +177,7 @@ impl<'a> State<'a> {
         }
     }
 
-    /// By subtopology and partition.
+    /// All tasks, sorted by subtopology and partition.
     fn all(&self) -> Vec<TaskId> {
         let of = |(id, count): (&StrBytes, &i32)| {
             let id = id.clone();
@@ -201,7 +200,7 @@ impl<'a> State<'a> {
         }
     }
 
-    /// Gives tasks to those whom `owner` names and who have room; the rest comes back.
+    /// Assigns each task to the member that `owner` selects, if it is below its quota. Returns the unassigned tasks.
     fn keep(&mut self, tasks: Vec<TaskId>, owner: impl Fn(&Self, &TaskId) -> Option<StrBytes>) -> Vec<TaskId> {
         let mut left = Vec::new();
         for task in tasks {
@@ -213,8 +212,8 @@ impl<'a> State<'a> {
         left
     }
 
-    /// Of those who have a copy of the task's state and fit, the first, or one after it that has less to do, as its process has (Kafka's
-    /// `findPrevMemberWithLeastLoad`).
+    /// Picks an eligible member with a copy of the task's state (Kafka's `findPrevMemberWithLeastLoad`). A later
+    /// candidate wins only if both it and its process are less loaded.
     fn lightest_with_copy(&self, task: &TaskId, fits: impl Fn(&StrBytes) -> bool) -> Option<StrBytes> {
         let mut best: Option<(&StrBytes, &Process)> = None;
         for owner in self.standby_before.get(task)?.iter().filter(|owner| fits(owner)) {
@@ -257,7 +256,8 @@ impl<'a> State<'a> {
         }
     }
 
-    /// Who ran the task, or had a copy of it, if it fits, its process does not have it now, and it has room.
+    /// Picks the task's previous owner, or else a member with a copy of its state. The member must satisfy `fits` and
+    /// be below its quota, and its process must not hold the task yet.
     fn standby_for(&self, task: &TaskId, fits: impl Fn(&StrBytes) -> bool) -> Option<StrBytes> {
         let has_room = |member: &StrBytes| self.count(member) < self.quota.share;
         let lacks = |member: &StrBytes| {
@@ -267,7 +267,7 @@ impl<'a> State<'a> {
         ran.cloned().or_else(|| self.lightest_with_copy(task, lacks).filter(has_room))
     }
 
-    /// Of the process with the least to do, if it is to be one without this task, the member with the least to do.
+    /// The least loaded member of the least loaded process. Skips processes that hold the task `without`.
     fn lightest(&self, without: Option<&TaskId>) -> Option<StrBytes> {
         let fits = |process: &&Process| without.is_none_or(|task| !process.held.contains(task));
         let mut by_load = self.by_load.iter().filter_map(|(_, id)| self.processes.get(id));

@@ -1,8 +1,8 @@
-//! Copies of a task's state in other racks than the task: racks are what the values of `rack.aware.assignment.tags` say of a process.
+//! Rack-aware standby assignment. A process's rack is its values for the tags in `rack.aware.assignment.tags`.
 //!
-//! Kafka 4.4 hands the tags to its assignor, which leaves them alone. Here it is as its next release does: a copy goes where the most
-//! important tag has a value that is new to the task, then to where the next ones have; a process that had the task's state goes first
-//! among equals, then the one with the least to do. None takes more than an even share for it.
+//! Kafka 4.4 passes the tags to its assignor, which ignores them. This module follows Kafka's next release. A standby
+//! goes to a rack whose tag values are new to the task, comparing the most important tag first. Ties go to a process
+//! that had the task's state, then to the least loaded one. No member exceeds its quota for rack awareness.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use thalweg_protocol::StrBytes;
 
 use super::{Load, Process, State, TaskId};
 
-/// Racks that are looked at while the copies of one group are given out; the rest goes wherever there is room.
+/// Limit on the tag values examined in one assignment. Any remaining standbys are placed regardless of rack.
 const LOOKS_MAX: usize = 5_000_000;
 
 /// One bit for each tag, the most important one first: whether its value is new to a task.
@@ -19,10 +19,10 @@ type Novelty = u32;
 /// Value of each tag.
 pub(super) type Place = Vec<Option<StrBytes>>;
 
-/// Processes of the same place, and those that have each task.
+/// The processes in each rack, and the racks that hold each task.
 #[derive(Debug, Default)]
 pub(super) struct Racks {
-    /// The process with the least to do first.
+    /// Processes in ascending order of load.
     by_place: BTreeMap<Place, BTreeSet<(Load, StrBytes)>>,
     places: BTreeMap<StrBytes, Place>,
     holders: BTreeMap<TaskId, Vec<Place>>,
@@ -38,7 +38,7 @@ impl Racks {
         self.by_place.entry(place.clone()).or_default().insert((load, process.clone()));
     }
 
-    /// The process has the task now, and more to do.
+    /// Records that the process received the task, and updates its load.
     pub(super) fn note(&mut self, process: &StrBytes, task: &TaskId, before: Load, after: Load) {
         let Some(place) = self.places.get(process) else { return };
         if let Some(processes) = self.by_place.get_mut(place) {
@@ -59,8 +59,8 @@ impl Racks {
 }
 
 impl State<'_> {
-    /// Gives out the copies that bring their task to another rack, and says how many of each task these are. Those that go back to where
-    /// the state is come first, so that none of them finds its place taken.
+    /// Assigns the standbys that add a rack to their task, and returns their count per task. Standbys that return to
+    /// existing state go first, so others cannot use up those members' quotas.
     pub(super) fn assign_standby_by_rack(&mut self, tasks: &[TaskId]) -> BTreeMap<TaskId, usize> {
         let mut given = BTreeMap::new();
         if self.racks.places.is_empty() {
@@ -79,7 +79,7 @@ impl State<'_> {
         given
     }
 
-    /// The member for the next copy, if there is a place that is new to the task. With `back`, only one that had its state.
+    /// Picks a member in a rack that is new to the task. With `back`, only members that had its state qualify.
     fn in_new_rack(&mut self, task: &TaskId, back: bool) -> Option<StrBytes> {
         self.racks.looks += self.racks.by_place.keys().map(Vec::len).sum::<usize>();
         if self.racks.looks > LOOKS_MAX {
@@ -105,7 +105,7 @@ impl State<'_> {
         if back { had } else { had.or_else(|| lightest.map(|(_, member)| member)) }
     }
 
-    /// The member with the least to do of the first process that lacks the task, if it has room.
+    /// The least loaded member of the first process without the task, if it is below its quota.
     fn lightest_of(&self, processes: &BTreeSet<(Load, StrBytes)>, task: &TaskId) -> Option<(Load, StrBytes)> {
         let lacks = |process: &&Process| !process.held.contains(task);
         let with_load = |(load, id): &(Load, StrBytes)| Some((*load, self.processes.get(id).filter(lacks)?));

@@ -1,4 +1,4 @@
-//! From a topology and the topics that there are to numbers of tasks, and to the topics that are yet to be made (Kafka's
+//! Derives task counts and missing internal topics from a topology and the existing topics (Kafka's
 //! `InternalTopicManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use super::{InternalTopic, Topology};
 use crate::group::ErrorCode;
 use crate::group::consumer::Refusal;
 
-/// Why an application does not run as it should, as its members are told (Kafka's `StreamsGroupHeartbeatResponse.Status`).
+/// A problem reported to an application's members (Kafka's `StreamsGroupHeartbeatResponse.Status`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(i8)]
 #[allow(missing_docs, reason = "each is Kafka's status of that name")]
@@ -36,29 +36,29 @@ impl Status {
     }
 }
 
-/// A topic to be made for an application.
+/// An internal topic to create.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MissingTopic {
-    /// Its name.
+    /// The topic name.
     pub name: StrBytes,
-    /// How many it needs.
+    /// The required partition count.
     pub partitions: i32,
     /// 0: the broker's default.
     pub replication_factor: i16,
-    /// Its settings.
+    /// The topic's settings.
     pub configs: Vec<(StrBytes, StrBytes)>,
 }
 
-/// A topology that was held against the topics that there are.
+/// The topology, resolved against the existing topics.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Configured {
-    /// Tasks of each subtopology, if that could be found out.
+    /// The task count of each subtopology, if it could be determined.
     pub(crate) tasks: Option<BTreeMap<StrBytes, i32>>,
-    /// Partitions of the internal topics.
+    /// The partition counts of the internal topics.
     pub(crate) internal: BTreeMap<StrBytes, i32>,
     /// Internal topics that do not exist yet.
     pub(crate) missing: Vec<MissingTopic>,
-    /// Why it cannot run.
+    /// The reason why the application cannot run.
     pub(crate) problem: Option<Status>,
 }
 
@@ -68,12 +68,12 @@ impl Configured {
     }
 }
 
-/// Why there is no answer.
+/// The reason why a topology cannot be configured.
 #[derive(Debug)]
 pub(crate) enum Failed {
-    /// Of the topics: the application has to wait.
+    /// The topics are not ready, so the application must wait.
     Status(Status),
-    /// Of the topology itself.
+    /// The topology is invalid.
     Refused(Refusal),
 }
 
@@ -87,7 +87,7 @@ impl Failed {
     }
 }
 
-/// Works a topology out over the topics that there are; `partitions_of` gives a topic's number of partitions.
+/// Resolves a topology against the existing topics. `partitions_of` returns a topic's partition count.
 pub(crate) fn configure(
     topology: &Topology,
     partitions_of: &dyn Fn(&str) -> Option<i32>,
@@ -126,7 +126,7 @@ fn check_sources(topology: &Topology, partitions_of: &dyn Fn(&str) -> Option<i32
     Err(Failed::Status(Status::new(StatusCode::MissingSourceTopics, detail)))
 }
 
-/// The internal topics that do not exist. One that exists has to be as the application needs it.
+/// The internal topics that do not exist. Existing ones must have the required partition count.
 fn missing(
     topology: &Topology,
     counts: &Counts,
@@ -164,7 +164,7 @@ fn missing(
     Ok(missing)
 }
 
-/// Names that are shown at most; the others are counted.
+/// The most topic names in a status message. The rest are counted.
 const NAMES_SHOWN_MAX: usize = 3;
 
 fn summary<'a>(names: impl Iterator<Item = &'a str>) -> String {

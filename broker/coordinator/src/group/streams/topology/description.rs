@@ -1,5 +1,5 @@
-//! StreamsGroupTopologyDescriptionUpdate (KIP-1331): a member says what its application is made of, down to single processors, for people to
-//! look at. Kafka hands that to a plugin; here it is kept with the group's topology, and goes with it.
+//! StreamsGroupTopologyDescriptionUpdate (KIP-1331): a member uploads a processor-level description of its topology for
+//! display. Kafka passes it to a plugin. Thalweg stores and deletes it with the group's topology.
 
 use bytes::Bytes;
 use thalweg_protocol::messages::streams_group_topology_description_update_request::{
@@ -26,11 +26,11 @@ const SOURCE: i8 = 1;
 const PROCESSOR: i8 = 2;
 const SINK: i8 = 3;
 
-/// Between two times that members are asked; it doubles each time, as in Kafka.
+/// The initial backoff between requests for the description. It doubles each time, as in Kafka.
 const ASKED_AGAIN_MS: i64 = 30_000;
 const ASKED_AGAIN_MS_MAX: i64 = 3_600_000;
 
-/// When members were asked for a description that has not come.
+/// The backoff of an outstanding request for the description.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Asked {
     again_at: TimestampMs,
@@ -38,12 +38,12 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    /// What came will not do, however often it is asked for.
+    /// The description was rejected permanently, so it is not requested again.
     const IN_VAIN: Self = Self { again_at: TimestampMs(i64::MAX), delay_ms: ASKED_AGAIN_MS_MAX };
 }
 
 impl StreamsGroup {
-    /// Whether the member that is answered is to say what the application is made of. Only one is asked at a time.
+    /// Whether this response should request the description. Only one member is asked at a time.
     pub(crate) fn ask_for_description(&mut self, now: TimestampMs) -> bool {
         let known = self.topology.as_ref().is_none_or(|topology| topology.description.is_some());
         if known || self.soft.asked.is_some_and(|asked| now < asked.again_at) {
@@ -56,7 +56,7 @@ impl StreamsGroup {
 }
 
 impl GroupShard {
-    /// Answered once the description is durable.
+    /// Stores a topology description. Responds once it is durable.
     pub fn streams_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
@@ -124,7 +124,7 @@ impl GroupShard {
     }
 }
 
-/// What Kafka's classes cannot hold.
+/// Rejects descriptions that Kafka's classes cannot represent.
 fn check(description: &TopologyDescription) -> Result<(), Refusal> {
     let stores = description.global_stores.iter().flat_map(|store| [&store.source, &store.processor]);
     let mut nodes = description.subtopologies.iter().flat_map(|part| &part.nodes).chain(stores);
@@ -138,7 +138,7 @@ fn check(description: &TopologyDescription) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// As it is kept: the request that brings it, without those who sent it.
+/// The stored form is a version 0 request with only the description set.
 fn encode(description: TopologyDescription) -> Result<Bytes, Refusal> {
     let mut bytes = Vec::new();
     let kept = StreamsGroupTopologyDescriptionUpdateRequest::default().with_topology_description(description);
@@ -146,7 +146,7 @@ fn encode(description: TopologyDescription) -> Result<Bytes, Refusal> {
     Ok(bytes.into())
 }
 
-/// As StreamsGroupDescribe tells it; `None` if a later version wrote it in a way that this one does not know.
+/// Converts a stored description for StreamsGroupDescribe. `None` if a newer version wrote an unknown format.
 pub(crate) fn told(mut kept: Bytes) -> Option<told::TopologyDescription> {
     let kept = StreamsGroupTopologyDescriptionUpdateRequest::decode(&mut kept, 0).ok()?.topology_description;
     let part = |part: TopologyDescriptionSubtopology| {
@@ -165,7 +165,7 @@ pub(crate) fn told(mut kept: Bytes) -> Option<told::TopologyDescription> {
     Some(told)
 }
 
-/// With what a node of its type has.
+/// Copies only the fields that apply to the node's type.
 fn told_node(node: TopologyDescriptionNode) -> told::TopologyDescriptionNode {
     let told = told::TopologyDescriptionNode::default()
         .with_name(node.name)

@@ -1,4 +1,4 @@
-//! What a Streams application says of itself: which topics each of its parts reads, and which it wants to be made.
+//! A Streams application's topology: the source topics and internal topics of each subtopology.
 
 pub(super) mod configure;
 pub(super) mod description;
@@ -21,7 +21,7 @@ pub(crate) struct Topology {
     pub(crate) epoch: i32,
     /// In the order in which they were sent, as Kafka writes them.
     pub(crate) subtopologies: Vec<Subtopology>,
-    /// What the application is made of, if a member said it ([`self::description`]).
+    /// The topology description, if a member sent one ([`self::description`]).
     pub(crate) description: Option<Bytes>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Topology {
 pub(crate) struct Subtopology {
     pub(crate) id: StrBytes,
     pub(crate) source_topics: Vec<StrBytes>,
-    /// Kafka 4.4 lets nobody set it.
+    /// Kafka 4.4 rejects requests that set it.
     pub(crate) source_topic_regex: Vec<StrBytes>,
     pub(crate) changelogs: Vec<InternalTopic>,
     pub(crate) repartition_sinks: Vec<StrBytes>,
@@ -37,18 +37,18 @@ pub(crate) struct Subtopology {
     pub(crate) copartition_groups: Vec<CopartitionGroup>,
 }
 
-/// A topic that the coordinator makes for the application.
+/// A topic that the coordinator creates for the application.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct InternalTopic {
     pub(crate) name: StrBytes,
-    /// 0: as many as what is read needs.
+    /// 0: derived from the source topics.
     pub(crate) partitions: i32,
     /// 0: the broker's default.
     pub(crate) replication_factor: i16,
     pub(crate) configs: Vec<(StrBytes, StrBytes)>,
 }
 
-/// Topics that must have as many partitions as each other, by their places in the subtopology's lists.
+/// Topics that need equal partition counts, as indexes into the subtopology's lists.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CopartitionGroup {
     pub(crate) source_topics: Vec<i16>,
@@ -57,7 +57,7 @@ pub(crate) struct CopartitionGroup {
 }
 
 impl Topology {
-    /// Takes over what a member sent. Where it makes no sense, Kafka's classes throw what clients see as an unknown error.
+    /// Converts a member's topology. A malformed one gets UNKNOWN_SERVER_ERROR, as in Kafka, whose classes throw.
     pub(crate) fn parse(from: &wire::Topology) -> Result<Self, Refusal> {
         let refused = |message: String| Err(Refusal::new(ErrorCode::UnknownServerError, message));
         if from.epoch < 0 {
@@ -81,7 +81,7 @@ impl Topology {
         Ok(Self { epoch: from.epoch, subtopologies, description: None })
     }
 
-    /// The same parts, in whatever order they stand.
+    /// Compares the epochs and the subtopologies, ignoring order.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let sorted = |topology: &'_ Self| {
             let mut parts: Vec<Subtopology> = topology.subtopologies.clone();
@@ -91,14 +91,14 @@ impl Topology {
         self.epoch == other.epoch && (self.subtopologies == other.subtopologies || sorted(self) == sorted(other))
     }
 
-    /// Every topic that is read or kept, internal ones included.
+    /// All source, repartition and changelog topics.
     pub(crate) fn required(&self) -> impl Iterator<Item = &StrBytes> {
         self.subtopologies
             .iter()
             .flat_map(|subtopology| subtopology.sources().chain(subtopology.changelogs.iter().map(|topic| &topic.name)))
     }
 
-    /// The part that reads a topic.
+    /// The subtopology that reads a topic.
     pub(crate) fn reader_of(&self, topic: &str) -> Option<&Subtopology> {
         self.subtopologies.iter().find(|subtopology| subtopology.sources().any(|name| &**name == topic))
     }
@@ -117,7 +117,7 @@ fn count_names(of: &wire::Subtopology) -> usize {
 }
 
 impl Subtopology {
-    /// Every topic that it reads.
+    /// All topics that the subtopology reads.
     pub(crate) fn sources(&self) -> impl Iterator<Item = &StrBytes> {
         self.source_topics.iter().chain(self.repartition_sources.iter().map(|topic| &topic.name))
     }

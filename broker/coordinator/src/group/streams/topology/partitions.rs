@@ -11,11 +11,11 @@ use crate::group::ErrorCode;
 use crate::group::consumer::Refusal;
 use crate::group::limits::TASKS_MAX;
 
-/// Partitions by topic.
+/// Partition counts by topic.
 pub(crate) type Counts = BTreeMap<StrBytes, i32>;
 
 pub(crate) struct Deciding<'a> {
-    /// In order of their ids.
+    /// Sorted by id.
     subtopologies: Vec<&'a Subtopology>,
     partitions_of: &'a dyn Fn(&str) -> Option<i32>,
     decided: Counts,
@@ -32,7 +32,7 @@ impl<'a> Deciding<'a> {
         self.decided
     }
 
-    /// Of a topic as it is, else as it is to be.
+    /// A topic's actual partition count, or else its planned one.
     fn count(&self, name: &StrBytes) -> Option<i32> {
         (self.partitions_of)(name).or_else(|| self.decided.get(name).copied())
     }
@@ -42,8 +42,8 @@ impl<'a> Deciding<'a> {
         self.count(name).ok_or_else(|| Failed::Refused(Refusal::new(ErrorCode::UnknownServerError, message())))
     }
 
-    /// A repartition topic has as many partitions as its writer has tasks, unless it says otherwise. Writers may read other
-    /// repartition topics, so this goes on until all are known.
+    /// By default, a repartition topic has one partition per task of its writer. Writers may read other repartition
+    /// topics, so this iterates until all counts are known.
     pub(crate) fn repartition_topics(&mut self) -> Result<(), Failed> {
         let subtopologies = self.subtopologies.clone();
         for topic in subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_sources) {
@@ -89,7 +89,7 @@ impl<'a> Deciding<'a> {
         ))
     }
 
-    /// The most partitions of what a writer reads, as far as that is known.
+    /// The largest known partition count among the writer's sources.
     fn written_with(&self, writer: &Subtopology) -> Option<i32> {
         let internal = writer.repartition_sources.iter().filter_map(|topic| self.decided.get(&topic.name).copied());
         let external = writer.source_topics.iter().filter_map(|name| self.count(name));
@@ -108,8 +108,9 @@ impl<'a> Deciding<'a> {
         Ok(())
     }
 
-    /// The topics of one group get the same number. `fixed` are the repartition topics of all subtopologies that have one of
-    /// their own: as in Kafka, where a group is of nothing but repartition topics, these must all agree.
+    /// Gives the topics of one copartition group the same partition count. `fixed` holds the repartition topics with an
+    /// explicit count, across all subtopologies. As in Kafka, they must all agree if the group has only repartition
+    /// topics.
     fn copartition(
         &mut self,
         subtopology: &Subtopology,
@@ -158,7 +159,7 @@ impl<'a> Deciding<'a> {
         Ok(())
     }
 
-    /// Tasks of each subtopology.
+    /// The task count of each subtopology.
     pub(crate) fn tasks(&self) -> Result<BTreeMap<StrBytes, i32>, Failed> {
         let of = |subtopology: &&Subtopology| Ok((subtopology.id.clone(), self.tasks_of(subtopology)?));
         let tasks: BTreeMap<StrBytes, i32> = self.subtopologies.iter().map(of).collect::<Result<_, _>>()?;
@@ -176,7 +177,7 @@ impl<'a> Deciding<'a> {
     }
 }
 
-/// The number that all of `counts` have; `shown` are named where they differ.
+/// The count shared by all of `counts`. If they differ, the error lists `shown`.
 fn same(counts: &Counts, shown: &Counts) -> Result<i32, Failed> {
     let first = counts.values().next().copied().unwrap_or(0);
     if counts.values().all(|count| *count == first) {
