@@ -75,7 +75,7 @@ impl Change {
             Self::GroupGone { group } | Self::ClassicEnds { group } => Record::Group(group.clone(), None),
             Self::Modern { group, kind, record } => Record::Modern(group.clone(), *kind, record.clone()),
             Self::Streams { group, record } => Record::Streams(group.clone(), record.clone()),
-            Self::TransactionEnd { .. } => unreachable!("a marker is the partition's to write"),
+            Self::TransactionEnd { .. } => unreachable!("the partition writes transaction markers"),
         }
     }
 }

@@ -81,7 +81,7 @@ fn sizes(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
         || instance_id_length > INSTANCE_ID_LENGTH_MAX
         || rack_length > STRING_LENGTH_MAX
     {
-        return Err(Refusal::invalid("An id is too long."));
+        return Err(Refusal::invalid("MemberId, InstanceId or RackId is too long."));
     }
     Ok(())
 }

@@ -38,7 +38,7 @@ impl Refusal {
     /// The group's or the node's memory limit is reached.
     pub(crate) fn no_memory(code: ErrorCode) -> Self {
         let whose = if code == ErrorCode::GroupMaxSizeReached { "one group" } else { "groups" };
-        Self::new(code, format!("The node has no memory left for what {whose} may hold (thalweg.state.memory.bytes)."))
+        Self::new(code, format!("The node's memory limit for {whose} is reached. Raise thalweg.state.memory.bytes."))
     }
 
     pub(crate) fn message(&self) -> StrBytes {

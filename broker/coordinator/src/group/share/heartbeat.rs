@@ -130,7 +130,7 @@ fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refusal> {
     }
     let rack_length = request.rack_id.as_ref().map_or(0, |id| id.len());
     if request.member_id.len() > STRING_LENGTH_MAX || rack_length > STRING_LENGTH_MAX {
-        return Err(Refusal::invalid("An id is too long."));
+        return Err(Refusal::invalid("MemberId or RackId is too long."));
     }
     Ok(())
 }

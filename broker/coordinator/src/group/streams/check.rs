@@ -74,5 +74,5 @@ fn sizes(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     if request.group_id.len() > STRING_LENGTH_MAX {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    check(request.member_id.len() <= STRING_LENGTH_MAX, "An id is too long.")
+    check(request.member_id.len() <= STRING_LENGTH_MAX, "MemberId is too long.")
 }

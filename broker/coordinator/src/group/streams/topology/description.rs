@@ -103,7 +103,7 @@ impl GroupShard {
         if description.len() > TOPOLOGY_DESCRIPTION_SIZE_MAX_BYTES {
             let size = description.len();
             let message = format!(
-                "The topology's description takes {size} bytes, more than {TOPOLOGY_DESCRIPTION_SIZE_MAX_BYTES}."
+                "The topology description has {size} bytes. The limit is {TOPOLOGY_DESCRIPTION_SIZE_MAX_BYTES}."
             );
             group.soft.asked = Some(Asked::IN_VAIN);
             self.commit_streams(&id, opened, None);

@@ -165,7 +165,7 @@ impl<'a> Deciding<'a> {
         let tasks: BTreeMap<StrBytes, i32> = self.subtopologies.iter().map(of).collect::<Result<_, _>>()?;
         let count: i64 = tasks.values().copied().map(i64::from).sum();
         if count > TASKS_MAX {
-            return Err(Failed::invalid(format!("The topology has {count} tasks, more than {TASKS_MAX}.")));
+            return Err(Failed::invalid(format!("The topology has {count} tasks. The limit is {TASKS_MAX}.")));
         }
         Ok(tasks)
     }
