@@ -1,4 +1,4 @@
-//! One record batch out of several records.
+//! Builds the record batches that coordinators append.
 
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
@@ -10,8 +10,8 @@ use super::codec::CodecError;
 /// Key and value of a record; a tombstone has no value.
 pub(super) type KeyValue = (Bytes, Option<Bytes>);
 
-/// The batch, offsets and epoch not stamped. Refused where Kafka's log would refuse it: what does not fit
-/// `max.message.bytes`, or a string that does not fit its length field.
+/// Builds a batch without offsets or leader epoch. Like Kafka's log, it rejects a batch above `max.message.bytes` and a
+/// string that overflows its length field.
 pub(super) fn build(
     mut builder: BatchBuilder,
     records: impl Iterator<Item = Result<KeyValue, CodecError>>,

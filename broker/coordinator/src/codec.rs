@@ -1,30 +1,30 @@
-//! The words that records of coordinators are made of, as Kafka's generated classes write and read them.
+//! The primitive types of coordinator records, encoded as by Kafka's generated classes.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;
 use thiserror::Error;
 
-/// Why a record's bytes are not what they should be.
+/// A failure to encode or decode a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum CodecError {
-    /// The bytes end too early.
+    /// The record is truncated.
     #[error("the record ends in the middle of its {0}")]
     Cut(&'static str),
-    /// A length that is negative or beyond the end.
+    /// A length is negative or reaches past the end.
     #[error("the length of the record's {what} is {length}")]
     Length {
         /// The field.
         what: &'static str,
-        /// What stands there.
+        /// The value read.
         length: i64,
     },
-    /// Not text.
+    /// A string is not UTF-8.
     #[error("the record's {0} is not UTF-8")]
     Text(&'static str),
-    /// A version from the future.
+    /// The version is unknown to this release.
     #[error("the record's value has version {0}, which is not known")]
     Version(i16),
-    /// A string that does not fit the format.
+    /// A string is too long for the format.
     #[error("the {what} of {length} bytes does not fit the record format")]
     TooLong {
         /// The field.
@@ -34,7 +34,7 @@ pub enum CodecError {
     },
 }
 
-/// A string of a flexible version: its length and one, as a varint, before it.
+/// Writes a compact string: its length plus 1 as a varint, then its bytes.
 pub(super) fn put_compact(to: &mut BytesMut, text: &str) {
     put_varint(to, text.len() as u64 + 1);
     to.put_slice(text.as_bytes());
@@ -84,7 +84,7 @@ pub(super) fn compact(from: &mut &[u8], what: &'static str) -> Result<StrBytes, 
 
 pub(super) fn varint(from: &mut &[u8], what: &'static str) -> Result<u64, CodecError> {
     let mut value = 0;
-    // Kafka's unsigned varints are of 32 bits: five bytes.
+    // Kafka's unsigned varints have 32 bits, which take at most 5 bytes.
     for shift in (0..35).step_by(7) {
         let byte = from.try_get_u8().map_err(|_| CodecError::Cut(what))?;
         value |= u64::from(byte & 0x7F) << shift;
@@ -129,7 +129,7 @@ pub(super) fn take<'a>(from: &mut &'a [u8], what: &'static str, length: i64) -> 
     Ok(taken)
 }
 
-/// Shows each tagged field to `see`.
+/// Calls `see` for each tagged field.
 pub(super) fn tagged<'a>(
     from: &mut &'a [u8],
     mut see: impl FnMut(u64, &'a [u8]) -> Result<(), CodecError>,
@@ -142,7 +142,7 @@ pub(super) fn tagged<'a>(
     Ok(())
 }
 
-/// A copy that owns exactly its bytes: what is kept must not pin the frame or the batch it came in.
+/// Copies a string, so that long-lived state does not pin the frame or batch that contained it.
 pub fn own(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }

@@ -1,39 +1,40 @@
-//! What a shard wants done, whatever it coordinates. The driver acts on effects in the order given.
+//! The effects common to all shards. The driver executes them in order.
 
 use std::convert::Infallible;
 
 use bytes::Bytes;
 
-/// Chosen by the driver; names the request that a reply belongs to.
+/// Identifies the request that a reply belongs to. The driver chooses it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReplyToken(pub u64);
 
-/// Names an append; tokens of one shard grow.
+/// Identifies an append. The tokens of a shard increase.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct AppendToken(pub u64);
 
-/// Something for the driver to do.
+/// An action for the driver.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Effect<Response, Errand = Infallible> {
-    /// Answer a request.
+    /// Respond to a request.
     Reply {
         /// The request.
         token: ReplyToken,
-        /// Its answer.
+        /// Its response.
         response: Box<Response>,
     },
-    /// Append one record batch to the shard's partition, offsets and epoch not yet stamped, and report with
-    /// `Shard::appended` once it is committed.
+    /// Append one record batch to the shard's partition, and call `Shard::appended` after it commits. The batch has no
+    /// offsets or leader epoch yet.
     Append {
-        /// To be given back with the result.
+        /// The driver passes it back with the result.
         token: AppendToken,
         /// One record batch of format 2.
         batch: Bytes,
     },
-    /// What only this kind of shard asks for.
+    /// An action specific to this kind of shard.
     Errand(Errand),
 }
 
-/// Identifies one verification of a transaction on a partition (KIP-890). The partition issues it, and checks it at the append.
+/// Identifies one verification of a transaction on a partition (KIP-890). The partition issues it, and checks it at the
+/// append.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Guard(pub u64);

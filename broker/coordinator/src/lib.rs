@@ -1,4 +1,4 @@
-//! Coordinators: replicated state machines that live beside a partition of an internal topic.
+//! Coordinators: replicated state machines, each backed by a partition of an internal topic.
 
 mod batch;
 mod codec;
@@ -20,7 +20,7 @@ use shard::Phase;
 pub use shard::{Effects, Shard};
 use thalweg_protocol::error::ErrorCode;
 
-/// What a failed write means to the client, as Kafka's coordinators have it.
+/// Maps a failed append to the error for the client, as Kafka's coordinators do.
 fn append_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition

@@ -1,4 +1,4 @@
-//! Reading the log of a coordinator's partition, whatever its records mean.
+//! Log reading common to all coordinators.
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{self, BatchView, Record, RecordError};
@@ -6,25 +6,25 @@ use thiserror::Error;
 
 use super::codec::CodecError;
 
-/// Why the log of a coordinator's partition cannot be read.
+/// A failure to read the log of a coordinator's partition.
 #[derive(Debug, Error)]
 pub enum LoadError {
     /// The batch is damaged.
     #[error("a batch of {topic} cannot be read: {error}")]
     Batch { topic: &'static str, error: RecordError },
-    /// A record in it is not what its key says.
+    /// A record cannot be decoded.
     #[error("the record of {topic} at offset {offset} cannot be read: {error}")]
     Record { topic: &'static str, offset: KafkaOffset, error: CodecError },
-    /// Bytes that are less than a batch.
+    /// The bytes end in a partial batch.
     #[error("a batch of {topic} is cut after {available} bytes")]
     Cut { topic: &'static str, available: usize },
 }
 
-/// A log whose partitions are read.
+/// The reader for the partitions of one internal topic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogOf {
     pub(super) topic: &'static str,
-    /// The largest batch, once decompressed, that is looked into.
+    /// The maximum decompressed size of a batch.
     pub(super) batch_size_max_bytes: usize,
 }
 
@@ -33,7 +33,7 @@ impl LogOf {
         LoadError::Batch { topic: self.topic, error }
     }
 
-    /// Shows each record batch to `each`: `bytes` are one or more whole ones, whose checksums were looked at.
+    /// Calls `each` for every batch. `bytes` must hold whole batches with verified checksums.
     pub(super) fn each_batch(
         self,
         bytes: &[u8],
@@ -49,8 +49,8 @@ impl LogOf {
         }
     }
 
-    /// Shows each record that has a key to `each`, decoded. Control batches say nothing to coordinators without
-    /// transactions of their own.
+    /// Calls `each` for every decoded record that has a key. Skips control batches, so it suits only coordinators that
+    /// make no transactional writes.
     pub(super) fn each_record<R>(
         self,
         bytes: &[u8],
@@ -78,7 +78,7 @@ impl LogOf {
         Ok(records.map(move |record| record.map_err(|error| self.damaged(error))))
     }
 
-    /// What a record says, or where the one is that cannot be read.
+    /// Adds the record's topic and offset to a decoding error.
     pub(super) fn decoded<R>(self, record: &Record, decoded: Result<R, CodecError>) -> Result<R, LoadError> {
         decoded.map_err(|error| LoadError::Record { topic: self.topic, offset: record.offset, error })
     }

@@ -1,13 +1,15 @@
-//! Which partition of its internal topic a group or a transactional id belongs to. Clients never compute this, but Kafka's
-//! tools do, and a data directory that came from Kafka is only usable with the same rule.
+//! Maps a group or transactional id to a partition of its internal topic.
+//!
+//! The rule must match Kafka's. Clients never compute it, but Kafka's tools do, and data directories imported from
+//! Kafka depend on it.
 
 use thalweg_protocol::PartitionIndex;
 
-/// The partition that coordinates `name`, of `partitions` in all.
+/// The partition that coordinates `name`, in a topic with `partitions` partitions.
 #[must_use]
 pub fn partition_for(name: &str, partitions: u32) -> PartitionIndex {
     let hash = java_hash(name);
-    // Kafka's `Utils.abs` makes 0 of the one number that has no absolute value.
+    // Kafka's `Utils.abs` maps `i32::MIN` to 0.
     let positive = hash.checked_abs().unwrap_or(0);
     PartitionIndex(positive % i32::try_from(partitions.max(1)).unwrap_or(i32::MAX))
 }

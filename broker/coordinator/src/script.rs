@@ -1,4 +1,4 @@
-//! The form of the scripts that coordinators are tested with.
+//! The script format of the coordinator tests.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -40,7 +40,7 @@ impl Command {
     }
 }
 
-/// Blocks are divided by empty lines. Lines that begin with `#` are prose.
+/// Empty lines separate blocks. Lines that start with `#` are comments.
 pub(super) fn map_blocks(text: &str, mut run: impl FnMut(&Command) -> String) -> String {
     let blocks: Vec<String> = text
         .trim_end()
@@ -65,8 +65,8 @@ fn first_difference(expected: &str, actual: &str) -> String {
     format!("line {number}\n  wanted: {wanted}\n  got:    {got}\n\n{actual}")
 }
 
-/// Runs every script of a folder; `run` gives a script back with the results in place. `THALWEG_REWRITE=1` writes what came
-/// out into them: commit that only if you know why it changed.
+/// Runs every script in a folder. `run` returns the script with the actual results filled in. `THALWEG_REWRITE=1`
+/// writes those results to the files; commit only differences that you can explain.
 pub(super) fn run_all(folder: &Path, count_min: usize, run: impl Fn(&str) -> String) {
     let mut scripts: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     scripts.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));

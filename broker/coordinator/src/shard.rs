@@ -1,4 +1,4 @@
-//! What all coordinators are to their driver: state machines that live in a partition of an internal topic.
+//! The interface between a coordinator's state machine and its driver.
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
@@ -6,54 +6,54 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use super::effect::{AppendToken, Effect};
 use super::load::LoadError;
 
-/// What handling an event gave.
+/// The effects of one event.
 pub type Effects<S> = Vec<Effect<<S as Shard>::Response, <S as Shard>::Errand>>;
 
-/// All that one partition of an internal topic coordinates. Does no I/O and reads no clock; the core that owns the
-/// partition drives it (`reactor/shards.rs`).
+/// The part of a coordinator that belongs to one partition of its internal topic. Sans-IO: the partition's owner drives
+/// it (`broker/src/shards/drive.rs`).
 pub trait Shard: Sized + 'static {
-    /// The body of an answer.
+    /// The body of a response.
     type Response: 'static;
-    /// What it asks for besides answers and writes.
+    /// Its effects other than replies and appends.
     type Errand: 'static;
 
     /// Replays record batches of the partition, in order, from its start.
     fn load(&mut self, batch: &[u8]) -> Result<(), LoadError>;
 
-    /// The log was replayed: begins to serve.
+    /// Starts serving, after the log has been replayed.
     fn loaded(&mut self, now: TimestampMs) -> Effects<Self>;
 
-    /// The partition is led elsewhere: everybody who waits is told, and all is forgotten.
+    /// Fails all pending requests and drops the state, after leadership is lost.
     fn unload(&mut self) -> Effects<Self>;
 
-    /// Where in the log an append stands, if it comes to be there.
+    /// Reports the first offset that an append will have if it commits.
     fn placed(&mut self, _: AppendToken, _first: KafkaOffset) {}
 
-    /// Reports the fate of an append. Appends are reported in the order of their tokens: that is the order of the log.
+    /// Reports the result of an append. Results must arrive in token order, which is log order.
     fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Effects<Self>;
 
-    /// When [`Self::tick`] is to be called next.
+    /// The time of the next [`Self::tick`].
     fn next_deadline(&self) -> Option<TimestampMs>;
 
-    /// Does what has become due. Early calls do nothing.
+    /// Runs the timers that are due. Early calls do nothing.
     fn tick(&mut self, now: TimestampMs) -> Effects<Self>;
 
-    /// The largest batch that its log takes from now on.
+    /// Sets the maximum size of a batch in the shard's log.
     fn set_batch_size_max(&mut self, bytes: usize);
 }
 
-/// How far a shard is.
+/// The life cycle of a shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Phase {
-    /// Reads the partition.
+    /// The log is being replayed.
     Loading,
     Serving,
-    /// The partition is led elsewhere.
+    /// Leadership was lost, or loading failed.
     Unloaded,
 }
 
 impl Phase {
-    /// Whether requests are answered with more than an error.
+    /// Returns the error for requests unless the shard is serving.
     pub(super) fn check_serving(self) -> Result<(), ErrorCode> {
         match self {
             Self::Serving => Ok(()),

@@ -1,8 +1,10 @@
-//! Writing what share groups give up into their dead-letter queues (KIP-1191).
+//! Writes the dead letters of share groups (KIP-1191).
 //!
-//! Records are given up in two steps, each of which the share coordinator keeps: first they wait for their letter, and once that is
-//! committed, or cannot be written, the group is done with them. Whoever leads the partition after a crash in between writes the
-//! letter again. Each share-partition writes one batch at a time, and waits for a queue that takes nothing without holding memory.
+//! An undeliverable record passes through two states, and the share coordinator stores both. It is *archiving* until
+//! its dead letter commits or fails permanently, and then *archived*. After a crash in between, the next leader writes
+//! the dead letter again.
+//!
+//! Each share-partition writes one batch at a time, and releases its memory budget between retries.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,10 +25,10 @@ use crate::handlers::topics::creation;
 use crate::handlers::topics::creation::Refused;
 use crate::shards::share_partitions::Hosted;
 
-/// The level of `share.version` with dead-letter queues.
+/// The first level of `share.version` with dead-letter queues.
 const SINCE: i16 = 2;
 
-/// Why letters were not written.
+/// A failure to write dead letters.
 #[derive(Debug, thiserror::Error)]
 enum Undelivered {
     #[error(transparent)]
@@ -35,7 +37,7 @@ enum Undelivered {
     NotCreated(Refused),
     #[error("{0}")]
     Failed(ErrorCode),
-    /// Another leader goes on with it, or another start.
+    /// The next leader continues the work, or this node after a restart.
     #[error("the share-partition is not here any more")]
     Left,
 }
@@ -45,14 +47,14 @@ impl Undelivered {
         match self {
             Self::Refused(_) | Self::Left => false,
             Self::NotCreated(refused) => refused.code == ErrorCode::TopicAlreadyExists || refused.code.is_retriable(),
-            // Kafka does not write what its leader has once more, either.
+            // After a timeout the leader may have the batch. Kafka does not resend it either.
             Self::Failed(code) => code.is_retriable() && *code != ErrorCode::RequestTimedOut,
         }
     }
 }
 
 impl Core {
-    /// The name of a share group's dead-letter queue, if it has one and all nodes know what that is.
+    /// The name of a share group's dead-letter queue, if it has one and the cluster supports the feature.
     pub(super) fn dead_letter_queue_of(&self, group: &str) -> Option<String> {
         let image = self.image();
         if image.feature(features::SHARE_VERSION) < SINCE || image.level < ClusterLevel::FULL_NODES {
@@ -62,7 +64,7 @@ impl Core {
         Some(name.trim().to_owned()).filter(|name| !name.is_empty())
     }
 
-    /// What was given up of these offsets is kept as that: now it goes to the dead-letter queue.
+    /// Queues dead letters for the undeliverable records in a range. Their archiving state must be durable.
     pub(super) fn bury(self: &Rc<Self>, hosted: &Rc<Hosted>, (first, last): (i64, i64)) {
         let given_up = hosted.with(|share| share.given_up_within(first, last)).unwrap_or_default();
         if hosted.give_up(given_up) {
@@ -103,7 +105,7 @@ impl Core {
         }
     }
 
-    /// Takes out of `letters` what was written. A queue that takes nothing is tried for a while.
+    /// Writes dead letters and removes them from `letters`. Retries for up to `DEAD_LETTERS_TIME_MAX` per batch.
     async fn deliver(self: &Rc<Self>, hosted: &Rc<Hosted>, letters: &mut Letters) -> Result<(), Undelivered> {
         let mut deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
         while letters.next().is_some() {
@@ -129,7 +131,7 @@ impl Core {
         let count = i32::try_from(queue.partitions.len()).unwrap_or(i32::MAX).max(1);
         let index = PartitionIndex(hosted.key.partition % count);
         let info = queue.partition(index).ok_or(Undelivered::Failed(ErrorCode::UnknownTopicOrPartition))?;
-        // Who waits for a leader holds nothing.
+        // Check for a leader before taking memory.
         self.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
         let size_max_bytes = self.config().topic_config(&queue.configs).max_message_bytes;
         let copied = self.copies_dead_letters(&hosted.key.group).then_some(letters.next()).flatten();
@@ -147,7 +149,7 @@ impl Core {
         appended.map(|()| round).map_err(Undelivered::Failed)
     }
 
-    /// The topic of a group's dead letters, which may be made for it.
+    /// The dead-letter topic of a group. Creates it if it is missing and the settings allow that.
     async fn dead_letter_queue(self: &Rc<Self>, group: &str) -> Result<Arc<Topic>, Undelivered> {
         let (image, config) = (self.image(), self.config());
         let name = self.dead_letter_queue_of(group).unwrap_or_default();
@@ -175,7 +177,7 @@ impl Core {
         copies.is_some_and(|copies| copies.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// Records from `next` on, and where they end. Nothing where they cannot be read.
+    /// Reads batches from `next` on, and returns them with their end offset. `None` if the read fails or is empty.
     async fn read_given_up(&self, hosted: &Hosted, next: i64) -> Option<(Vec<bytes::Bytes>, i64)> {
         let (log, start, end) = self.with_partition(hosted.group, |partition| {
             (Rc::clone(&partition.log), partition.log_start_offset(), partition.high_watermark())
@@ -194,17 +196,16 @@ impl Core {
         }
     }
 
-    /// The group is done with these.
     fn archive(self: &Rc<Self>, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {
         if let Ok(Some(change)) = hosted.with(|share| share.archive(pieces)) {
-            // Nobody waits for it: without it another leader writes the letters again.
+            // There is no need to wait: if this write is lost, the next leader repeats the dead letters.
             drop(self.keep_share(hosted, change));
             hosted.wake();
         }
     }
 }
 
-/// Records between first and last offsets.
+/// The number of offsets in inclusive ranges.
 fn count(pieces: &[(i64, i64)]) -> u64 {
     pieces.iter().map(|(first, last)| last.abs_diff(*first) + 1).sum()
 }

@@ -1,4 +1,4 @@
-//! What a core does for the shards of groups in particular.
+//! The part of the shard driver that is specific to groups.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,17 +39,17 @@ impl Kind for GroupShard {
         };
         let fate = appended.unwrap_or_else(|code| {
             let (sender, fate) = futures::channel::oneshot::channel();
-            // It is taken up at once.
+            // The receiver is still in scope, so this cannot fail.
             let _ = sender.send(Err(code));
             fate
         });
-        // The queue ends with the shard itself.
+        // This fails only after the shard is unloaded.
         let _ = hosted.appends.unbounded_send((token, fate));
     }
 }
 
 impl Core {
-    /// Periodic: the host's clock may have been set.
+    /// Runs periodically, because the host's clock may have been stepped.
     pub(crate) fn tell_groups_the_date(&self) {
         for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_date_ahead(self.date_ahead_ms());
@@ -60,29 +60,29 @@ impl Core {
         self.wall_clock().0.saturating_sub(self.now().0)
     }
 
-    /// Settings of this broker were changed.
+    /// Applies changed broker settings to the group shards.
     pub(crate) fn take_group_settings(&self) {
         for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_config(self.group_config(hosted.group));
         }
     }
 
-    /// The groups learn what the cluster is now.
+    /// Passes a new image to the group shards.
     pub(crate) fn show_image_to_groups(&self, image: &Arc<ClusterImage>) {
         for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_image(Arc::clone(image));
         }
     }
 
-    /// A topic is gone: so are the offsets that groups committed for it. Those of groups that nobody has asked for yet, too: a topic
-    /// that is made anew under the same name must not inherit them.
+    /// Deletes the committed offsets of a deleted topic. Loads shards if necessary, because a new topic with the same
+    /// name must not inherit the offsets.
     pub(crate) fn forget_offsets(self: &Rc<Self>, topic: &Topic) {
         let image = self.image();
         let offsets = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|offsets| &offsets.partitions);
         for group in offsets.filter(|info| self.hosts(info)).map(|info| info.group) {
             let (core, name, id) = (Rc::clone(self), StrBytes::from_string(topic.name.to_string()), topic.id);
             thalweg_reactor::spawn(async move {
-                // Where this node does not lead, another does it.
+                // If another node leads the partition, that node deletes the offsets.
                 let Ok(hosted) = core.shard::<GroupShard>(group).await else { return };
                 let effects = hosted.shard.borrow_mut().topic_deleted(&name, id, core.now());
                 core.act_on(&hosted, effects);

@@ -1,4 +1,4 @@
-//! Transaction markers: what a transaction coordinator decided, written into the partitions of the transaction.
+//! Writes transaction markers, which carry the coordinator's decision to the partitions of a transaction.
 
 use std::rc::Rc;
 
@@ -15,26 +15,26 @@ use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
 
-/// How a transaction ended, and who says so.
+/// The decision of a transaction, with the epochs of its producer and coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TxnMarker {
     pub producer_id: i64,
     pub producer_epoch: i16,
-    /// Of the coordinator: an older one is refused.
+    /// A partition rejects markers with an older coordinator epoch.
     pub coordinator_epoch: i32,
     pub commit: bool,
 }
 
-/// Resolves once what was appended is committed.
+/// Resolves when the append commits or fails.
 type Appending = oneshot::Receiver<Result<(), ErrorCode>>;
 
 impl Core {
-    /// Writes a marker into a partition of this core; resolves once it is committed. In a partition of
-    /// `__consumer_offsets` the offsets of the transaction become visible then, or are dropped. From version 2 on each transaction
-    /// has an epoch of its own.
+    /// Writes a marker to a partition of this core, and waits for the commit. In `__consumer_offsets`, the
+    /// transaction's offsets then become visible or are dropped. From transaction version 2 on, each transaction has
+    /// its own epoch.
     ///
     /// # Errors
-    /// As Kafka answers WriteTxnMarkers: `NOT_LEADER_OR_FOLLOWER` is worth another try, a fenced epoch is not.
+    /// The errors of Kafka's WriteTxnMarkers. `NOT_LEADER_OR_FOLLOWER` is retriable; a fenced epoch is not.
     pub async fn end_transaction(
         self: &Rc<Self>,
         group: GroupId,
@@ -53,7 +53,7 @@ impl Core {
         self.append_end(group, &end, marker.commit)?.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
     }
 
-    /// The shard writes the marker itself: what it then makes visible must come behind all that it wrote before.
+    /// The marker goes through the group shard, so that it takes effect after the shard's earlier appends.
     async fn end_transaction_of_groups(
         self: &Rc<Self>,
         group: GroupId,
@@ -69,7 +69,7 @@ impl Core {
         };
         match code {
             ErrorCode::None => Ok(()),
-            // Transaction coordinators expect what any other partition would answer.
+            // Transaction coordinators expect the errors of an ordinary partition.
             ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress | ErrorCode::NotCoordinator => {
                 Err(ErrorCode::NotLeaderOrFollower)
             }
@@ -82,14 +82,14 @@ impl Core {
         image.groups.get(&group).is_some_and(|(topic, _)| &**topic == OFFSETS_TOPIC)
     }
 
-    /// Appends a marker, whatever the partition is; resolves once that is committed.
+    /// Appends a marker directly to a partition of any topic.
     pub(super) fn append_end(&self, group: GroupId, end: &EndRequest, commit: bool) -> Result<Appending, ErrorCode> {
         let kind = if commit { Marker::Commit } else { Marker::Abort };
         let appended = self.with_partition(group, |partition| partition.end_transaction(self, end, kind, self.now()));
         appended.unwrap_or(Err(ErrorCode::UnknownTopicOrPartition))
     }
 
-    /// Appends offsets that a group's shard stores for a transaction.
+    /// Appends a group shard's transactional offset commit.
     pub(super) fn append_offsets(
         &self,
         group: GroupId,

@@ -1,4 +1,4 @@
-//! Producer ids that nobody has: from blocks that the controller hands out, so that no id is ever given twice.
+//! Allocates producer ids. They come in blocks from the controller, which makes them unique in the cluster.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use thalweg_protocol::ProducerId;
 use crate::controller::ControllerError;
 use crate::cores::Core;
 
-/// Producer ids that may be given out: from `start` up to, not including, `end`.
+/// The unused producer ids `start..end`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct IdBlock {
     pub start: i64,
@@ -17,7 +17,7 @@ pub(crate) struct IdBlock {
 }
 
 impl Core {
-    /// The next id of this core's block; a new block when that is used up.
+    /// The next id of this core's block. Requests a new block if it is empty.
     pub async fn next_producer_id(self: &Rc<Self>) -> Result<ProducerId, ControllerError> {
         let ids = self.coordination.producer_ids.get();
         if ids.start < ids.end {
@@ -26,7 +26,7 @@ impl Core {
         }
         let node_id = self.shared.config.node_id.0;
         let allocate = Command::AllocateProducerIds { node_id, count: PRODUCER_ID_BLOCK_SIZE };
-        // No core has to know of it.
+        // The cores need not adopt the resulting image first.
         let (outcomes, _) = self.command(vec![allocate]).await?;
         match outcomes.into_iter().next().ok_or(ControllerError::NotController)?? {
             Outcome::ProducerIds(first) => {

@@ -1,5 +1,4 @@
-//! Driving the shards of a core, whatever they coordinate: loading them from their partitions, proposing what they append,
-//! keeping time.
+//! Drives a core's shards of all kinds: loading, appends and timers.
 
 use std::rc::Rc;
 
@@ -21,16 +20,16 @@ use crate::shards::{Coordinators, Hosted, PendingAppend, drive};
 
 /// A kind of shard that a core hosts.
 pub trait Kind: Shard {
-    /// It has things to do that nobody asks for.
+    /// Whether the shard has work without any request, and so must stay loaded.
     const ACTS_BY_ITSELF: bool = false;
 
-    /// Those of a core.
+    /// The core's shards of this kind.
     fn of(core: &Core) -> &Coordinators<Self>;
 
-    /// A shard to be loaded from a partition that this core leads.
+    /// Creates an empty shard for a partition that this core leads.
     fn open(core: &Core, group: GroupId) -> Self;
 
-    /// Carries out what the shard asks for besides answers and writes.
+    /// Executes an effect other than a reply or an append.
     fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, errand: Self::Errand);
 }
 
@@ -53,7 +52,7 @@ impl<S: Kind> ShardHost<S> for Rc<Core> {
 }
 
 impl Core {
-    /// Has the shard of a partition handle an event, and gives the answer once there is one.
+    /// Passes a request to a partition's shard, and waits for the response.
     pub async fn ask_shard<S: Kind>(
         self: Rc<Self>,
         group: GroupId,
@@ -63,12 +62,12 @@ impl Core {
         let (token, answer) = hosted.expect();
         let effects = handle(&mut hosted.shard.borrow_mut(), token, self.now());
         self.act_on(&hosted, effects);
-        // What needs no waiting (a rebalance delay of 0, for one) does not wait for housekeeping either.
+        // Timers that are already due, such as a rebalance delay of 0, run at once.
         self.tick_shard(&hosted);
         answer.await.map_err(|_| ErrorCode::NotCoordinator)
     }
 
-    /// The shard of a partition, loaded.
+    /// Returns the shard of a partition after it has loaded.
     pub async fn shard<S: Kind>(self: &Rc<Self>, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         let hosted = self.host_shard::<S>(group)?;
         let mut seen = 0;
@@ -78,7 +77,7 @@ impl Core {
         Ok(hosted)
     }
 
-    /// The shard of a partition; begins to load it if it is not here yet.
+    /// Returns the shard of a partition, and starts loading it if necessary.
     pub(super) fn host_shard<S: Kind>(self: &Rc<Self>, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         if let Some(hosted) = S::of(self).get(group) {
             return Ok(hosted);
@@ -96,11 +95,11 @@ impl Core {
         if drive::load(&self, &hosted).await {
             drive::report_appends(&self, &hosted, queue).await;
         } else {
-            // Whoever asks then has it read again.
+            // The first request after this pause loads the shard again.
             sleep(SHARD_RETRY_INTERVAL).await;
             S::of(&self).forget(&hosted);
             if S::ACTS_BY_ITSELF {
-                // Or nobody leads here any more.
+                // This fails if leadership was lost in the meantime.
                 let _ = self.host_shard::<S>(hosted.group);
             }
         }
@@ -110,7 +109,7 @@ impl Core {
         drive::act_on(self, hosted, effects);
     }
 
-    /// Has each shard do what it has to as soon as that is due.
+    /// Starts the timer tasks of shards and acquisition locks.
     pub(crate) fn watch_deadlines(self: &Rc<Self>) {
         self.in_background(Rc::clone(self).run_deadlines::<GroupShard>());
         self.in_background(Rc::clone(self).run_deadlines::<TransactionShard>());
@@ -122,7 +121,7 @@ impl Core {
         loop {
             S::of(&self).alarm.wait(|| self.now()).await;
             self.tick_all::<S>();
-            // What is due again at once lets others have their turns.
+            // A deadline that is due again at once must not starve other tasks.
             sleep(DEADLINE_INTERVAL_MIN).await;
             for hosted in S::of(&self).all().into_iter().filter(|hosted| hosted.loaded.get()) {
                 self.note_deadline(&hosted);
@@ -140,7 +139,7 @@ impl Core {
         drive::tick(self, hosted);
     }
 
-    /// The partition leaves this core: everybody who waits for what it coordinates is told.
+    /// Unloads a partition's shards and share-partitions, and fails their pending requests.
     pub(crate) fn drop_shards(self: &Rc<Self>, group: GroupId) {
         self.drop_shard::<GroupShard>(group);
         self.drop_shard::<TransactionShard>(group);
@@ -154,7 +153,7 @@ impl Core {
         }
     }
 
-    /// The settings of the partition's topic may be others now.
+    /// Applies changed topic settings to a partition's shards.
     pub(crate) fn reconfigure_shards(&self, group: GroupId) {
         self.reconfigure_shard::<GroupShard>(group);
         self.reconfigure_shard::<TransactionShard>(group);
@@ -167,7 +166,7 @@ impl Core {
         }
     }
 
-    /// What the partition's topic takes: its `max.message.bytes`.
+    /// `max.message.bytes` of the partition's topic.
     pub(super) fn batch_size_max_bytes(&self, group: GroupId) -> usize {
         let of_topic = self.with_partition(group, |partition| partition.config.max_message_bytes);
         of_topic.unwrap_or_else(|| self.config().topic_config_default().max_message_bytes)

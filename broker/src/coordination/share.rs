@@ -1,4 +1,4 @@
-//! What a core does for share groups: the shards that keep their state, and the share-partitions of the partitions it owns.
+//! Drives a core's share state shards, and the share-partitions of the partitions that it leads.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl Kind for ShareStateShard {
     }
 }
 
-/// What a group set for itself, or the broker for all.
+/// A share group's settings, with the broker's as defaults.
 #[derive(Clone, Copy, Debug)]
 pub struct ShareGroupSettings {
     pub limits: ShareLimits,
@@ -82,7 +82,7 @@ impl Core {
         }
     }
 
-    /// A share-partition of this core, loaded.
+    /// Returns a share-partition of this core after it has loaded.
     pub async fn share_partition(self: &Rc<Self>, group: GroupId, key: &StateKey) -> Result<Rc<Hosted>, ErrorCode> {
         self.partition_here(group)?.borrow().check_leader(EpochCheck(LeaderEpoch::NONE))?;
         let hosted = match self.coordination.shares.get(group, &key.group) {
@@ -103,7 +103,7 @@ impl Core {
         Ok(hosted)
     }
 
-    /// Those that nobody works on make room for others.
+    /// Evicts idle share-partitions if a limit is reached.
     fn make_room_for_share(&self) -> Result<(), ErrorCode> {
         let memory = &self.shared.state_memory;
         let has_room = || {
@@ -127,7 +127,7 @@ impl Core {
         match self.read_share(hosted, settings.reset).await {
             Ok(kept) => {
                 hosted.begin(&kept, settings.limits);
-                // A leader of before may have written some of these, and not been able to say so.
+                // Resume pending dead letters. The previous leader may already have written some of them.
                 self.bury(hosted, (i64::MIN, i64::MAX));
             }
             Err(code) => {
@@ -138,7 +138,8 @@ impl Core {
         }
     }
 
-    /// What is kept of it. Where nothing is, it begins, and that is kept first: another start must find the same beginning.
+    /// Reads the stored state. A new share-partition stores its start offset first, so that a restart finds the same
+    /// one.
     async fn read_share(self: &Rc<Self>, hosted: &Rc<Hosted>, reset: ShareReset) -> Result<KeptState, ErrorCode> {
         let leader_epoch = self.leader_epoch(hosted.group);
         if leader_epoch == LeaderEpoch::NONE.0 {
@@ -146,7 +147,7 @@ impl Core {
         }
         hosted.leader_epoch.set(leader_epoch);
         let read = Ask::Read { leader_epoch };
-        // It may have been begun without anybody having said where.
+        // The state can exist without a start offset (`Ask::Begin`).
         if let Some(kept) = self.share_state(&hosted.key, read.clone()).await?.filter(|kept| kept.start_offset >= 0) {
             return Ok(kept);
         }
@@ -177,7 +178,7 @@ impl Core {
         self.with_partition(group, |partition| partition.leader_epoch()).unwrap_or(LeaderEpoch::NONE).0
     }
 
-    /// Has the shard of this node that keeps a share-partition's state do something; what is kept then, if it was read.
+    /// Sends a request to the share-partition's shard on this node. A read returns the stored state.
     pub(crate) async fn share_state_here(
         self: &Rc<Self>,
         key: &StateKey,
@@ -195,8 +196,8 @@ impl Core {
         }
     }
 
-    /// Writes down what changed; resolves once it is durable. Where it cannot be, the share-partition is forgotten here, and
-    /// read again from what is durable.
+    /// Stores a change; the receiver resolves when it is durable. A failure evicts the share-partition, so that the
+    /// next request reloads the durable state.
     pub fn keep_share(
         self: &Rc<Self>,
         hosted: &Rc<Hosted>,
@@ -234,7 +235,7 @@ impl Core {
         self.coordination.shares.remove(code, |other| std::ptr::eq(other, &raw const **hosted));
     }
 
-    /// Ends holds whose time is over, as soon as it is.
+    /// Releases acquisition locks as they expire.
     pub(super) async fn run_holds(self: Rc<Self>) {
         loop {
             self.coordination.shares.alarm.wait(|| self.now()).await;
@@ -258,17 +259,17 @@ impl Core {
                 share.expire(now)
             });
             if let Ok(Some(change)) = expired {
-                // Nobody waits for it.
+                // No request waits for this write.
                 drop(self.keep_share(&hosted, change));
                 hosted.wake();
             }
         }
     }
 
-    /// A connection is gone that a session of this member began on (Kafka's `ConnectionDisconnectListener`): the session ends,
-    /// and what the member has goes to others at once.
+    /// Ends a share session after the connection that opened it has closed (Kafka's `ConnectionDisconnectListener`).
+    /// The member's records are released at once.
     pub fn end_share_session(self: &Rc<Self>, member: Member, connection: ConnectionName) {
-        // When the broker stops, whatever is out becomes free with it.
+        // A shutdown releases all locks anyway.
         if self.shared.is_stopping() {
             return;
         }
@@ -278,19 +279,19 @@ impl Core {
         });
     }
 
-    /// The partition leaves this core.
+    /// Evicts the share-partitions of a partition that this core has stopped leading.
     pub(super) fn drop_shares(&self, group: GroupId) {
         self.coordination.shares.remove(self.why_missing(group), |hosted| hosted.group == group);
     }
 
-    /// What is kept of these share-partitions is another thing now: they are read again when somebody asks.
+    /// Evicts share-partitions whose stored state has changed. The next request reloads them.
     pub fn reload_shares(&self, share_group: &StrBytes, topic: Option<Uuid>) {
         let wanted =
             |hosted: &Hosted| hosted.key.group == *share_group && topic.is_none_or(|id| hosted.key.topic == id);
         self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
     }
 
-    /// A topic is gone: so is what share groups have done with it.
+    /// Deletes the share state of a deleted topic from the loaded shards.
     pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
         for hosted in self.coordination.share_states.all().into_iter().filter(|hosted| hosted.loaded.get()) {
             let effects = hosted.shard.borrow_mut().delete(|key| key.topic == topic, None, self.now());

@@ -1,4 +1,4 @@
-//! What a core does for the shards of transactions in particular: producer ids for them, and the markers they ask for.
+//! The part of the shard driver that is specific to transactions: supplying producer ids and writing markers.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ use super::shards::Kind;
 use crate::cores::{Core, Stopping};
 use crate::shards::{Coordinators, Hosted};
 
-/// What became of the marker of one partition.
+/// The result of one partition's marker.
 type Marked = (TopicPartition, Result<(), ErrorCode>);
 
 impl Kind for TransactionShard {
@@ -38,9 +38,9 @@ impl Kind for TransactionShard {
     fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, marking: Marking) {
         let (core, hosted) = (Rc::clone(core), Rc::clone(hosted));
         thalweg_reactor::spawn(async move {
-            // What asked for it has other effects to be acted on first.
+            // The other effects of the same event must run first.
             thalweg_reactor::yield_now().await;
-            // A broker that stops begins nothing: the decision is in the log, and the next start goes on with it.
+            // A stopping node writes no markers. The decision is in the log, so the next leader resumes it.
             if !core.shared.is_stopping() {
                 core.write_markers(hosted, marking).await;
             }
@@ -50,7 +50,7 @@ impl Kind for TransactionShard {
 }
 
 impl Core {
-    /// Has the shard of a partition handle an event that needs a producer id.
+    /// Like [`Self::ask_shard`], but first supplies the shard with a producer id.
     pub async fn ask_with_producer_ids(
         self: Rc<Self>,
         group: GroupId,
@@ -72,12 +72,12 @@ impl Core {
         Ok(())
     }
 
-    /// Writes the markers of a decision, on the owners of the partitions, and reports as they answer.
+    /// Sends the markers of a decision to the partitions' leaders, and reports the results as they arrive.
     async fn write_markers(self: Rc<Self>, hosted: Rc<Hosted<TransactionShard>>, marking: Marking) {
         let mut by_owner: BTreeMap<CoreId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
         let mut by_node: BTreeMap<NodeId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
         let mut gone = Vec::new();
-        // A partition that is not in the newest metadata is gone; in older ones, it may only not have come yet.
+        // Catch up with the controller first. In a stale image, a new partition would look deleted.
         if marking.inherited && self.change(Command::nothing()).await.is_err() {
             let all = marking.partitions.iter().map(|at| (at.clone(), Err(ErrorCode::NotLeaderOrFollower))).collect();
             return self.report_marked(&hosted, &marking, all);
@@ -90,9 +90,9 @@ impl Core {
                 Ok(Some((group, Some(leader)))) => {
                     by_node.entry(leader).or_default().push((group, partition.clone()));
                 }
-                // It is tried again when somebody leads.
+                // The partition has no leader; the shard retries.
                 Ok(Some((_, None))) => gone.push((partition.clone(), Err(ErrorCode::NotLeaderOrFollower))),
-                // Its topic was deleted: there is nobody left who could read what is undecided.
+                // The topic was deleted, so it needs no marker.
                 Ok(None) => gone.push((partition.clone(), Ok(()))),
                 Err(Stopping) => gone.push((partition.clone(), Err(ErrorCode::NotLeaderOrFollower))),
             }
@@ -144,8 +144,8 @@ impl Core {
         }
     }
 
-    /// The group of a partition and who leads it, if it exists. This core's image may lag behind the one that the partition was added by:
-    /// what is not in it is looked for in the controller's.
+    /// The Raft group and leader of a partition, if it exists. Falls back to the controller's image, because this
+    /// core's may be older than the one used to add the partition to the transaction.
     async fn find_partition(
         self: &Rc<Self>,
         partition: &TopicPartition,
@@ -164,16 +164,16 @@ impl Core {
         asked.await
     }
 
-    /// Transactions go on by themselves: their shards are here as soon as this core leads their partitions.
+    /// Loads the transaction shards that this core leads. Their timeouts and markers cannot wait for a request.
     pub(crate) fn host_transactions(self: &Rc<Self>, image: &ClusterImage) {
         let Some(topic) = image.topic(STATE_TOPIC) else { return };
         for info in topic.partitions.iter().filter(|info| self.owner(info.group) == self.id) {
-            // Another node leads it, or will: then it hosts the shard.
+            // This fails unless this node leads the partition.
             let _ = self.host_shard::<TransactionShard>(info.group);
         }
     }
 
-    /// This core begins to serve a partition.
+    /// Loads the shard when this core starts to serve a partition of `__transaction_state`.
     pub(crate) fn host_transactions_of(self: &Rc<Self>, group: GroupId) {
         let image = self.image();
         let is_ours = image.groups.get(&group).is_some_and(|(topic, _)| &**topic == STATE_TOPIC);
@@ -182,7 +182,7 @@ impl Core {
         }
     }
 
-    /// The level of `transaction.version` may be another now.
+    /// Passes the image's `transaction.version` to the shards.
     pub(crate) fn set_transaction_version(&self, image: &ClusterImage) {
         let version = TransactionVersion::from_level(image.feature(features::TRANSACTION_VERSION));
         for hosted in self.coordination.transactions.all() {
@@ -190,7 +190,7 @@ impl Core {
         }
     }
 
-    /// Where a shard has no producer id in stock, gets one: what the clock decides may need it.
+    /// Supplies a producer id to each non-empty shard that has none. An abort after a timeout may need one.
     pub(crate) fn stock_producer_ids(self: &Rc<Self>) {
         let short = |hosted: &Rc<Hosted<TransactionShard>>| {
             let shard = hosted.shard.borrow();
@@ -199,7 +199,7 @@ impl Core {
         for hosted in self.coordination.transactions.all().into_iter().filter(short) {
             let core = Rc::clone(self);
             thalweg_reactor::spawn(async move {
-                // Said in the log where it fails; the next round tries again.
+                // A failure is already logged, and the next round retries.
                 let _ = core.supply_producer_id(&hosted).await;
             })
             .detach();
@@ -219,7 +219,7 @@ impl Core {
     }
 }
 
-/// On the owner of the partitions.
+/// Runs on the owner of the partitions.
 async fn write_on_owner(
     core: Rc<Core>,
     partitions: Vec<(GroupId, TopicPartition)>,

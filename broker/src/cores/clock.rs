@@ -1,14 +1,16 @@
-//! The time by which coordinators count. Sessions, holds of records and transactions must neither end nor become endless because
-//! somebody set the host's clock; and yet what is written has a date, which others read.
+//! The clock of the coordinators.
+//!
+//! A step of the host's clock must not shorten or extend sessions, acquisition locks or transactions. A plain monotonic
+//! clock is not enough, because other nodes read the stored timestamps.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use thalweg_protocol::TimestampMs;
 
-/// How much of the time that passed goes into catching up with the wall clock, or waiting for it: an hour is made up for in ten.
+/// The clock runs up to 1/10 fast or slow to approach the wall clock. Correcting 1 hour takes 10 hours.
 const SLEW: i64 = 10;
 
-/// Begins with the wall clock, and follows it without ever jumping or going back. Sans-IO; owned by one core.
+/// Starts at the wall clock and follows it, but never jumps or runs backwards. Sans-IO; owned by one core.
 #[derive(Clone, Copy)]
 pub(crate) struct SteadyClock {
     read: Instant,
@@ -20,7 +22,7 @@ impl SteadyClock {
         Self { read: now, since_epoch_ns: nanoseconds(wall) }
     }
 
-    /// `wall` is what the host's clock says, as time since 1970.
+    /// `wall` is the host's time since the Unix epoch.
     pub(crate) fn read(&mut self, wall: Duration, now: Instant) -> TimestampMs {
         let passed = nanoseconds(now.saturating_duration_since(self.read));
         let behind = nanoseconds(wall).saturating_sub(self.since_epoch_ns.saturating_add(passed));
@@ -36,7 +38,7 @@ pub(super) fn wall_clock() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Enough until the year 2262.
+/// Saturates in the year 2262.
 fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }

@@ -74,7 +74,7 @@ impl Core {
         }
     }
 
-    /// The time, read at the edge and passed inward. It never jumps: timeouts are counted by it.
+    /// The time for timeouts, which never jumps. Callers pass it into sans-IO code.
     pub fn now(&self) -> TimestampMs {
         let mut clock = self.clock.get();
         let now = clock.read(wall_clock(), Instant::now());
@@ -82,7 +82,7 @@ impl Core {
         now
     }
 
-    /// What the host's clock says, for what is held against the timestamps of records.
+    /// The host's time, for comparisons with record timestamps.
     pub fn wall_clock(&self) -> TimestampMs {
         TimestampMs(i64::try_from(wall_clock().as_millis()).unwrap_or(i64::MAX))
     }
@@ -95,7 +95,7 @@ impl Core {
         CoreId(self.replicas.migrations.owners.borrow().of(group, self.shared.cores))
     }
 
-    /// The settings that hold now.
+    /// The current settings, including dynamic ones.
     pub fn config(&self) -> Arc<Config> {
         Arc::clone(&self.view.config.borrow())
     }
@@ -109,15 +109,15 @@ impl Core {
         self.replicas.partitions.borrow().get(&group).cloned()
     }
 
-    /// A partition that a client asks for.
+    /// Looks up a partition for a client's request.
     ///
     /// # Errors
-    /// Where it is not here: its topic was deleted, or another node or core has it.
+    /// If its topic was deleted, or another node or core holds it.
     pub fn partition_here(&self, group: GroupId) -> Result<PartitionRef, ErrorCode> {
         self.partition(group).ok_or_else(|| self.why_missing(group))
     }
 
-    /// Why a partition is not here.
+    /// The error code for a partition that this core does not hold.
     pub fn why_missing(&self, group: GroupId) -> ErrorCode {
         match self.view.image.borrow().partition_of_group(group) {
             Some(_) => ErrorCode::NotLeaderOrFollower,
@@ -132,7 +132,7 @@ impl Core {
         Some(result)
     }
 
-    /// A name for a wait on another core, unique on this one.
+    /// A unique id for a fetch that waits on another core.
     pub fn next_watch(&self) -> (CoreId, u64) {
         let id = self.clients.next_watch.get();
         self.clients.next_watch.set(id + 1);

@@ -9,10 +9,10 @@ use thalweg_model::state_memory::StateMemory;
 
 use super::Core;
 
-/// How often operators are told that clients are refused for want of memory.
+/// The minimum interval between warnings about exhausted state memory.
 const REFUSALS_TOLD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Requests that were refused as there is no memory to remember more, as far as the log tells.
+/// The number of requests rejected for lack of state memory as of the last warning, and its time.
 #[derive(Default)]
 struct Refusals {
     told: u64,
@@ -43,7 +43,8 @@ impl Core {
             thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
             let idle_max = self.shared.config.connections_max_idle;
             let frame_max = self.shared.config.request_receive_max;
-            // Kafka leaves those who do not read as long as those who do not speak. Here they may have what others need.
+            // Kafka gives a client that stops reading the full idle timeout. Unread responses hold fetch memory here,
+            // so the timeout is shorter while that is scarce.
             let unread_max = if self.budgets.fetches.is_short() { frame_max.min(idle_max) } else { idle_max };
             self.clients.connections.reap(Instant::now(), idle_max, frame_max, unread_max);
             self.peers.reap(Instant::now());
@@ -59,7 +60,7 @@ impl Core {
             self.tell_groups_the_date();
             self.stock_producer_ids();
             self.refresh_all_in_sync();
-            // Kept by the controller, on the group's leader, for whoever asks.
+            // The controller's leader caches the result for later requests.
             let _ = self.look_at_quorum();
             if let Some(metrics) = self.shared.metrics.per_core.get(self.id.0) {
                 metrics.sample(&self);

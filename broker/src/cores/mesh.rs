@@ -1,8 +1,8 @@
-//! The mesh: how a core asks another to do something, over a queue from each core to each other.
+//! The mesh: a queue from each core to every other core.
 //!
-//! A job is a closure that runs on the owning core. The part of it before its first `.await` runs in the order in which
-//! jobs were submitted by one core, and that is what keeps one connection's batches for a partition in order. There is
-//! one message per target core and request; nobody hops twice.
+//! A job is a closure that runs on the target core. Jobs from one core start in the order of submission. Only the
+//! closure itself is ordered, not the future that it returns. This keeps a connection's batches for a partition in
+//! order. Handlers group a request's partitions into one job per owner. A job can submit further jobs.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -25,28 +25,28 @@ type Reply = Box<dyn Any + Send>;
 type Job = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, Reply> + Send>;
 type Notice = Box<dyn FnOnce(Rc<Core>) + Send>;
 
-/// Envelopes that a core takes from another before it looks at everything else.
+/// The number of envelopes that a core receives from one queue before it yields to other tasks.
 const TAKEN_BEFORE_YIELD: usize = 32;
 
-/// What travels between two cores.
+/// A message between two cores.
 pub(crate) enum Envelope {
     Job { id: u64, job: Job },
     Notice(Notice),
     Reply { id: u64, value: Reply },
 }
 
-/// The asked core went away before it answered: the process is stopping.
+/// The target core exited before it replied, because the process is stopping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the broker is shutting down")]
 pub struct Stopping;
 
-/// One core's ends of the queues, by the core at the other end; there is none to itself.
+/// One core's ends of the queues, indexed by the other core. Its own index holds `None`.
 pub(crate) struct Ends {
     to: Vec<Option<Sender<Envelope>>>,
     from: Vec<Option<Receiver<Envelope>>>,
 }
 
-/// The ends for each of `cores` cores.
+/// Creates the queues, and returns the ends for each core.
 pub(crate) fn connect(cores: usize) -> Vec<Ends> {
     let none = || Ends { to: Vec::with_capacity(cores), from: Vec::with_capacity(cores) };
     let mut ends: Vec<Ends> = (0..cores).map(|_| none()).collect();
@@ -68,12 +68,12 @@ pub(crate) fn connect(cores: usize) -> Vec<Ends> {
 pub(crate) struct Mesh {
     me: CoreId,
     lanes: Vec<Lane>,
-    /// Who waits for an answer, and of which core.
+    /// Jobs that await a reply, by id, with their target cores.
     waiting: RefCell<FxHashMap<u64, (CoreId, oneshot::Sender<Reply>)>>,
     next_id: Cell<u64>,
 }
 
-/// The way to one other core, and what did not fit its queue yet.
+/// The queue to one other core, and its overflow.
 struct Lane {
     queue: RefCell<Option<Sender<Envelope>>>,
     overflow: RefCell<VecDeque<Envelope>>,
@@ -81,7 +81,7 @@ struct Lane {
 }
 
 impl Lane {
-    /// Sends at once if there is room, else keeps the envelope, in order.
+    /// Sends the envelope, or buffers it in order if the queue is full.
     fn post(&self, envelope: Envelope) {
         let mut overflow = self.overflow.borrow_mut();
         overflow.push_back(envelope);
@@ -90,7 +90,7 @@ impl Lane {
         }
     }
 
-    /// Moves what fits into the queue; says whether that was all.
+    /// Moves envelopes from the overflow to the queue. Returns whether all of them fit.
     fn send_from(&self, overflow: &mut VecDeque<Envelope>) -> bool {
         let mut queue = self.queue.borrow_mut();
         let Some(queue) = queue.as_mut() else { return true };
@@ -103,7 +103,7 @@ impl Lane {
         true
     }
 
-    /// Sends what was kept as room appears.
+    /// Sends the overflow as the queue frees up.
     async fn drain(&self) {
         let mut seen = 0;
         loop {
@@ -123,7 +123,7 @@ impl Lane {
 }
 
 impl Mesh {
-    /// The mesh as core `me` sees it, and where it receives.
+    /// Returns the mesh of core `me`, and its receivers.
     pub(crate) fn new(me: CoreId, ends: Ends) -> (Self, Vec<Option<Receiver<Envelope>>>) {
         let lane =
             |queue| Lane { queue: RefCell::new(queue), overflow: RefCell::default(), overflown: Signal::default() };
@@ -147,20 +147,20 @@ impl Mesh {
 
     fn answered(&self, id: u64, value: Reply) {
         if let Some((_, sender)) = self.waiting.borrow_mut().remove(&id) {
-            // Whoever asked may have gone: a closed connection does not wait for its answers.
+            // The caller may be gone, for example after its connection closed.
             let _ = sender.send(value);
         }
     }
 
-    /// A core has ended: who waits for its answers is told.
+    /// Fails the pending jobs of a core that has exited.
     fn gone(&self, core: CoreId) {
         self.waiting.borrow_mut().retain(|_, (from, _)| *from != core);
     }
 }
 
 impl Core {
-    /// Runs `job` on core `target`. The job's synchronous part is ordered with other jobs this core sent there; on
-    /// this very core it runs before `on` returns.
+    /// Runs `job` on core `target`. Its synchronous part runs in order with this core's other jobs for that target. If
+    /// the target is this core, that part runs before `on` returns.
     pub fn on<R, F, Fut>(
         self: &Rc<Self>,
         target: CoreId,
@@ -187,8 +187,8 @@ impl Core {
         })
     }
 
-    /// Runs `notice` on core `target`, in order with this core's jobs there, and hears no more of it. A core that is
-    /// stopping drops it.
+    /// Runs `notice` on core `target` without a reply, in order with this core's jobs for that target. A stopping core
+    /// may drop it.
     pub fn tell(self: &Rc<Self>, target: CoreId, notice: impl FnOnce(Rc<Self>) + Send + 'static) {
         if target == self.mesh.me {
             notice(Rc::clone(self));
@@ -197,7 +197,7 @@ impl Core {
         }
     }
 
-    /// Carries envelopes in and out of this core.
+    /// Starts the tasks that receive envelopes and drain the overflows.
     pub(crate) fn run_mesh(self: &Rc<Self>, receivers: Vec<Option<Receiver<Envelope>>>) {
         for (peer, receiver) in receivers.into_iter().enumerate() {
             let Some(mut receiver) = receiver else { continue };

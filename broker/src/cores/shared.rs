@@ -1,4 +1,4 @@
-//! What all cores may read: fixed at start, or counted with atomics. Nothing here is waited for.
+//! The state that all cores share. It is fixed at startup, atomic, or guarded by briefly held locks.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -26,62 +26,62 @@ use crate::telemetry::Telemetry;
 pub struct Shared {
     pub config: Config,
     pub cores: usize,
-    /// The cluster that this node belongs to; nothing while it is forming or joining one.
+    /// The node's cluster. Unset while the node is forming or joining one.
     pub cluster: OnceLock<ClusterIdentity>,
-    /// The one that it was in before, and has to join anew.
+    /// The id of the node's previous cluster, if it must rejoin.
     pub was_in: Option<String>,
-    /// What of that changes: see [`Self::identity`].
+    /// The mutable part of the cluster identity; see [`Self::identity`].
     pub(crate) generations: Generations,
-    /// Of the first data directory, where the controller's log is.
+    /// The id of the first data directory, which holds the controller's log.
     pub directory_id: Uuid,
-    /// Cores of before whose write-ahead logs went with their drives.
+    /// Cores of a previous run whose WALs were lost with their drives.
     pub lost_cores: Option<LostCores>,
-    /// Another at each start of the process.
+    /// A random id, chosen at each start of the process.
     pub incarnation: u64,
-    /// The levels at which this process can be in a cluster, and the one that its cluster is at.
+    /// The cluster levels that this process supports. `cluster_level` is the one in effect.
     pub known_levels: KnownLevels,
     pub cluster_level: AtomicU16,
-    /// Where the nodes of the cluster listen for each other.
+    /// The peer addresses of the cluster's nodes.
     pub directory: Directory,
     pub metrics: Metrics,
-    /// What clients pushed (KIP-714).
+    /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
-    /// Room on the nodes, as the balancer saw it last.
+    /// The disk space of each node, as last seen by the balancer.
     spaces: Mutex<BTreeMap<i32, Space>>,
     /// Set once the node serves; `GET /ready` reads it.
     pub ready: AtomicBool,
-    /// Set when the process is asked to stop: what it leads is given away, and all is served until that is done.
+    /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.
     pub leaving: AtomicBool,
-    /// Cores that lead nothing any more that others could.
+    /// The number of cores that have finished their leadership transfers.
     pub left_cores: AtomicUsize,
-    /// Set when the process is to start itself anew once it has stopped.
+    /// Set if the process must restart after the shutdown.
     pub starts_anew: AtomicBool,
-    /// Set when nothing new is taken any more.
+    /// Set when the node stops accepting connections and requests.
     pub stopping: AtomicBool,
-    /// Cores that have answered all they were asked, when the process is to stop.
+    /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
     pub admission: Admission,
-    /// Of the listeners that have it.
+    /// The TLS state of the listeners that use TLS.
     pub tls: tls::Listeners,
-    /// By which nodes know each other.
+    /// The secrets with which peers authenticate each other.
     pub node_secrets: Option<NodeSecrets>,
-    /// Of those whose tokens clients may show.
+    /// The keys of the identity providers that sign clients' bearer tokens.
     pub provider_keys: ProviderKeys,
-    /// What replicas that are behind may take.
+    /// The rate limits for lagging replicas.
     pub recovery: Recovery,
-    /// What clients used of their quotas.
+    /// The quota usage of clients.
     pub quotas: Accounts,
-    /// What clients have this node remember.
+    /// The budget for state that clients create on this node.
     pub state_memory: Arc<StateMemory>,
 }
 
-/// Counts connections: per core, so that a new one goes where there are fewest, and per address, for the limits.
+/// Counts connections per core, to choose the least loaded core, and per address, to enforce the limits.
 pub struct Admission {
     per_core: Vec<AtomicUsize>,
     per_address: Mutex<HashMap<IpAddr, usize>>,
 }
 
-/// Why a connection is not taken.
+/// The reason that a connection is rejected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
     #[error("max.connections ({0}) is reached")]
@@ -95,7 +95,7 @@ impl Admission {
         Self { per_core: (0..cores).map(|_| AtomicUsize::new(0)).collect(), per_address: Mutex::default() }
     }
 
-    /// Takes a place for a connection from `address` and says which core should have it.
+    /// Admits a connection from `address`, and returns the core for it.
     pub fn admit(&self, address: IpAddr, total_max: usize, per_address_max: usize) -> Result<usize, Refusal> {
         let counts = self.per_core.iter().map(|count| count.load(Ordering::Relaxed));
         if counts.clone().sum::<usize>() >= total_max {
@@ -114,10 +114,10 @@ impl Admission {
         Ok(core)
     }
 
-    /// A connection goes from one core to another.
+    /// Records a connection's change of core.
     pub fn move_to(&self, from: usize, to: usize) {
         if let (Some(from), Some(to)) = (self.per_core.get(from), self.per_core.get(to)) {
-            // First the new one, so that the sum is never too small for the limit.
+            // Increment first, so that the limit check does not undercount.
             to.fetch_add(1, Ordering::Relaxed);
             from.fetch_sub(1, Ordering::Relaxed);
         }
@@ -141,13 +141,13 @@ impl Admission {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<IpAddr, usize>> {
-        // A panic on another thread ends the process; counts are still whole.
+        // A panic on another thread ends the process. Until then the counts remain valid.
         self.per_address.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 
 impl Shared {
-    /// As a node begins: nothing is served yet.
+    /// The state at startup, before the node serves.
     pub fn new(config: Config, identity: &Identity) -> Self {
         Self {
             cores: config.cores,
@@ -180,7 +180,7 @@ impl Shared {
         }
     }
 
-    /// How this node is in its cluster now.
+    /// The node's cluster identity, with the current generation.
     pub(crate) fn identity(&self) -> Option<ClusterIdentity> {
         let (generation, joined_at) = (self.generations.own(), self.generations.joined_at());
         let outlived_by = Generation::default();
@@ -200,22 +200,22 @@ impl Shared {
         *self.spaces.lock().unwrap_or_else(PoisonError::into_inner) = spaces.iter().copied().collect();
     }
 
-    /// Has the process stop; says whether it was asked before.
+    /// Requests a shutdown. Returns whether one was already requested.
     pub fn ask_to_stop(&self) -> bool {
         let before = self.leaving.swap(true, Ordering::AcqRel);
         if !self.ready.load(Ordering::Acquire) {
-            // It may wait for others to begin with, and nobody waits for it.
+            // A starting node may be blocked waiting for peers, and has no clients to drain.
             self.stopping.store(true, Ordering::Release);
         }
         before
     }
 
-    /// Whether the process was asked to stop.
+    /// Whether a shutdown was requested.
     pub fn is_leaving(&self) -> bool {
         self.leaving.load(Ordering::Acquire) || self.is_stopping()
     }
 
-    /// Whether requests and connections are turned away.
+    /// Whether new requests and connections are rejected.
     pub fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
     }

@@ -1,4 +1,4 @@
-//! From nothing to serving: opening each core's storage, electing, reading the controller's log, registering the node.
+//! Node startup: opens each core's storage, starts elections, reads the controller's log and registers the node.
 
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -37,10 +37,10 @@ impl Node {
     }
 }
 
-/// What runs on the first core from when the node serves until it stops.
+/// A task that runs on the first core while the node serves.
 type Guest = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, ()> + Send>;
 
-/// What the first core listens on; bound already.
+/// The bound sockets on which the first core accepts connections.
 #[derive(Default)]
 pub struct Listeners {
     /// In the order of `listeners`.
@@ -54,8 +54,8 @@ pub fn start(shared: &Arc<Shared>, doors: Listeners) -> Result<Node, String> {
     start_with(shared, doors, Box::new(|_| Box::pin(std::future::ready(()))))
 }
 
-/// As [`start`], and lets a guest onto the first core: the microbenchmark of the mesh, which can only be measured from
-/// within a core.
+/// Like [`start`], and also runs `guest` on the first core. The mesh benchmark needs this to measure from inside a
+/// core.
 #[doc(hidden)]
 pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Result<Node, String> {
     let mut first = Some((doors, guest));
@@ -72,12 +72,12 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     Ok(Node { threads })
 }
 
-/// Whether each core can have a CPU of its own, where that is asked for.
+/// With `thalweg.cpu.pin`, checks that each core can have its own CPU.
 pub fn check_cpus(config: &Config) -> Result<(), String> {
     if config.cpu_pin { cpus_for(config.cores).map(drop) } else { Ok(()) }
 }
 
-/// A CPU for each core, of those that this process may use: a service may have been given only some.
+/// Picks a CPU for each core from the process's affinity mask, which a service manager may have restricted.
 fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
     let allowed = sched_getaffinity(None)
         .map_err(|error| format!("thalweg.cpu.pin: cannot see which CPUs this process may use: {error}"))?;
@@ -89,7 +89,7 @@ fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
     Ok(cpus)
 }
 
-/// Where an earlier run had another number of cores, or other directories, gives every replica to the core that has it now.
+/// Assigns each replica to its new owner if the core count or the data directories differ from the previous run.
 pub fn rehome(shared: &Shared) -> Result<(), String> {
     let config = &shared.config;
     let (dirs, cores) = (config.log_dirs.clone(), shared.cores);
@@ -100,10 +100,10 @@ pub fn rehome(shared: &Shared) -> Result<(), String> {
     moved?.map_err(|error| format!("the data of the last run cannot be taken over: {error}"))
 }
 
-/// Runs a future to its end on this thread, where there are no cores yet.
+/// Runs a future to completion on this thread, before the cores exist.
 ///
 /// # Errors
-/// When the kernel gives no ring.
+/// If the kernel cannot create an `io_uring`.
 pub fn run_alone<F>(future: F) -> Result<F::Output, String>
 where
     F: Future<Output: 'static> + 'static,
@@ -111,13 +111,13 @@ where
     thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {error}; {}", crate::preflight::HINT))
 }
 
-/// A core's whole life. `first` is what only the first core is given.
+/// The main function of a core. Only the first core receives `first`.
 async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Listeners, Guest)>) {
     let (store, recovered) = open_store(&shared, id).await;
     let (mesh, receivers) = Mesh::new(id, ends);
     let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh));
-    // Before anything else runs: an image that came first would find no replicas and make them anew. A task that is
-    // spawned here runs at once, not at the next await.
+    // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
+    // once, not at the next await.
     core.open_groups(recovered);
     core.run_mesh(receivers);
     core.run_background();
@@ -141,7 +141,7 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGr
 }
 
 impl Core {
-    /// Runs a future for the whole life of this core: until it stops and closes its log.
+    /// Runs a future until this core stops and closes its WAL.
     pub(crate) fn in_background(&self, future: impl Future<Output = ()> + 'static) {
         let task = spawn(future);
         self.background.borrow_mut().push(task);
@@ -161,7 +161,7 @@ impl Core {
             }
         })));
         let this = Rc::clone(self);
-        // The store closes itself, and its loop ends with that.
+        // This task ends when the store closes.
         spawn(async move {
             if let Err(error) = store.run().await
                 && !this.shared.is_stopping()
@@ -191,14 +191,13 @@ impl Core {
         self.in_background(Rc::clone(self).run_repairs());
     }
 
-    /// Opens what was found on disk.
     fn open_groups(&self, recovered: Vec<RecoveredGroup>) {
         for group in recovered {
             self.open_group(group);
         }
     }
 
-    /// On the first core: makes the controller's group where the node has none yet.
+    /// Creates the controller's Raft group if the node has none. Runs on the first core.
     pub(crate) async fn open_controller(&self) {
         let Some(cluster) = self.shared.identity() else { return };
         if self.partition(GROUP).is_none() {
@@ -220,12 +219,12 @@ impl Core {
         }
     }
 
-    /// The first core's part: the controller, this broker's registration, and the doors.
+    /// The first core's part of the startup: the controller, the broker's registration and the listeners.
     async fn lead_the_way(self: &Rc<Self>, doors: Listeners) {
         if let Some(listener) = doors.nodes {
             self.in_background(peer::run_accept(Rc::clone(self), listener));
         }
-        // A node that others keep out for its certificate gets in with a better one.
+        // Start renewal early, so that a node whose certificate its peers reject can join with a replacement.
         self.in_background(Rc::clone(self).run_tls_renewal());
         self.begin_cluster().await;
         self.refresh_directory();
@@ -238,22 +237,23 @@ impl Core {
         self.in_background(Rc::clone(self).run_generations());
         let clients = self.register_with_patience(doors.clients).await;
         if self.shared.is_stopping() {
-            // Without having registered it may not know yet what was created here last.
+            // An unregistered node's image may lack the replicas that were last created here.
             return;
         }
-        // Only now: an image of half the log would have the cores remove what the other half created.
+        // Publish only after catching up. A partial image would make the cores delete replicas created later in the
+        // log.
         self.in_background(Rc::clone(self).run_publisher());
         self.in_background(Rc::clone(self).run_snapshots());
         self.in_background(Rc::clone(self).run_levels());
         self.in_background(Rc::clone(self).run_token_expiry());
         if let Some(controller) = &self.controller {
             let version = controller.image().version;
-            // Only a core that stops does not get there.
+            // This fails only during a shutdown.
             let _ = self.settle(version).await;
         }
-        // The first client to ask should not hear that nobody leads.
+        // The first client should not see leaderless partitions.
         self.await_known_leaders(|_| true).await;
-        // What was set while the broker ran before counts from the first client on.
+        // Dynamic settings from previous runs must apply to the first client.
         self.renew_tls().await;
         self.renew_provider_keys().await;
         self.in_background(Rc::clone(self).run_provider_key_renewal());
@@ -267,7 +267,7 @@ impl Core {
         );
     }
 
-    /// Tells the controller that this broker is up, until it is heard, and waits until this node has read as much.
+    /// Registers this broker with the controller, with retries, and waits until this node has applied the registration.
     pub(crate) async fn register(self: &Rc<Self>) {
         let config = &self.shared.config;
         let register = Command::RegisterBroker {
@@ -283,7 +283,7 @@ impl Core {
                 Err(error @ ControllerError::Rejected(_)) => {
                     fatal(&format!("this broker cannot register with the controller: {error}"));
                 }
-                // Its leader may just be changing, here or on the way.
+                // The controller's leader may be changing.
                 Err(error) => {
                     tracing::info!(%error, "waiting for a controller to register with");
                     sleep(CONTROLLER_SEARCH_INTERVAL).await;
@@ -292,8 +292,9 @@ impl Core {
         }
     }
 
-    /// Tells the controller first which replicas went with drives that this node does without. Where the cluster cannot be told yet, all of them
-    /// are taken into their groups anew, as their node has another directory.
+    /// Sends the registration, preceded by a report of the cores lost with failed drives. Below
+    /// `ClusterLevel::FULL_NODES` there is no such report. All of the node's replicas then rejoin their Raft groups,
+    /// because its directory id has changed.
     async fn introduce(self: &Rc<Self>, register: Command) -> Result<u64, ControllerError> {
         let mut commands = vec![register];
         if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {

@@ -1,19 +1,19 @@
-//! What a core counts of the memory for state now and then, as it changes with every batch: idempotent producers, and what share groups
-//! have in hand.
+//! State memory of idempotent producers and share-partitions. It changes with every batch, so cores count it
+//! periodically.
 
 use thalweg_model::state_memory::{Held, Kind};
 use thalweg_storage::log::producers::ProducerEntry;
 
 use super::Core;
 
-/// A producer with its last batches, in the tables of one partition.
+/// The memory of one producer and its recent batches in one partition.
 pub(crate) const PRODUCER_BYTES: usize = size_of::<ProducerEntry>() + 384;
 
-/// A share-partition, and a run of its records that are in the same state.
+/// The memory of a share-partition, excluding `RUN_BYTES` for each of its runs.
 pub(crate) const SHARE_PARTITION_BYTES: usize = 1024;
 const RUN_BYTES: usize = 96;
 
-/// As of the last count.
+/// The result of the last count.
 #[derive(Debug, Default)]
 pub(crate) struct Counted {
     producers: Held,

@@ -8,17 +8,18 @@ use thalweg_reactor::within;
 
 use super::Core;
 
-/// How often a core looks whether it should stop. Each look wakes an idle core. All is served until it has.
+/// The interval between checks for a shutdown request. Each check wakes an idle core, and the core serves until it
+/// notices the request.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often a core that stops looks whether all is answered.
+/// The interval at which a stopping core checks for requests in flight.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long requests under way get to be answered when the process stops.
+/// The time that requests in flight get to finish during a shutdown.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Core {
-    /// Answers what is under way, closes the connections, and brings the log to a clean end.
+    /// Drains the requests in flight, closes the connections, and closes the WAL cleanly.
     pub(super) async fn stop(self: &Rc<Self>) {
         let began = Instant::now();
         while self.clients.connections.requests_in_flight() > 0 && began.elapsed() < DRAIN_TIME_MAX {
@@ -35,7 +36,7 @@ impl Core {
         self.clients.connections.close_all();
         self.take_turn();
         self.peers.stop();
-        // Nobody appends any more.
+        // Cancel all tasks that could append.
         self.background.take();
         let closed = self.store.close().await;
         let Some(log_io) = self.log_io.take() else { return };
@@ -46,7 +47,7 @@ impl Core {
                     core = self.id.0,
                     "the log could not be closed cleanly, the next start will recover it: {error}"
                 );
-                // Without room it may have records that it will never write; nobody was told that they are durable.
+                // On a full drive the WAL may never write its last records. None of them was reported as durable.
                 let _ = within(DRAIN_TIME_MAX, log_io).await;
             }
         }

@@ -7,17 +7,17 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_reactor::Signal;
 
-/// The newest image, and how far this core has carried it out.
+/// The newest image, and this core's progress in applying it.
 pub(crate) struct MetadataView {
     pub(crate) image: RefCell<Arc<ClusterImage>>,
-    /// The settings from the start, with the dynamic ones of the settled image.
+    /// The startup settings, plus the dynamic ones of the settled image.
     pub(crate) config: RefCell<Arc<Config>>,
     /// Raised when `image` is replaced.
     pub(crate) adopted: Signal,
     /// The newest image whose removals of replicas are done.
     pub(crate) dropped_version: Cell<u64>,
     pub(crate) dropped: Signal,
-    /// The newest image that is carried out completely.
+    /// The newest image that is fully applied.
     pub(crate) settled_version: Cell<u64>,
     pub(crate) settled: Signal,
     /// A version that all cores had settled at the last check.

@@ -1,5 +1,5 @@
-//! A node that was started and finds nobody who leads the cluster's metadata. It serves no client, but operators have to see what is left of them, and
-//! to decide: `thalweg cluster recover --metadata`.
+//! Startup while the controller has no leader. The node serves no clients, but operators must be able to inspect the
+//! remaining metadata and run `thalweg cluster recover --metadata`.
 
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -15,17 +15,18 @@ use thalweg_reactor::sleep;
 use super::Core;
 use crate::net;
 
-/// Elections take less, and so do nodes that are started together.
+/// Longer than an election, or a simultaneous start of several nodes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Whether a node that does not serve yet answers this: who asks, and what only operators ask.
+/// Whether an API is served before the node is ready: only ApiVersions, SASL and the admin API are.
 pub(crate) fn is_answered_early(api_key: i16) -> bool {
     let early = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
     api_key == admin::API_KEY || early.iter().any(|key| *key as i16 == api_key)
 }
 
 impl Core {
-    /// Registers this broker, however long that takes. Gives back the doors that are still closed then.
+    /// Registers this broker, without a time limit. Opens the listeners to operators after `PATIENCE`. Returns the
+    /// listeners that are not accepting yet.
     pub(super) async fn register_with_patience(self: &Rc<Self>, doors: Vec<TcpListener>) -> Vec<TcpListener> {
         match select(Box::pin(self.register()), Box::pin(sleep(PATIENCE))).await {
             Either::Left(_) => doors,
@@ -39,7 +40,7 @@ impl Core {
 
     async fn open_to_operators(self: &Rc<Self>, doors: Vec<TcpListener>) {
         let Some(controller) = &self.controller else { return };
-        // Who may ask is in the metadata. The replicas do not follow them yet: more may have been decided than is known to be here.
+        // Authentication and ACLs need the image. It may be stale, so the replicas are not reconciled with it.
         let image = controller.image();
         for core in self.cores() {
             let image = Arc::clone(&image);
@@ -57,7 +58,7 @@ impl Core {
         }
     }
 
-    /// Whether requests of this kind are answered now.
+    /// Whether the node currently serves this API.
     pub(crate) fn answers(&self, api_key: i16) -> bool {
         self.shared.ready.load(Ordering::Acquire) || is_answered_early(api_key)
     }

@@ -1,10 +1,10 @@
-//! Back-pressure: while a core holds more unwritten bytes than it may, its sockets are not read.
+//! Back-pressure: a core stops reading its sockets while its unwritten bytes exceed the limit.
 
 use crate::cores::Core;
 
 impl Core {
-    /// Waits while this core's WAL holds more than its share of memory. What other cores hold for this one's connections
-    /// is in the budget of requests, which are not answered before it is written.
+    /// Waits while this core's WAL exceeds its share of memory. Batches sent to other cores are bounded by the request
+    /// budget, because their requests stay in flight until they are written.
     pub(crate) async fn wait_for_room(&self) {
         let mut seen = self.replicas.written.count();
         while !self.has_room() {

@@ -1,15 +1,15 @@
-//! Bytes per second that all cores share, without a lock and without a clock of its own.
+//! A lock-free byte rate limiter that all cores share. Callers supply the time.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What may be had at once after a pause.
+/// The maximum credit that builds up while the limiter is idle.
 const BURST: Duration = Duration::from_millis(100);
 
-/// The longest wait that one taking causes to the next: a rate that was raised counts soon, and nobody waits in vain for a piece.
+/// The maximum delay that one call adds. It lets a raised rate apply soon, and keeps shipment requests from timing out.
 const COST_MAX: Duration = Duration::from_secs(10);
 
-/// When the next bytes may go.
+/// The time at which the next bytes may be sent.
 #[derive(Default)]
 pub(super) struct ByteRate {
     /// Nanoseconds of the callers' clock.
@@ -17,7 +17,8 @@ pub(super) struct ByteRate {
 }
 
 impl ByteRate {
-    /// Takes so many bytes, and says how long to wait before they may go. `now` is since any moment that all callers agree on.
+    /// Reserves `bytes`, and returns the delay before they may be sent. All callers must measure `now` from the same
+    /// origin.
     pub(super) fn take(&self, now: Duration, bytes: usize, bytes_per_second: f64) -> Duration {
         let seconds = bytes as f64 / bytes_per_second.max(1.0);
         let cost = nanoseconds(Duration::from_secs_f64(seconds.min(COST_MAX.as_secs_f64())));

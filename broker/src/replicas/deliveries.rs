@@ -1,7 +1,8 @@
-//! A replica takes in the segments that it was offered, and only then hears its Raft of the offer.
+//! The receiving side of shipments. A replica downloads the offered segments before it passes the offer to Raft.
 //!
-//! Until then it is what it was: a replica that lags. Nothing depends on who leads meanwhile: the files come from the node that
-//! packed them, and what they hold is committed, so whoever leads in the end is answered as if it had made the offer.
+//! During the download it is an ordinary lagging replica. A leader change does no harm: the files come from the node
+//! that packed them, and hold only committed data. The replica responds to the current leader as if that leader had
+//! sent the offer.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
@@ -23,11 +24,11 @@ use super::snapshots::{Offer, ShipmentOffer};
 use crate::cores::Core;
 use crate::peer::{AskError, CONTENTS, PeerRequest, PeerResponse, PieceRequest};
 
-/// What comes to one core.
+/// The incoming shipments of one core.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     coming: RefCell<BTreeSet<GroupId>>,
-    /// Whole, and about to be installed.
+    /// Complete downloads that are about to be installed.
     arrived: RefCell<HashMap<GroupId, Delivery>>,
 }
 
@@ -37,7 +38,7 @@ impl Deliveries {
     }
 }
 
-/// Why a delivery did not come to its end.
+/// A failure to receive a shipment.
 #[derive(Debug, thiserror::Error)]
 enum DeliveryError {
     #[error(transparent)]
@@ -52,7 +53,7 @@ enum DeliveryError {
     NoLeader,
 }
 
-/// Where pieces come from.
+/// The shipment to download, and the node that has it.
 #[derive(Clone, Copy)]
 struct Source {
     group: GroupId,
@@ -61,18 +62,19 @@ struct Source {
 }
 
 impl Core {
-    /// Keeps an offer of segments from Raft until they are here. Gives back whatever is Raft's to see now.
+    /// Withholds a shipment offer from Raft until the segments have arrived. Returns any message that Raft should
+    /// process now.
     pub(super) fn hold_offer(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let Some(snapshot) = &message.snapshot else { return Some(message) };
         let Some(Offer::Shipment(offer)) = Offer::decode(snapshot.data.clone()) else { return Some(message) };
         let is_news = self.replicas.raft.borrow().status(group).is_some_and(|status| status.commit < snapshot.index);
         if !is_news {
-            // Raft answers how far this replica is.
+            // Raft responds with this replica's position.
             return Some(message);
         }
         let is_full = self.replicas.deliveries.coming.borrow().len() >= DELIVERIES_PER_CORE_MAX;
         let node = node_id(message.from)?;
-        // What is not taken up now is offered again.
+        // The leader repeats an offer that is ignored here.
         if !is_full && self.replicas.deliveries.coming.borrow_mut().insert(group) {
             let core = Rc::clone(self);
             thalweg_reactor::spawn(async move {
@@ -132,7 +134,7 @@ impl Core {
         Ok(delivery.finish().await?)
     }
 
-    /// A file's bytes in order, some asked for ahead.
+    /// Streams a file's pieces in order, with up to `PIECES_AT_ONCE_MAX` requests in flight.
     fn pieces(
         self: &Rc<Self>,
         source: Source,
@@ -149,7 +151,7 @@ impl Core {
         stream::iter(0..count).map(ask).buffered(PIECES_AT_ONCE_MAX)
     }
 
-    /// Tries again what a connection that broke has cost.
+    /// Requests one piece. Retries after a connection failure, or while the peer is busy.
     async fn piece(self: &Rc<Self>, node: NodeId, piece: PieceRequest) -> Result<Bytes, DeliveryError> {
         let mut tries = 0;
         loop {
@@ -171,7 +173,7 @@ impl Core {
         }
     }
 
-    /// The offer, as if whoever leads now had just made it.
+    /// Passes the offer to Raft as if the current leader had just sent it.
     async fn hand_to_raft(
         self: &Rc<Self>,
         group: GroupId,
@@ -186,7 +188,7 @@ impl Core {
         };
         (message.from, message.term) = (leader, term);
         self.replicas.deliveries.arrived.borrow_mut().insert(group, delivery);
-        // With nothing waited for in between, so that it is installed or of no use.
+        // No await until the turn ends, so that the delivery is then either installed or known to be useless.
         if let Err(error) = self.replicas.raft.borrow_mut().step(group, message) {
             tracing::warn!(%group, %error, "segments that were shipped are of no use");
         }
@@ -197,7 +199,7 @@ impl Core {
         }
     }
 
-    /// Another replica that leads the group, and its term; `None` when the group is gone.
+    /// Waits until another replica leads the group, and returns its id and term. `None` if the group is closed.
     async fn raft_leader_of(&self, group: GroupId) -> Option<(u64, thalweg_raft_types::Term)> {
         let me = raft_id(self.shared.config.node_id);
         loop {

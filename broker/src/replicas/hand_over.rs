@@ -1,7 +1,7 @@
-//! Giving leadership away before this node stops, so that nobody has to find out by silence.
+//! Transfers leaderships before a shutdown, so that followers need not wait for a timeout.
 //!
-//! Meanwhile everything is served as before: a partition takes no records for as long as its own change takes, a client that comes for one
-//! that has gone is told where it went, and only when nothing is left here that others could lead are connections closed.
+//! The node keeps serving meanwhile. A partition rejects records only during its own transfer, and then refers clients
+//! to the new leader. Connections close after all possible transfers have finished or timed out.
 
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
@@ -15,17 +15,17 @@ use thalweg_raft_types::{GroupId, RaftIndex};
 
 use crate::cores::Core;
 
-/// How long the successors get; whoever has not taken over by then is elected after this node fell silent.
+/// The time limit for all transfers. The remaining groups elect their leaders after this node has stopped.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// How long one of them gets before another is looked for.
+/// The time limit for one transfer, after which the successor is chosen again.
 const SUCCESSION_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// How often it is looked whether other cores are done, and between two attempts.
+/// The pause between rounds of transfers, and between checks on the other cores.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
-    /// Gives away what this core leads, waits until all cores have, and has the process stop.
+    /// Transfers this core's leaderships, waits for the other cores, and sets `stopping`.
     pub(crate) async fn leave(self: &Rc<Self>) {
         let began = Instant::now();
         self.hand_over(began).await;
@@ -43,14 +43,14 @@ impl Core {
             if led.is_empty() || began.elapsed() > HAND_OVER_TIME_MAX {
                 return;
             }
-            // A few at a time: each is without a leader only for its own election, however many there are.
+            // With limited concurrency, each group is leaderless only during its own election.
             let given = stream::iter(led).map(|(group, to)| self.hand_over_group(group, to));
             given.buffer_unordered(ELECTIONS_AT_ONCE_MAX).collect::<()>().await;
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
         }
     }
 
-    /// Groups that this core leads, and who shall lead them instead.
+    /// The groups that this core leads, each with its successor.
     fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
         let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
@@ -63,12 +63,12 @@ impl Core {
             return;
         }
         self.replicas.turn.raise();
-        // If it came to nothing, the next look finds it here.
+        // The next round retries a failed transfer.
         let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, self.await_leader(group, to)).await;
     }
 
-    /// The voter whose log goes farthest, of those that are up, this node left out. Of those that have all that is committed, one that
-    /// may lead.
+    /// The live voter with the longest log, excluding this node. Prefers voters that have all committed entries and are
+    /// eligible to lead.
     pub(super) fn successor(&self, group: GroupId) -> Option<NodeId> {
         let raft = self.replicas.raft.borrow();
         let (voters, committed) = (raft.membership(group)?.voters, raft.status(group)?.commit);

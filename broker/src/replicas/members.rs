@@ -1,4 +1,5 @@
-//! Bringing the members of the groups that this core leads to what the image says. `cluster/members.rs` decides the steps.
+//! Aligns the membership of the Raft groups that this core leads with the image. `cluster/members.rs` decides the
+//! steps.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,10 +17,10 @@ use crate::cluster::members::{Step, next_step};
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-/// Groups whose members may not be what they should be. Owned by one core.
+/// Raft groups whose membership may differ from the image. Owned by one core.
 #[derive(Default)]
 pub(crate) struct MemberWork {
-    /// With what was committed at the last look.
+    /// Each group with its commit index at the last check.
     groups: RefCell<BTreeMap<GroupId, RaftIndex>>,
     raised: Signal,
 }
@@ -32,20 +33,20 @@ impl MemberWork {
 }
 
 impl Core {
-    /// A group's members, its leader or its target are others now.
+    /// Schedules a check after a group's members, leader or target replicas have changed.
     pub(super) fn note_members(&self, group: GroupId) {
         if group != GROUP && self.with_partition(group, |partition| partition.leads()) == Some(true) {
             self.replicas.member_work.note(group);
         }
     }
 
-    /// The same for all groups that this core leads.
+    /// Schedules a check of all groups that this core leads.
     pub(super) fn note_all_members(&self) {
         let groups: Vec<GroupId> = self.replicas.partitions.borrow().keys().copied().collect();
         groups.into_iter().for_each(|group| self.note_members(group));
     }
 
-    /// Takes step after step wherever there is one to take. Who waits for others is looked at less and less often.
+    /// Executes membership steps, with exponential backoff while no group makes progress.
     pub(crate) async fn run_member_changes(self: Rc<Self>) {
         let work = &self.replicas.member_work;
         let (mut seen, mut pause) = (0, MEMBER_LOOK_INTERVAL_MIN);
@@ -59,7 +60,7 @@ impl Core {
         }
     }
 
-    /// Not longer than until there is news, and not shorter than it takes a follower to answer.
+    /// Sleeps for `pause` or until new work arrives, but at least long enough for a follower to respond.
     async fn pause_members(&self, seen: &mut u64, pause: Duration) {
         thalweg_reactor::sleep(MEMBER_LOOK_INTERVAL_MIN).await;
         let rest = pause.saturating_sub(MEMBER_LOOK_INTERVAL_MIN);
@@ -68,7 +69,7 @@ impl Core {
         }
     }
 
-    /// One step of each group; whether there was any.
+    /// Executes one step per group. Returns whether any group made progress.
     async fn advance_members(self: &Rc<Self>) -> bool {
         let looked_at: Vec<_> =
             self.replicas.member_work.groups.borrow().iter().map(|(group, goal)| (*group, *goal)).collect();
@@ -93,25 +94,25 @@ impl Core {
         moved
     }
 
-    /// `None` where it is not this core's to decide.
+    /// `None` if this core does not lead the group, or the image lacks it.
     fn next_member_step(&self, image: &ClusterImage, group: GroupId, goal: RaftIndex) -> Option<Step> {
         let partition = self.partition(group)?;
         let me = self.shared.config.node_id.0;
         next_step(&partition.borrow(), &self.replicas.raft.borrow(), image, me, goal, |node| self.is_up(node))
     }
 
-    /// What the controller is to be told, if that is the step.
+    /// Executes a step, and returns its command for the controller, if any.
     fn carry_out(&self, image: &ClusterImage, group: GroupId, step: Step) -> Option<Command> {
         let command = step.carry_out(&mut self.replicas.raft.borrow_mut(), &self.store, image, group);
         self.replicas.turn.raise();
         command
     }
 
-    /// What comes of it is in the image: whatever is not there yet is found out again.
+    /// The outcome arrives with the image. The next round repeats any command that had no effect.
     async fn tell_controller(self: &Rc<Self>, commands: Vec<Command>) {
         match self.command(commands).await {
             Ok((_, version)) => {
-                // Only a core that stops does not get there.
+                // This fails only on a timeout or during a shutdown.
                 let _ = thalweg_reactor::within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await;
             }
             Err(error) => tracing::info!(%error, "the controller did not hear of members that changed"),

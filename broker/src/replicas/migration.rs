@@ -1,7 +1,9 @@
-//! Replicas migrate from a busy core to an idle one of the same node (docs/adr/0027). The first core decides, one replica at a time.
+//! Replicas migrate from a busy core to an idle one of the same node (docs/adr/0027). The first core decides, one
+//! replica at a time.
 //!
-//! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other node is
-//! elected; the cluster's balancer spreads the leaders. The durable steps are in `thalweg_storage::store` (`migrate.rs`).
+//! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other
+//! node is elected; the cluster's balancer spreads the leaders. The durable steps are in `thalweg_storage::store`
+//! (`migrate.rs`).
 //!
 //! **Invariant:** no core reconciles during a migration: it would take the replica for missing, and create it.
 
@@ -25,7 +27,7 @@ use crate::cores::{Core, Stopping};
 
 mod plan;
 
-/// For a sole replica to commit what it has taken, and to lead again.
+/// The time limit for a sole replica to commit its accepted batches, and again to regain leadership.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// One core's part in migrations.
@@ -36,13 +38,13 @@ pub(crate) struct Migrations {
     turn_taken: RefCell<Option<Permit>>,
     hold: RefCell<Option<Hold>>,
     ended: Signal,
-    /// When the load was last taken, and the thread's CPU time then.
+    /// The time of the last load sample, and the thread's CPU time at that point.
     measured: Cell<(Instant, Duration)>,
 }
 
 struct Hold {
     group: GroupId,
-    /// The last one that was reconciled.
+    /// The last reconciled image.
     image: Arc<ClusterImage>,
 }
 
@@ -59,7 +61,7 @@ impl Migrations {
         }
     }
 
-    /// The group that migrates now. Produce requests for it wait.
+    /// The group that is migrating. Its Produce requests wait.
     pub(crate) fn under_way(&self) -> Option<GroupId> {
         self.hold.borrow().as_ref().map(|hold| hold.group)
     }
@@ -77,7 +79,7 @@ fn cpu_time() -> Duration {
 
 // On the first core.
 impl Core {
-    /// A core is relieved when it is overloaded in two intervals in a row.
+    /// Migrates a replica from a core that is overloaded in two consecutive intervals.
     pub(crate) async fn run_migrations(self: Rc<Self>) {
         let config = &self.shared.config;
         let Some(interval) = config.migration_interval.filter(|_| self.shared.cores > 1) else { return };
@@ -85,7 +87,7 @@ impl Core {
         loop {
             sleep(interval).await;
             let Ok(loads) = self.on_all(async |core| core.take_load()).await else { return };
-            // A node that loses a core has to tell the controller which replicas were there.
+            // A node that loses a core must report that core's replicas to the controller, which needs this level.
             let may_migrate = self.image().level >= ClusterLevel::FULL_NODES && !self.shared.is_leaving();
             match plan(&loads, config.migration_busy_percent).filter(|_| may_migrate) {
                 Some(migration) if overloaded.take() == Some(migration.from) => {
@@ -124,7 +126,7 @@ impl Core {
         let agree = versions.iter().all(|version| version.is_some() && Some(version) == versions.first());
         if agree && self.hand_to_core(migration).await? {
             owners.migrated.insert(group, to.0);
-            // After a failure neither core may go on with the replica: only a start can tell which list counts.
+            // A failure is fatal: only a restart can tell which list of owners is durable.
             self.or_fail(owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await);
         }
         let owner = CoreId(owners.of(group, self.shared.cores));
@@ -137,7 +139,7 @@ impl Core {
         Ok(())
     }
 
-    /// Whether both cores have the replica parked, durably.
+    /// Returns whether the replica is durably parked on both cores.
     async fn hand_to_core(self: &Rc<Self>, Migration { group, from, to }: Migration) -> Result<bool, Stopping> {
         let Some(state) = self.on(from, move |core| core.park_replica(group)).await? else { return Ok(false) };
         self.on(to, async move |core| {
@@ -146,7 +148,7 @@ impl Core {
         .await
     }
 
-    /// A deleted group is struck off once no core's checkpoint has it any more.
+    /// Removes deleted groups from the list of owners, after they have left every core's checkpoint.
     async fn owners_without_deleted(self: &Rc<Self>) -> Result<Owners, Stopping> {
         let (mut owners, image) = (self.replicas.migrations.owners.borrow().clone(), self.image());
         if owners.migrated.keys().all(|group| image.groups.contains_key(group)) {
@@ -175,7 +177,7 @@ impl Core {
         CoreLoad { busy_percent, work, movable }
     }
 
-    /// Coordinators and share groups keep state beside their partitions. A group that misses a replica cannot spare another.
+    /// Excludes partitions with coordinator or share state, and Raft groups that are already short of a replica.
     fn may_migrate(&self, group: GroupId) -> bool {
         let image = self.image();
         let topic = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic));
@@ -192,13 +194,14 @@ impl Core {
         is_settled && is_in_sync && has_leader && !leads_others && !has_state && self.store.may_park(group)
     }
 
-    /// Stops reconciling, and producing to the group. Gives the version of this core's replicas, or `None` while that changes.
+    /// Pauses reconciliation, and Produce requests for the group. Returns this core's settled image version, or `None`
+    /// if reconciliation is pending.
     async fn hold(self: Rc<Self>, Migration { group, from, .. }: Migration) -> Option<u64> {
         let (image, version) = (self.image(), self.view.settled_version.get());
         let turn = self.replicas.migrations.turn.try_take(1).filter(|_| image.version == version)?;
         self.replicas.migrations.hold.replace(Some(Hold { group, image }));
         self.replicas.migrations.turn_taken.replace(Some(turn));
-        // Batches that are on their way arrive before this does.
+        // An empty job acts as a barrier: the batches in flight arrive before it.
         self.on(from, async |_| ()).await.ok().map(|()| version)
     }
 
@@ -243,7 +246,7 @@ impl Core {
         }
         self.replicas.early.borrow_mut().take(group);
         self.replicas.migrations.hold.take();
-        // A node that stops may have left the replica parked, and reconciles no more.
+        // A stopping node may have left the replica parked, so it must not reconcile again.
         if !self.shared.is_stopping() {
             self.replicas.migrations.turn_taken.take();
         }

@@ -10,14 +10,14 @@ use thalweg_storage::store::MoveAsked;
 use crate::cores::Core;
 
 impl Core {
-    /// Has a replica be in `log_dir`, sooner or later; false if it is not on this core.
+    /// Starts moving a replica to `log_dir`, if necessary. Returns false if the replica is not on this core.
     pub fn move_replica(self: &Rc<Self>, group: GroupId, log_dir: &Path) -> bool {
         match self.store.ask_move(group, log_dir) {
             MoveAsked::UnknownGroup => false,
             MoveAsked::Nothing => true,
             MoveAsked::Begun(token) => {
                 let core = Rc::clone(self);
-                // Ends with the store: one that is being closed gives up what it has not copied yet.
+                // This task ends with the store, which abandons unfinished copies when it closes.
                 spawn(async move {
                     if let Err(error) = core.store.carry_out_move(group, token).await
                         && !core.shared.is_stopping()

@@ -7,7 +7,7 @@ use thalweg_protocol::PartitionIndex;
 use crate::cores::Shared;
 
 impl Shared {
-    /// The directory for a new replica: the drives take partitions in turn.
+    /// The directory for a new replica. A topic's partitions are spread round-robin over the data directories.
     pub fn place(&self, topic: &str, partition: PartitionIndex) -> PathBuf {
         let dirs = &self.config.log_dirs;
         let hash = topic.bytes().fold(0_usize, |hash, byte| hash.wrapping_mul(31).wrapping_add(usize::from(byte)));

@@ -1,4 +1,4 @@
-//! Making a core's partitions what the newest image says: creating, removing, reconfiguring.
+//! Reconciliation: creates, removes and reconfigures a core's replicas to match the newest image.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ use crate::partition::Partition;
 use crate::settings;
 
 impl Core {
-    /// Takes a newer image; the partitions follow in the background.
+    /// Adopts a newer image. The replicas are reconciled in the background.
     pub fn adopt(&self, image: Arc<ClusterImage>) {
         if image.version >= self.view.image.borrow().version {
             let old = self.view.image.replace(Arc::clone(&image));
@@ -29,7 +29,7 @@ impl Core {
         }
     }
 
-    /// Waits until every core has carried out an image of at least this version.
+    /// Waits until every core has applied an image of at least this version.
     pub async fn settle(self: &Rc<Self>, version: u64) -> Result<(), Stopping> {
         let waits = self.cores().map(|target| {
             self.on(target, move |core| async move {
@@ -42,7 +42,7 @@ impl Core {
         futures::future::try_join_all(waits).await.map(drop)
     }
 
-    /// Waits until every core has an image of at least this version, which another node or core had: `false` if that takes too long.
+    /// Like [`Self::settle`], for a version seen by another node or core. Returns `false` on a timeout or shutdown.
     pub async fn catch_up(self: &Rc<Self>, version: u64) -> bool {
         if self.view.settled_everywhere.get() < version {
             match within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await {
@@ -53,7 +53,7 @@ impl Core {
         true
     }
 
-    /// Carries out image after image.
+    /// Reconciles whenever a new image is adopted.
     pub async fn run_reconcile(self: Rc<Self>) {
         let mut done = Arc::new(ClusterImage::default());
         let mut seen = 0;
@@ -88,10 +88,10 @@ impl Core {
             }
         }
         if before.brokers != image.brokers {
-            // One of them may have lost its replicas.
+            // A node may have lost its replicas.
             self.note_all_members();
             self.refresh_all_in_sync();
-            // Who alone votes in a group leads it before this node knows of any other, and has told nobody.
+            // A sole voter can become leader before this node knows its peers, so they missed the announcement.
             let strangers = self.other_nodes().into_iter().filter(|node| !before.brokers.contains_key(&node.0));
             strangers.for_each(|node| self.tell_all_leaders(node));
             self.leadership.relief.raise();
@@ -120,7 +120,8 @@ impl Core {
         self.host_transactions(image);
     }
 
-    /// A topic that was deleted may have had the name of a new one, and its replicas, on other cores, the directories: they go first.
+    /// Waits until the other cores have removed their deleted replicas. A recreated topic needs the same directory
+    /// names.
     async fn make_way(self: &Rc<Self>, version: u64) {
         let others = self.cores().filter(|other| *other != self.id).map(|other| {
             self.on(other, move |core| async move {
@@ -136,11 +137,11 @@ impl Core {
                 }
             })
         });
-        // A node that stops makes nothing any more.
+        // This fails only during a shutdown.
         let _ = futures::future::try_join_all(others).await;
     }
 
-    /// Brokers' settings were changed while they ran: every topic's defaults may be others now.
+    /// Applies changed dynamic broker settings, which can affect the defaults of every topic.
     fn take_settings(&self, image: &ClusterImage) {
         let node_id = self.shared.config.node_id.0;
         let set = |resource: Option<i32>| image.broker_configs.get(&resource).cloned().unwrap_or_default();
@@ -168,7 +169,7 @@ impl Core {
         topic.indexed(0, |info| self.hosts(info)).into_iter()
     }
 
-    /// Creates the replica, or gives the recovered one its topic.
+    /// Creates the replica, or attaches a recovered one to its topic.
     async fn host(self: &Rc<Self>, topic: &Arc<Topic>, index: PartitionIndex) {
         let Some(info) = topic.partition(index) else { return };
         if self.with_partition(info.group, |partition| partition.attach(topic, &self.config())).is_some() {
@@ -177,7 +178,8 @@ impl Core {
         let me = self.shared.config.node_id.0;
         let Some(votes_from) = info.may_open(me, self.shared.directory_id) else {
             if info.seat(me).is_some_and(|seat| !seat.is_home(self.shared.directory_id)) {
-                // Its group may have promises of an earlier replica that this directory knows nothing of.
+                // The Raft group may rely on votes and acknowledgements of the lost replica, which this directory
+                // lacks.
                 tracing::warn!(topic = %topic.name, partition = index.0, "this replica was lost with its data directory");
             }
             return;
@@ -195,7 +197,8 @@ impl Core {
         self.deliver_early(info.group);
     }
 
-    /// Creates a new, empty group on this core; one that is alone leads at once. Only a full disk is given back.
+    /// Creates an empty Raft group on this core. A sole voter campaigns at once. Returns an error if the drive is full;
+    /// other errors are fatal.
     pub async fn create_group(&self, group: GroupId, descriptor: LogDescriptor) -> Result<(), StorageError> {
         let log =
             match self.store.create(group, descriptor.clone(), settings::log_config_unattached(&self.config())).await {
@@ -207,12 +210,13 @@ impl Core {
         Ok(())
     }
 
-    /// Puts a group, new or recovered, under Raft.
+    /// Starts Raft for a new or recovered replica.
     pub fn open_group(&self, recovered: RecoveredGroup) {
         let RecoveredGroup { group, descriptor, hard_state, log } = recovered;
         let cluster = (group == crate::controller::GROUP).then(|| self.shared.identity()).flatten();
         let me = self.shared.config.node_id;
-        // A node that joined may have had an earlier replica of the controller's log, as any latecomer of a partition.
+        // A node that joined may have held an earlier replica of the controller's log, like a replica added to a
+        // partition.
         let ((voters, learners), votes_from) = match cluster {
             Some(cluster) => (cluster.first_members(me), self.shared.generations.votes_from(me)),
             None => ((descriptor.voters.clone(), Vec::new()), descriptor.votes_from),
@@ -236,13 +240,13 @@ impl Core {
         self.replicas.turn.raise();
     }
 
-    /// Whether nobody else votes in a group.
+    /// Whether this node is the group's only voter.
     fn votes_alone(&self, group: GroupId) -> bool {
         let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
         members.voters == [raft_id(self.shared.config.node_id)] && members.voters_outgoing.is_empty()
     }
 
-    /// Has a group's replica on this core stand for election now. One that cannot waits for its clock.
+    /// Starts an election for this core's replica. If it cannot campaign now, it waits for its election timeout.
     pub fn campaign(&self, group: GroupId) {
         if let Err(error) = self.replicas.raft.borrow_mut().campaign(group) {
             tracing::debug!(%group, %error, "no election");
@@ -282,8 +286,8 @@ impl Core {
         }
     }
 
-    /// Replicas found on disk that the image does not want here: their topic was deleted, or they were moved to other nodes,
-    /// while this one was down.
+    /// Removes recovered replicas that the image does not assign to this node. They were deleted or reassigned while
+    /// the node was down.
     fn drop_strays(self: &Rc<Self>, image: &ClusterImage) {
         let me = self.shared.config.node_id.0;
         let listed = |info: &&PartitionInfo| info.replicas.contains(&me);
@@ -304,14 +308,14 @@ impl Core {
         self.store.remove(group);
     }
 
-    /// Ends a replica's part in its group; its log stays.
+    /// Stops a replica, but keeps its log.
     pub(crate) fn close_group(self: &Rc<Self>, group: GroupId) {
         self.drop_shards(group);
         self.peers.forget_group(group);
         self.replicas.raft.borrow_mut().close(group);
-        // Its number counts anew if it is opened again.
+        // Ready numbers restart if the group is reopened.
         self.replicas.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);
-        // Its last words leave with it.
+        // The next turn sends the replica's final messages.
         self.replicas.turn.raise();
         if let Some(partition) = self.replicas.partitions.borrow_mut().remove(&group) {
             partition.borrow_mut().close();
@@ -319,7 +323,7 @@ impl Core {
     }
 }
 
-/// What a replica begins with that is made now.
+/// The log descriptor of a new replica.
 pub fn descriptor_of(
     topic: &Topic,
     partition: PartitionIndex,
@@ -341,7 +345,8 @@ pub fn descriptor_of(
     }
 }
 
-/// What Raft is told of a log: all of it can be read, the end from memory. `first` are the members that it began with.
+/// Builds Raft's initial state from a log. The tail is passed in memory, and the rest is read on demand. `first` is the
+/// group's initial membership.
 pub fn restore_of(
     log: &PartitionLog,
     hard_state: HardState,

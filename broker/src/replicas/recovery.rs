@@ -1,9 +1,9 @@
-//! Replicas that are behind catch up at a rate that leaves the disks and the network to those who are served.
+//! Rate limits for lagging replicas, which leave drive and network bandwidth for clients.
 //!
-//! `thalweg.recovery.bytes.per.second` counts on the side that gives and, for segments, on the side that takes. Kafka's throttles of
-//! reassignments come beside it: `leader.replication.throttled.rate` for replicas that a topic lists, and
-//! `follower.replication.throttled.rate`, which a follower keeps by taking appends later that were committed long before they
-//! came. Replicas in sync wait for none of this.
+//! `thalweg.recovery.bytes.per.second` applies to the sender and, for shipments, also to the receiver. Kafka's
+//! reassignment throttles also apply to the replicas that a topic lists: `leader.replication.throttled.rate` and
+//! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
+//! committed. In-sync replicas are not throttled.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -18,7 +18,7 @@ use thalweg_raft_types::{GroupId, RaftIndex};
 use super::byte_rate::ByteRate;
 use crate::cores::Core;
 
-/// What all cores of a node have together.
+/// The rate limiters that all cores of a node share.
 pub struct Recovery {
     begun: Instant,
     given: ByteRate,
@@ -39,7 +39,7 @@ impl Default for Recovery {
     }
 }
 
-/// Appends of throttled groups, in the order in which they came. One task per group hands them on.
+/// The deferred appends of throttled groups, in arrival order. One task per group passes them to Raft.
 #[derive(Default)]
 pub(crate) struct HeldAppends {
     by_group: RefCell<HashMap<GroupId, Held>>,
@@ -49,7 +49,7 @@ pub(crate) struct HeldAppends {
 struct Held {
     waiting: VecDeque<PeerMessage>,
     bytes: usize,
-    /// Of the newest entry that was held.
+    /// The index of the last deferred entry.
     last: RaftIndex,
 }
 
@@ -58,7 +58,7 @@ fn data_bytes(message: &PeerMessage) -> usize {
 }
 
 impl Core {
-    /// Before bytes go to a replica that is behind.
+    /// Waits until `bytes` may be sent to a lagging replica.
     pub(super) async fn pace_giving(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let now = recovery.begun.elapsed();
@@ -69,7 +69,7 @@ impl Core {
         pause(wait).await;
     }
 
-    /// Before segments are asked for.
+    /// Waits until `bytes` of a shipment may be requested.
     pub(super) async fn pace_taking(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let wait = recovery.taken.take(recovery.begun.elapsed(), bytes, config.recovery_bytes_per_second);
@@ -95,13 +95,13 @@ impl Core {
         self.replicas.raft.borrow().matched(group).iter().any(is_behind)
     }
 
-    /// Keeps an append back while this follower is throttled. Gives back whatever Raft is to see now.
+    /// Defers an append while this follower is throttled. Returns any message that Raft should process now.
     pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
         let Some(last) = last else { return Some(message) };
         if let Some(held) = self.replicas.held_appends.by_group.borrow_mut().get_mut(&group) {
             let bytes = data_bytes(&message);
-            // Sent again because it was not answered; or too much, which Raft sends again.
+            // Drop retransmissions, and appends above the limit. Raft resends the latter.
             if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
                 held.bytes += bytes;
                 held.last = last;
@@ -109,7 +109,7 @@ impl Core {
             }
             return None;
         }
-        // Who keeps up is sent entries before they are committed.
+        // A follower that keeps up receives entries before they are committed.
         if last > message.commit {
             return Some(message);
         }

@@ -1,4 +1,5 @@
-//! Replicas whose files are missing or damaged: a healthy one leads instead, then this one begins anew and is given everything by its group.
+//! Repairs replicas with missing or damaged files. Leadership passes to a healthy replica, and the damaged one is then
+//! rebuilt from its Raft group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,13 +17,13 @@ use crate::cores::Core;
 use crate::drives;
 use crate::errors::fatal;
 
-/// Between two looks for damaged logs.
+/// The interval between checks for damaged logs.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A replica that is damaged again so soon lies on a drive that fails: its group would send it everything without end.
+/// The minimum interval between rebuilds of one replica. A failing drive would otherwise cause continuous rebuilds.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
 
-/// A dying drive may never answer.
+/// A failing drive may never respond.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Core {
@@ -65,10 +66,11 @@ impl Core {
         tracing::error!(%topic, partition = index.0, %damage, "{what}");
     }
 
-    /// Ends the process, or starts it anew without the drive if that is dead. Blocks the core, so that none of its tasks goes on meanwhile.
+    /// Exits the process, or restarts it without the drive if that has failed. Blocks the core, so that none of its
+    /// tasks runs meanwhile.
     pub(crate) fn storage_failed(&self, error: &StorageError) -> ! {
         if error.is_of_drive() {
-            // Only the write-ahead log's own errors name no file.
+            // Only WAL errors lack a path.
             let path = error.path().map_or_else(|| self.shared.config.core_dir(self.id.0), Path::to_path_buf);
             let (shared, (done, probed)) = (Arc::clone(&self.shared), mpsc::channel::<()>());
             std::thread::spawn(move || {
@@ -80,14 +82,14 @@ impl Core {
         fatal(&format!("the storage of core {} failed: {error}", self.id.0))
     }
 
-    /// A drive that does not answer takes more than this log with it.
+    /// Probes the log's drive, and restarts the node without it if the whole drive has failed.
     async fn look_at_drive(&self, group: GroupId) {
         let Some(log) = self.store.log(group) else { return };
         let (shared, dir) = (Arc::clone(&self.shared), log.borrow().descriptor().dir.clone());
         thalweg_reactor::unblock(move || drives::restart_without(&shared.config, &dir)).await;
     }
 
-    /// Whether it began anew.
+    /// Returns whether a rebuild started.
     async fn repair(self: &Rc<Self>, group: GroupId, tails: &mut UncommittedTails) -> bool {
         let image = self.image();
         let Some(info) = image.partition_of_group(group) else { return false };
@@ -119,7 +121,7 @@ impl Core {
         let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
         tracing::info!(topic = %topic.name, %group, "a damaged replica begins anew");
         self.close_group(group);
-        // On another drive, where its own is dead.
+        // If the replica's drive has failed, rebuild it on another one.
         let old = self.store.log(group).map(|log| log.borrow().descriptor().dir.clone()).unwrap_or_default();
         let is_lost = self.shared.config.lost_dirs.iter().any(|lost| old.starts_with(lost));
         let dir = image.groups.get(&group).filter(|_| is_lost).map(|(topic, index)| self.shared.place(topic, *index));

@@ -1,4 +1,4 @@
-//! What a core does for replicas whose group is on several nodes: messages in and out, and who of them is in sync.
+//! Replication between nodes: Raft messages, and the tracking of in-sync replicas.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -17,14 +17,14 @@ use crate::cores::Core;
 use crate::partition::{Moment, Partition};
 use crate::peer::PeerState;
 
-/// Messages of groups that this core is about to create: the image with them comes a moment later than their first votes.
+/// Messages for Raft groups that this core is about to create. Vote requests can arrive shortly before the image.
 #[derive(Default)]
 pub struct EarlyMessages {
     by_group: HashMap<GroupId, Vec<PeerMessage>>,
     count: usize,
 }
 
-/// Kept of one group: the first votes and appends of each of its members.
+/// Enough for the first votes and appends of each member.
 const EARLY_PER_GROUP_MAX: usize = 16;
 
 impl EarlyMessages {
@@ -33,7 +33,7 @@ impl EarlyMessages {
             return;
         }
         if self.count >= EARLY_MESSAGES_MAX {
-            // They were for groups that never came; what is needed is sent again.
+            // These messages are for groups that were never created. Raft resends any that matter.
             self.by_group.clear();
             self.count = 0;
         }
@@ -51,8 +51,9 @@ impl EarlyMessages {
     }
 }
 
-/// A message of another node, if its group is to hear it now; that of a group which is about to come is kept. Before
-/// `votes_from` in the controller's log this node may have forgotten a vote, and gives none.
+/// Returns a peer's message if its Raft group should process it now. Buffers messages for unknown groups.
+///
+/// Drops the controller's vote requests until this node has applied `votes_from`, because it may have forgotten a vote.
 pub fn admit(
     raft: &MultiRaft,
     early: &mut EarlyMessages,
@@ -76,7 +77,7 @@ pub fn admit(
     Ok(Some(message))
 }
 
-/// How far the log of each member is known to go, once its vote counts.
+/// The match index of each voter.
 pub fn copies(raft: &MultiRaft, group: GroupId) -> Vec<(u64, RaftIndex)> {
     let members = raft.membership(group).unwrap_or_default();
     let mut matched = raft.matched(group);
@@ -84,7 +85,7 @@ pub fn copies(raft: &MultiRaft, group: GroupId) -> Vec<(u64, RaftIndex)> {
     matched
 }
 
-/// Looks which followers of a partition are in sync; says whether that is news.
+/// Updates a partition's in-sync followers. Returns whether they changed.
 pub fn look_at_followers(
     partition: &mut Partition,
     raft: &MultiRaft,
@@ -94,15 +95,15 @@ pub fn look_at_followers(
     let info = image.partition_of_group(partition.group);
     let matched = copies(raft, partition.group);
     let Moment { now, lag_max, is_up } = moment;
-    // Not a replica that went with its directory, however far it once was.
+    // A replica lost with its data directory is out of sync, whatever its match index.
     let is_up = |node| is_up(node) && info.is_none_or(|info| !image.is_lost(info, node));
     partition.look_at_followers(&matched, Moment { now, lag_max, is_up })
 }
 
-/// The groups of a core hear what became of another node.
+/// Reports a peer's new state to the Raft groups of a core.
 pub fn tell_groups(raft: &mut MultiRaft, node: NodeId, state: PeerState) {
     let id = raft_id(node);
-    // A process that was started again leads nothing, and may have forgotten what its last one knew.
+    // A restarted process leads no groups, and may have lost state.
     if !matches!(state, PeerState::Up(_)) {
         raft.node_down(id);
     }
@@ -112,10 +113,10 @@ pub fn tell_groups(raft: &mut MultiRaft, node: NodeId, state: PeerState) {
 }
 
 impl Core {
-    /// A Raft message of another node, for a group of this core.
+    /// Handles a peer's Raft message for a group of this core.
     ///
     /// # Errors
-    /// When no peer in order would send it.
+    /// If a correct peer would never send the message.
     pub fn receive_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         let votes_from = self.shared.generations.votes_from(self.shared.config.node_id);
         let admitted =
@@ -132,7 +133,7 @@ impl Core {
         Ok(())
     }
 
-    /// Where acks=all asks for more replicas than Raft does, how many have what.
+    /// Passes the match indexes to the partition if acks=all needs more replicas than a majority.
     pub(super) fn note_matched(&self, group: GroupId) {
         let asks = self.with_partition(group, |partition| partition.leads() && partition.asks_for_more_than_majority());
         if asks == Some(true) {
@@ -141,7 +142,7 @@ impl Core {
         }
     }
 
-    /// Reads entries for a follower that is behind what is in memory.
+    /// Reads entries that a follower needs and that have left memory.
     pub(super) fn read_for_follower(self: &Rc<Self>, group: GroupId, low: RaftIndex, high: RaftIndex) {
         let Some(log) = self.store.log(group) else { return };
         let core = Rc::clone(self);
@@ -157,7 +158,7 @@ impl Core {
             let first = log.borrow().first_index();
             let mut raft = core.replicas.raft.borrow_mut();
             if low < first {
-                // Retention or compaction took them: only a snapshot helps.
+                // Retention or compaction removed the entries, so the follower needs a snapshot.
                 raft.compact(group, first.previous());
             }
             raft.entries_read(group, low, entries);
@@ -167,7 +168,7 @@ impl Core {
         .detach();
     }
 
-    /// The messages that came before the group did.
+    /// Delivers the messages that arrived before the group was created.
     pub(super) fn deliver_early(self: &Rc<Self>, group: GroupId) {
         let early = self.replicas.early.borrow_mut().take(group);
         for message in early {
@@ -177,7 +178,7 @@ impl Core {
         }
     }
 
-    /// What a partition's leader deleted is deleted here too, as soon as it is known to be committed.
+    /// Adopts the leader's log start offset, as soon as this replica knows the records before it to be committed.
     pub fn follow_log_start(&self, group: GroupId, log_start: KafkaOffset) {
         self.with_partition(group, |partition| partition.want_log_start(log_start));
         self.advance_log_start(group);
@@ -185,12 +186,12 @@ impl Core {
 
     pub(super) fn advance_log_start(&self, group: GroupId) {
         if let Some(log_start) = self.with_partition(group, |partition| partition.log_start_to_follow()).flatten() {
-            // It is at or before the high watermark.
+            // The offset is at or below the high watermark, so it is in range.
             let _ = self.store.persist_log_start(group, log_start);
         }
     }
 
-    /// What follows from a group's election, beside what its partition does.
+    /// Handles the effects of a role change outside the partition itself.
     pub(super) fn follow_role(self: &Rc<Self>, group: GroupId, role: &RoleChange) {
         if role.is_leader() {
             self.leadership.relief.raise();
@@ -213,7 +214,7 @@ impl Core {
         }
     }
 
-    /// Looks anew which followers of a partition that this core leads are in sync.
+    /// Updates the in-sync followers of a partition that this core leads.
     pub fn refresh_in_sync(&self, group: GroupId) {
         let Some(partition) = self.partition(group).filter(|partition| partition.borrow().leads()) else { return };
         let moment = Moment {
@@ -227,7 +228,7 @@ impl Core {
         }
     }
 
-    /// The same for all partitions that this core leads.
+    /// Updates the in-sync followers of all partitions that this core leads.
     pub(crate) fn refresh_all_in_sync(&self) {
         let led: Vec<GroupId> = {
             let partitions = self.replicas.partitions.borrow();
@@ -245,7 +246,7 @@ impl Core {
         let mut led = Led::default();
         for partition in partitions.values().map(|partition| partition.borrow()).filter(|partition| partition.leads()) {
             led.partitions += 1;
-            // The controller's group takes no records from clients.
+            // The controller's group accepts no records from clients.
             if partition.group == GROUP {
                 continue;
             }
@@ -267,8 +268,8 @@ impl Core {
         refusing.collect()
     }
 
-    /// Partitions of the cluster that nobody leads, among those that fall to this core. Who led one without the others may not know yet that
-    /// it does so no more, and this node knows of itself.
+    /// Counts the cluster's leaderless partitions that map to this core. An isolated node may still be recorded as the
+    /// leader, so its replica's actual role decides.
     pub(crate) fn count_leaderless(&self) -> u64 {
         let (image, here) = (self.image(), self.shared.config.node_id);
         let all = image.topics.values().flat_map(|topic| topic.partitions.iter());
@@ -280,31 +281,32 @@ impl Core {
     }
 }
 
-/// What a core leads, and how much of that is not as it should be.
+/// The number of partitions that a core leads, in total and by problem.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Led {
     pub(crate) partitions: u64,
     /// Not all replicas are in sync.
     pub(crate) under_replicated: u64,
-    /// Too few are for records that wait for all.
+    /// Fewer than `min.insync.replicas` are in sync.
     pub(crate) under_min_isr: u64,
-    /// Such records are refused, for whatever reason.
+    /// Records with acks=all are rejected, for any reason.
     pub(crate) refusing: u64,
 }
 
 impl Core {
-    /// Whether a node is up, as this core was told; this node always is.
+    /// Whether a node was last reported as up. Always true for this node.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.peers.is_up(node)
     }
 
-    /// A connection over which a node sends Raft messages ended: some may not have arrived, and groups that rest rely on hearing all.
+    /// Handles the end of a peer's Raft connection. Messages may have been lost, and resting groups depend on receiving
+    /// all of them.
     pub fn peer_missed(&self, node: NodeId) {
         self.replicas.raft.borrow_mut().missed(raft_id(node));
         self.replicas.turn.raise();
     }
 
-    /// Another node came, went, or came back as another process.
+    /// Handles a peer that came up, went down or restarted.
     pub fn peer_changed(self: &Rc<Self>, node: NodeId, state: PeerState) {
         match state {
             PeerState::Up(_) | PeerState::Restarted(_) => self.tell_all_leaders(node),

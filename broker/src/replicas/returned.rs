@@ -1,4 +1,4 @@
-//! A drive is back that this node did without: replicas that were on it, and that no other node has, go on as they were.
+//! Handles the return of a failed drive. Its replicas are restored if no other node has their partitions.
 
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
@@ -12,11 +12,12 @@ use thalweg_storage::store::{forget_returned, want_returned, with_returned};
 
 use crate::cores::Core;
 
-/// Between two looks. A partition that nobody leads at two of them has nobody who could.
+/// The interval between checks. A partition that is leaderless at two consecutive checks is assumed to have no
+/// candidate.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Core {
-    /// On the first core, from when the node serves.
+    /// Runs on the first core, after the node starts serving.
     pub(crate) async fn run_returned(self: Rc<Self>) {
         if let Err(error) = self.look_after_returned().await {
             tracing::error!(%error, "what a drive that is back had cannot be used");
@@ -30,7 +31,7 @@ impl Core {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
             let lost = self.lost_here();
             if lost.is_empty() {
-                // Other nodes had everything.
+                // All replicas were rebuilt from other nodes.
                 return forget_returned(direct_disk(), &dirs).await;
             }
             let stuck = self.without_leader_or_log(lost).await;
@@ -50,7 +51,7 @@ impl Core {
         Ok(())
     }
 
-    /// Groups of replicas that this node had when it lost a write-ahead log, and has not been given anew.
+    /// The groups whose replicas this node lost with a WAL and has not rebuilt yet.
     fn lost_here(&self) -> Vec<GroupId> {
         let (image, me) = (self.image(), self.shared.config.node_id);
         let all = image.topics.values().flat_map(|topic| &topic.partitions);

@@ -1,6 +1,7 @@
-//! A leader's segments for replicas that lack what compaction left of its log: packed when Raft asks, then asked for piece by piece.
+//! The sending side of shipments. A replica needs one if it lags into the compacted part of the leader's log. The
+//! leader packs the segments when Raft requests a snapshot, and the replica downloads them in pieces.
 //!
-//! Whoever packed a shipment goes on giving it out, also when another replica leads by then: what is committed is so for all.
+//! A node keeps serving its shipment after a leader change, because the segments hold only committed data.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
@@ -19,36 +20,36 @@ use super::snapshots::{Offer, ShipmentOffer};
 use crate::cores::Core;
 use crate::peer::{CONTENTS, PeerResponse, PieceRequest};
 
-/// What one core ships.
+/// The outgoing shipments of one core.
 #[derive(Default)]
 pub(crate) struct Shipments {
     packing: RefCell<BTreeSet<GroupId>>,
     ready: RefCell<HashMap<u64, Rc<Ready>>>,
-    /// Groups whose segments nobody took although they were offered, and when that was given up.
+    /// Groups whose shipment was inspected but never downloaded, with the time at which it was discarded.
     declined: RefCell<HashMap<GroupId, Instant>>,
 }
 
 struct Ready {
     group: GroupId,
     shipment: Shipment,
-    /// When each node last asked for a piece, or was given one.
+    /// The time at which each node last requested or received a piece.
     taken_by: RefCell<HashMap<NodeId, Instant>>,
     used: Cell<Instant>,
-    /// How far anybody came with it.
+    /// The furthest progress of any receiver.
     interest: Cell<Interest>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Interest {
-    /// Whoever needs it may be busy with others.
+    /// No request yet. The receiver may be busy with other shipments.
     Unseen,
-    /// Somebody looked what is in it, and left it at that: its disk may be full.
+    /// A receiver read only the table of contents. Its drive may be full.
     Seen,
     Taken,
 }
 
 impl Ready {
-    /// A node asks for a piece of this file, or was given one. Who only ever looks at the contents has no use for the rest.
+    /// Records a node's access to a file. Repeated reads of the table of contents do not keep the shipment alive.
     fn note(&self, node: NodeId, file: &str) {
         let now = Instant::now();
         self.taken_by.borrow_mut().insert(node, now);
@@ -68,7 +69,7 @@ impl Shipments {
         ready.iter().find(|(_, ready)| ready.group == group).map(|(id, ready)| (*id, Rc::clone(ready)))
     }
 
-    /// Whether a node is at it: its silence towards Raft means nothing.
+    /// Whether a node is downloading the group's shipment, which explains a missing Raft response.
     pub(super) fn is_taken_by(&self, group: GroupId, node: NodeId) -> bool {
         let is_fresh = |ready: &Rc<Ready>| {
             let asked = ready.taken_by.borrow().get(&node).copied();
@@ -77,7 +78,7 @@ impl Shipments {
         self.ready.borrow().values().any(is_fresh)
     }
 
-    /// The process that took them is gone.
+    /// Forgets the downloads of a peer that went down or restarted.
     pub(super) fn node_is_gone(&self, node: NodeId) {
         self.ready.borrow().values().for_each(|ready| _ = ready.taken_by.borrow_mut().remove(&node));
     }
@@ -88,7 +89,7 @@ impl Shipments {
         declined.contains_key(&group)
     }
 
-    /// Gives up what nobody asked for in a while. Its files are closed, and its log may be compacted again.
+    /// Discards idle shipments. That closes their files, and lets compaction of their logs resume.
     fn drop_idle(&self) -> Vec<GroupId> {
         let mut dropped = Vec::new();
         self.ready.borrow_mut().retain(|_, ready| {
@@ -106,16 +107,16 @@ impl Shipments {
 }
 
 impl Core {
-    /// Offers a group's segments; they are packed first if they are not.
+    /// Offers a group's segments, and packs them first if necessary.
     pub(super) fn offer_shipment(self: &Rc<Self>, group: GroupId) {
         if let Some((id, ready)) = self.replicas.shipments.find(group) {
             if !self.offer_ready(group, id, &ready) {
-                // Retention went on behind its end.
+                // Retention has advanced past the end of the shipment.
                 self.replicas.shipments.ready.borrow_mut().remove(&id);
             }
             return;
         }
-        // Raft asks again with the follower's next sign of life.
+        // Returning is safe: Raft repeats the request at the follower's next response.
         let is_full = self.replicas.shipments.ready.borrow().len() >= SHIPMENTS_PER_CORE_MAX;
         if is_full
             || self.replicas.shipments.is_declined(group)
@@ -130,7 +131,7 @@ impl Core {
                 Ok(None) => {}
                 Err(error) => {
                     tracing::error!(%group, %error, "a follower needs this partition's segments, and they cannot be read");
-                    // Raft asks again at once, and the disk is what it is.
+                    // Back off, or Raft would retry the failing read at once.
                     thalweg_reactor::sleep(SHIPMENT_IDLE_TIME_MAX).await;
                 }
             }
@@ -162,14 +163,14 @@ impl Core {
         self.offer(group, shipment.end, shipment.members.clone(), Offer::Shipment(offer))
     }
 
-    /// Periodic: shipments that nobody takes any more.
+    /// Discards idle shipments. Runs periodically.
     pub(crate) fn drop_idle_shipments(&self) {
         for group in self.replicas.shipments.drop_idle() {
             self.replicas.raft.borrow_mut().forget_snapshot(group);
         }
     }
 
-    /// Another node asks for a piece of a file.
+    /// Serves a peer's request for a piece of a file.
     pub(crate) async fn answer_piece(self: &Rc<Self>, asker: NodeId, piece: PieceRequest) -> PeerResponse {
         let owner = self.owner(piece.group);
         let answer = self.on(owner, move |core| async move { core.read_piece(asker, piece).await });

@@ -6,28 +6,28 @@ use thalweg_protocol::PartitionIndex;
 
 use crate::cores::Core;
 
-/// How large a partition's log is, and where.
+/// The size and data directory of a partition's log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogSize {
     pub dir: PathBuf,
     pub topic: String,
     pub partition: PartitionIndex,
     pub bytes: u64,
-    /// The copy in another directory, while it is made.
+    /// The copy in the target directory, during a move.
     pub future: Option<FutureSize>,
 }
 
-/// How far a log's copy is, and where.
+/// The progress and target directory of a move.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FutureSize {
     pub dir: PathBuf,
     pub bytes: u64,
-    /// Offsets that are in the log and not in the copy.
+    /// The number of offsets that the copy lacks.
     pub lag: i64,
 }
 
 impl Core {
-    /// Sizes of the logs of this core's partitions, the controller's left out.
+    /// The log sizes of this core's partitions, excluding the controller's log.
     pub fn log_sizes(&self) -> Vec<LogSize> {
         let partitions = self.replicas.partitions.borrow();
         let logs = partitions.iter().filter(|(group, _)| **group != crate::controller::GROUP);

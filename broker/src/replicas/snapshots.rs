@@ -1,9 +1,9 @@
-//! Replicas that are behind what their leader's log still has for Raft: they begin again further on.
+//! Raft snapshots, for replicas that need entries which the leader has discarded. Such a replica restarts its log at
+//! the snapshot's position.
 //!
-//! Where everything before that place is gone everywhere, by retention or DeleteRecords, there is nothing to ship but where it is
-//! and who belonged to the group there. Where compaction left records that are still read, the offer names a shipment, which the
-//! replica takes in before its Raft hears of it (`deliveries`). What comes behind the place the replica is sent as any other that
-//! lags.
+//! If retention or DeleteRecords removed all earlier records, the offer holds only the position and the membership. If
+//! compaction left earlier records, the offer names a shipment, which the replica downloads before Raft sees the offer
+//! (see `deliveries`). Entries after the position arrive by normal replication.
 
 use std::rc::Rc;
 
@@ -18,16 +18,16 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 use crate::errors::fatal;
 
-/// What an offer says beside Raft's own.
+/// The payload of a Raft snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Offer {
-    /// The offset of the first record behind the place: there is nothing before it.
+    /// The offset of the first record after the snapshot. No earlier records exist.
     Beginning(KafkaOffset),
-    /// Records before the place are in a shipment.
+    /// A shipment holds the records up to the snapshot.
     Shipment(ShipmentOffer),
 }
 
-/// Which shipment, and how long its contents are.
+/// The id of a shipment, and the size of its table of contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShipmentOffer {
     pub(super) id: u64,
@@ -69,14 +69,14 @@ impl Offer {
     }
 }
 
-/// Whether a message of another node offers something that this version cannot install. What stands for the controller's log is
-/// checked before it comes here.
+/// Whether a peer's message offers a snapshot that this version cannot install. Valid controller snapshots take a
+/// separate path, so any that arrives here is rejected.
 pub(super) fn is_foreign(group: GroupId, message: &PeerMessage) -> bool {
     message.snapshot.as_ref().is_some_and(|snapshot| group == GROUP || Offer::decode(snapshot.data.clone()).is_none())
 }
 
 impl Core {
-    /// A follower asks for what this leader's log does not have any more.
+    /// Offers a snapshot to a follower that needs discarded entries.
     pub(super) fn offer_snapshot(self: &Rc<Self>, group: GroupId, follower: u64) {
         if group == GROUP {
             let core = Rc::clone(self);
@@ -90,12 +90,12 @@ impl Core {
             tracing::info!(%group, node = node_id(follower).map_or(-1, |node| node.0), index = %start.index, offset = %start.next_offset,
                 "a follower is behind what there still is, and begins again there");
         } else {
-            // Raft's view begins further on than the segments: they came from another replica themselves.
+            // Raft's log starts later than the segments, because they were themselves shipped from another replica.
             self.offer_shipment(group);
         }
     }
 
-    /// Has Raft offer this place to whoever is behind it. False when it is none that can be offered.
+    /// Gives Raft a snapshot at `place` for lagging followers. Returns false if Raft rejects the position.
     pub(super) fn offer(
         &self,
         group: GroupId,
@@ -120,7 +120,7 @@ impl Core {
         offered.is_ok()
     }
 
-    /// An offer or its answer may be lost: Raft sends nothing else until it hears what became of it.
+    /// Times out an offer. The offer or its response can be lost, and Raft sends nothing else until it has a result.
     pub(super) fn await_snapshot(self: &Rc<Self>, group: GroupId, follower: u64) {
         let core = Rc::clone(self);
         thalweg_reactor::spawn(async move {
@@ -130,15 +130,15 @@ impl Core {
                     break;
                 }
             }
-            // Of no effect when the follower answered.
+            // This has no effect if the follower has responded.
             core.replicas.raft.borrow_mut().snapshot_sent(group, follower, false);
             core.replicas.turn.raise();
         })
         .detach();
     }
 
-    /// The leader's beginning, or what it shipped, takes the place of this replica's log. Its record goes into the same write as
-    /// what follows.
+    /// Replaces this replica's log with the shipment, or with an empty log at the leader's start. The WAL record shares
+    /// one write with the entries that follow.
     pub(super) fn install_snapshot(&self, group: GroupId, snapshot: &GroupSnapshot) {
         let members = snapshot.membership.encode();
         let offer = match group {
@@ -158,7 +158,7 @@ impl Core {
                 tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "this replica goes on behind the segments that were shipped to it");
                 self.store.install(group, delivery, members)
             }
-            // Whatever cannot be read was refused before Raft saw it.
+            // `admit` rejects undecodable offers before Raft sees them.
             None => return,
         };
         self.with_partition(group, |partition| {

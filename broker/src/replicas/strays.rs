@@ -1,4 +1,5 @@
-//! Replicas that the cluster's metadata do not have because those of another node went on: nobody decided that their records are to go.
+//! Replicas that are missing from the metadata after a forced recovery from another node. No command deleted them, so
+//! their records are kept.
 
 use std::rc::Rc;
 
@@ -11,7 +12,8 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 
 impl Core {
-    /// On the first image of a generation: keeps the files of such replicas out of the way, before others may be made in their places.
+    /// Sets the files of such replicas aside at the first image of a generation, before new replicas can reuse their
+    /// directories.
     pub(super) async fn set_strays_aside(self: &Rc<Self>, image: &ClusterImage) {
         let me = self.shared.config.node_id.0;
         let is_stray = |group: &GroupId| *group != GROUP && image.may_be_lost_history(*group, me);

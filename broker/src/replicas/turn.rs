@@ -1,4 +1,4 @@
-//! A turn: everything the Raft groups of this core want done, taken up at once, so that all of it shares one WAL write.
+//! A turn processes the pending work of all of a core's Raft groups together, so that they share one WAL write.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use crate::cores::Core;
 use crate::partition::{Driver, PartitionRef, act};
 
 impl Core {
-    /// Proposes a stamped batch to a group and asks for a turn.
+    /// Proposes a stamped batch to a group, and requests a turn.
     pub fn propose(
         &self,
         group: GroupId,
@@ -23,7 +23,7 @@ impl Core {
         Ok(proposed)
     }
 
-    /// Takes turns whenever somebody asked for one. Whatever is ready to run goes first: that is how batches gather.
+    /// Runs a turn whenever one is requested. Yields first, so that other runnable tasks can add their batches.
     pub(crate) async fn run_turns(self: Rc<Self>) {
         let mut seen = 0;
         loop {
@@ -33,7 +33,7 @@ impl Core {
         }
     }
 
-    /// Acts on what the groups have ready until they have nothing more, then lets the WAL write.
+    /// Processes the groups' Readies until none is left, then flushes the WAL.
     pub(crate) fn take_turn(self: &Rc<Self>) {
         self.note_unreachable();
         loop {
@@ -47,11 +47,11 @@ impl Core {
             }
         }
         self.store.wal().flush();
-        // The leader's own write and the followers' overlap.
+        // Send now, so that the followers write in parallel with the leader.
         self.peers.flush();
     }
 
-    /// Raft sends to whom a message was lost one at a time, until it answers.
+    /// Reports lost messages to Raft, which then sends those peers one message at a time until they respond.
     fn note_unreachable(&self) {
         let unreachable = self.peers.take_unreachable(|| self.replicas.raft.borrow().groups().collect());
         for (group, peer) in unreachable {
@@ -59,8 +59,8 @@ impl Core {
         }
     }
 
-    /// Tells the groups what has reached the device, in order. That may be what a turn has just heard of: a batch is written from when
-    /// it was proposed.
+    /// Reports durable Readies to their groups, in order. A Ready of the current turn may already be durable, because a
+    /// batch's write starts when it is proposed.
     fn note_persisted(&self) {
         let durable = self.store.wal().durable();
         loop {
@@ -70,13 +70,13 @@ impl Core {
             };
             self.replicas.unpersisted.borrow_mut().pop_front();
             self.replicas.raft.borrow_mut().persisted(next.0, next.1);
-            // The leader's own copy may be the last that was waited for.
+            // The leader's own copy may be the last one that acks=all waits for.
             self.note_matched(next.0);
             self.with_partition(next.0, |partition| partition.note_written(durable));
         }
     }
 
-    /// Takes a turn whenever the device has written something.
+    /// Runs a turn whenever a WAL write becomes durable.
     pub(crate) async fn run_persisted(self: Rc<Self>) {
         let mut seen = self.store.wal().durable();
         loop {
@@ -89,7 +89,7 @@ impl Core {
             if self.has_room() {
                 self.replicas.written.raise();
             }
-            // What segments hold and no cache wants is not kept by the groups either.
+            // Raft also drops the entries that are in segments and that no cache needs.
             for (group, up_to) in self.store.take_evictable() {
                 self.replicas.raft.borrow_mut().evict(group, up_to);
             }

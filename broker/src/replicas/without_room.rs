@@ -1,4 +1,4 @@
-//! Replicas that the disk had no room for when they were to be made: made as soon as there is some.
+//! Replicas that could not be created on a full drive. Their creation is retried until space is free.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use uuid::Uuid;
 
 use crate::cores::Core;
 
-/// A replica of this core that is not there, by its topic's name and id.
+/// A missing replica of this core: topic name, topic id and partition.
 pub(crate) type WithoutRoom = (Arc<str>, Uuid, PartitionIndex);
 
 impl Core {
-    /// A full disk ends nothing: other partitions go on, and whoever deletes topics to make room is served.
+    /// A full drive is not fatal. Other partitions keep working, and operators can delete topics to free space.
     pub(super) fn note_without_room(&self, topic: &Topic, index: PartitionIndex, error: &StorageError) {
         let mut all = self.replicas.without_room.borrow_mut();
-        // The first one is told: where a thousand follow, their lines would take the room that is left.
+        // Log only the first replica: thousands of lines could use up the remaining space.
         if all.is_empty() {
             tracing::error!(
                 topic = %topic.name, partition = index.0, %error,
@@ -26,7 +26,7 @@ impl Core {
         all.insert((Arc::clone(&topic.name), topic.id, index));
     }
 
-    /// Those to try again: what is not to be on this core any more is forgotten, and so is what has been made.
+    /// The replicas to retry. Forgets those that now exist or have left this core.
     pub(super) fn replicas_without_room(&self, image: &ClusterImage) -> Vec<(Arc<Topic>, PartitionIndex)> {
         let mut all = self.replicas.without_room.borrow_mut();
         let mut again = Vec::new();
@@ -40,7 +40,7 @@ impl Core {
         again
     }
 
-    /// Has the newest image carried out once more while something is to be tried again.
+    /// Triggers another reconciliation while any replica waits for space.
     pub(crate) fn try_for_room(&self) {
         if !self.replicas.without_room.borrow().is_empty() {
             self.view.adopted.raise();

@@ -1,4 +1,4 @@
-//! When the next of many things is due, and a wait for it.
+//! A timer for the earliest of many deadlines.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use thalweg_protocol::TimestampMs;
 use thalweg_reactor::{Signal, within};
 
-/// Owned by one core. Whatever gets another deadline says so; one that is put off is noticed when the old one has come.
+/// Owned by one core. Callers report each new deadline. A postponed deadline still fires at its old time.
 #[derive(Default)]
 pub struct Alarm {
     at: Cell<Option<TimestampMs>>,
@@ -14,7 +14,7 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Something is due then, if at all.
+    /// Moves the alarm to `deadline` if that is earlier.
     pub fn set(&self, deadline: Option<TimestampMs>) {
         let earliest = self.at.get();
         if let Some(deadline) = deadline.filter(|deadline| earliest.is_none_or(|earliest| *deadline < earliest)) {
@@ -23,7 +23,7 @@ impl Alarm {
         }
     }
 
-    /// Resolves at the earliest deadline. From then on there is none: the caller sets what is left.
+    /// Resolves at the earliest deadline, and clears the alarm. The caller must set the remaining deadlines again.
     pub async fn wait(&self, now: impl Fn() -> TimestampMs) {
         loop {
             let seen = self.sooner.count();
@@ -36,7 +36,7 @@ impl Alarm {
                 self.at.set(None);
                 return;
             }
-            // Either way it is looked at anew.
+            // The loop checks again after a timeout or a signal.
             let _ = within(Duration::from_millis(left_ms), self.sooner.wait(seen)).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Driving shards, whatever they coordinate: loading them from their partitions, proposing what they append, keeping time.
+//! The driver for shards of all kinds: loading, appends and timers.
 
 use std::rc::Rc;
 
@@ -13,26 +13,25 @@ use super::{Hosted, PendingAppend};
 use crate::partition::replay::{ReplayError, replay};
 use crate::partition::{Host, PartitionRef};
 
-/// Whoever has shards of a kind beside their partitions: a core of the reactor, or a host of the simulation.
+/// The holder of shards and their partitions: a core, or a host of the simulation.
 pub trait ShardHost<S: Shard>: Host {
-    /// Never jumps.
+    /// The current time. It never jumps.
     fn coordinator_time(&self) -> TimestampMs;
     fn partition_of(&self, hosted: &Hosted<S>) -> Option<PartitionRef>;
-    /// Carries out what the shard asks for besides answers and writes.
+    /// Executes an effect other than a reply or an append.
     fn run(&self, hosted: &Rc<Hosted<S>>, errand: S::Errand);
-    /// The shard may be due sooner than before. A host that looks at its shards often enough need not care.
+    /// Reports that the shard's deadline may be earlier now. A host that polls its shards can ignore this.
     fn note_deadline(&self, _: &Hosted<S>) {}
 }
 
-/// Reads a shard from its partition, and has it serve. False where it does not: it cannot be read, or its partition is led elsewhere
-/// by now.
+/// Loads a shard from its partition and starts it. Returns false if the log is unreadable or leadership was lost.
 pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) -> bool {
     let replayed = match host.store().log(hosted.group) {
         Some(log) => replay(&log, KafkaOffset::ZERO, |batch| hosted.shard.borrow_mut().load(batch.bytes)).await,
         None => Err(ReplayError::NotHere(hosted.group)),
     };
     let serves = match replayed {
-        // It was unloaded in the middle: what was read since is only the end of it.
+        // The shard was unloaded during the replay, so it holds only the tail of the log.
         _ if hosted.appends.is_closed() => false,
         Ok(()) => true,
         Err(error) => {
@@ -50,7 +49,7 @@ pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) ->
     serves
 }
 
-/// Tells the shard what became of its writes, in their order, for as long as it is here.
+/// Reports append results to the shard, in order, until it is unloaded.
 pub async fn report_appends<S: Shard>(
     host: &impl ShardHost<S>,
     hosted: &Rc<Hosted<S>>,
@@ -80,7 +79,7 @@ pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effect
                     }
                     _ => futures::channel::oneshot::channel().1,
                 };
-                // The queue ends with the shard itself.
+                // This fails only after the shard is unloaded.
                 let _ = hosted.appends.unbounded_send((token, fate));
             }
             Effect::Errand(errand) => host.run(hosted, errand),
@@ -89,7 +88,7 @@ pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effect
     host.note_deadline(hosted);
 }
 
-/// Lets a shard do what has become due.
+/// Runs the shard's timers that are due.
 pub fn tick<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
     let now = host.coordinator_time();
     let due = hosted.shard.borrow().next_deadline().is_some_and(|deadline| deadline <= now);
@@ -99,7 +98,7 @@ pub fn tick<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
     }
 }
 
-/// The partition is led elsewhere: everybody who waits for what the shard coordinates is told.
+/// Unloads a shard after leadership is lost, and fails its pending requests.
 pub fn unload<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
     let effects = hosted.shard.borrow_mut().unload();
     act_on(host, hosted, effects);

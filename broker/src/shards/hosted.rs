@@ -1,4 +1,4 @@
-//! The shards of one kind on one core, and who waits for their answers. What drives them is in `reactor/shards.rs`.
+//! A core's shards of one kind, and their pending requests. `coordination/shards.rs` drives them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -12,13 +12,13 @@ use thalweg_reactor::Signal;
 
 use super::alarm::Alarm;
 
-/// A write under way: which, and its fate.
+/// An append in flight: its token, and the receiver of its result.
 pub type PendingAppend = (AppendToken, oneshot::Receiver<Result<(), ErrorCode>>);
 
 /// The shards of one kind. Owned by one core.
 pub struct Coordinators<S: Shard> {
     shards: RefCell<HashMap<GroupId, Rc<Hosted<S>>>>,
-    /// When the next of them has something to do.
+    /// The earliest deadline of these shards.
     pub alarm: Alarm,
 }
 
@@ -34,9 +34,9 @@ pub struct Hosted<S: Shard> {
     pub group: GroupId,
     pub shard: RefCell<S>,
     pub loaded: Cell<bool>,
-    /// Raised once the shard was read from its log.
+    /// Raised when loading has finished or failed.
     pub ready: Signal,
-    /// Writes under way, in the order of their tokens.
+    /// Appends in flight, in token order.
     pub appends: mpsc::UnboundedSender<PendingAppend>,
     waiting: RefCell<HashMap<ReplyToken, oneshot::Sender<S::Response>>>,
     next_token: Cell<u64>,
@@ -47,7 +47,7 @@ impl<S: Shard> Coordinators<S> {
         self.shards.borrow().get(&group).cloned()
     }
 
-    /// Takes in a shard that is to be loaded; also the queue of its writes.
+    /// Registers a shard before it is loaded. Also returns the queue of its appends.
     pub fn host(&self, group: GroupId, shard: S) -> (Rc<Hosted<S>>, mpsc::UnboundedReceiver<PendingAppend>) {
         let (appends, queue) = mpsc::unbounded();
         let hosted = Rc::new(Hosted {
@@ -67,7 +67,7 @@ impl<S: Shard> Coordinators<S> {
         self.shards.borrow_mut().remove(&group)
     }
 
-    /// The same for this very shard: its partition may have come back with another since.
+    /// Removes exactly this instance. The partition may have a newer shard by now.
     pub fn forget(&self, hosted: &Rc<Hosted<S>>) {
         self.shards.borrow_mut().retain(|_, other| !Rc::ptr_eq(other, hosted));
     }
@@ -78,7 +78,7 @@ impl<S: Shard> Coordinators<S> {
 }
 
 impl<S: Shard> Hosted<S> {
-    /// A token for a request, and where its answer will come.
+    /// Returns a token for a request, and the receiver of its response.
     pub fn expect(&self) -> (ReplyToken, oneshot::Receiver<S::Response>) {
         let token = ReplyToken(self.next_token.get());
         self.next_token.set(token.0 + 1);
@@ -89,7 +89,7 @@ impl<S: Shard> Hosted<S> {
 
     pub fn answer(&self, token: ReplyToken, response: S::Response) {
         if let Some(sender) = self.waiting.borrow_mut().remove(&token) {
-            // The member may have hung up.
+            // The client may have disconnected.
             let _ = sender.send(response);
         }
     }

@@ -1,4 +1,5 @@
-//! Coordinator shards beside their partitions: loading, appending and timers. A core and the simulation both drive them.
+//! Coordinator shards beside their partitions: loading, appending and timers. A core and the simulation both drive
+//! them.
 
 pub mod alarm;
 pub mod drive;

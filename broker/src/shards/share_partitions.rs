@@ -1,4 +1,4 @@
-//! The share-partitions of one core, and who waits for them. What drives them is in `reactor/share.rs`.
+//! A core's share-partitions, and their pending requests. `coordination/share.rs` drives them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -15,15 +15,15 @@ use thalweg_reactor::{Budget, Signal};
 
 use super::alarm::Alarm;
 
-/// Changes that go into one write, and who waits for it.
+/// The changes of one write, each with the sender for its result.
 pub type Changes = Vec<(StateChange, oneshot::Sender<Result<(), ErrorCode>>)>;
 
-/// By the partition's Raft group and the share group's id. Owned by one core.
+/// Keyed by the partition's Raft group and the share group's id. Owned by one core.
 pub struct SharePartitions {
     hosted: RefCell<HashMap<(GroupId, StrBytes), Rc<Hosted>>>,
-    /// When the next hold of records ends.
+    /// The earliest expiry of an acquisition lock.
     pub alarm: Alarm,
-    /// Of dead letters that are being written.
+    /// The budget for dead letters in flight.
     pub letters_memory: Budget,
 }
 
@@ -44,14 +44,14 @@ pub struct Hosted {
     pub group: GroupId,
     state: RefCell<State>,
     pub state_epoch: Cell<i32>,
-    /// In which it was read: whoever leads later keeps out what is written in its name.
+    /// The leader epoch at loading. Writes carry it, so that a later leader fences them.
     pub leader_epoch: Cell<i32>,
-    /// Raised once it was read, or could not be.
+    /// Raised when loading has finished or failed.
     pub ready: Signal,
-    /// What is to be written next. One write is under way at a time: they take effect in this order.
+    /// The changes for the next write. Only one write is in flight, which keeps them in order.
     queue: RefCell<Changes>,
     writing: Cell<bool>,
-    /// What was given up and is kept as that, and whether somebody writes it to the dead-letter queue.
+    /// Records stored as archiving that wait for their dead letters. `burying` is set while a task writes those.
     given_up: RefCell<Vec<GivenUp>>,
     burying: Cell<bool>,
     /// Fetches that wait for records.
@@ -61,7 +61,7 @@ pub struct Hosted {
 enum State {
     Loading,
     Here(SharePartition),
-    /// Whoever still has it must look for it again.
+    /// Evicted. Holders of a reference must look the share-partition up again.
     Gone(ErrorCode),
 }
 
@@ -74,7 +74,7 @@ impl SharePartitions {
         self.hosted.borrow().len()
     }
 
-    /// Takes in a share-partition that is to be loaded.
+    /// Registers a share-partition before it is loaded.
     pub fn host(&self, group: GroupId, key: StateKey) -> Rc<Hosted> {
         let hosted = Rc::new(Hosted {
             group,
@@ -97,7 +97,7 @@ impl SharePartitions {
         self.hosted.borrow().values().cloned().collect()
     }
 
-    /// Forgets those that `gone` says, and tells who waits for them.
+    /// Evicts the share-partitions that match `gone`, and fails their waiting requests with `code`.
     pub fn remove(&self, code: ErrorCode, gone: impl Fn(&Hosted) -> bool) {
         let removed: Vec<Rc<Hosted>> = {
             let mut hosted = self.hosted.borrow_mut();
@@ -113,7 +113,7 @@ impl Hosted {
         matches!(*self.state.borrow(), State::Loading)
     }
 
-    /// Goes on from what was kept.
+    /// Finishes loading with the stored state.
     pub fn begin(&self, kept: &KeptState, limits: ShareLimits) {
         let mut state = self.state.borrow_mut();
         if matches!(*state, State::Loading) {
@@ -130,14 +130,14 @@ impl Hosted {
         self.wake();
     }
 
-    /// Nobody has records of it, and nothing is being written: it can be read again when somebody asks.
+    /// Whether eviction is safe: there are no locks, pending dead letters or writes in flight.
     pub fn is_idle(&self) -> bool {
         let is_free = |partition: &SharePartition| partition.next_deadline().is_none() && !partition.has_given_up();
         let free = matches!(&*self.state.borrow(), State::Here(partition) if is_free(partition));
         free && !self.writing.get()
     }
 
-    /// When the first of its holds ends.
+    /// The earliest expiry of its acquisition locks.
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         self.with(|partition| partition.next_deadline()).ok().flatten()
     }
@@ -151,7 +151,7 @@ impl Hosted {
         }
     }
 
-    /// Lets `signal` be raised when records may have become available that were read before.
+    /// Registers `signal` to be raised when records that were read before may have become available.
     pub fn watch(&self, signal: &Rc<Signal>) {
         let mut watchers = self.watchers.borrow_mut();
         if watchers.len() == watchers.capacity() {
@@ -166,27 +166,27 @@ impl Hosted {
         }
     }
 
-    /// Puts a change behind those that are to be written. True if nobody is writing: the caller begins to.
+    /// Queues a change. The flag is true if the caller must start the writer task.
     pub fn enqueue(&self, change: StateChange) -> (oneshot::Receiver<Result<(), ErrorCode>>, bool) {
         let (sender, receiver) = oneshot::channel();
         self.queue.borrow_mut().push((change, sender));
         (receiver, !self.writing.replace(true))
     }
 
-    /// Puts records behind those that go to the dead-letter queue. True if nobody writes them: the caller begins to.
+    /// Queues records for the dead-letter queue. Returns true if the caller must start the writer task.
     pub fn give_up(&self, given_up: Vec<GivenUp>) -> bool {
         self.given_up.borrow_mut().extend(given_up);
         !self.given_up.borrow().is_empty() && !self.burying.replace(true)
     }
 
-    /// What goes to the dead-letter queue next; `None` ends that.
+    /// The next records for the dead-letter queue. The writer task must exit on `None`.
     pub fn next_given_up(&self) -> Option<Vec<GivenUp>> {
         let given_up = std::mem::take(&mut *self.given_up.borrow_mut());
         self.burying.set(!given_up.is_empty());
         self.burying.get().then_some(given_up)
     }
 
-    /// What is to be written next; `None` ends the writing.
+    /// The changes for the next write. The writer task must exit on `None`.
     pub fn next_changes(&self) -> Option<Changes> {
         let changes = std::mem::take(&mut *self.queue.borrow_mut());
         if changes.is_empty() {
@@ -197,7 +197,7 @@ impl Hosted {
     }
 }
 
-/// Several changes as one.
+/// Merges several changes into one.
 pub fn joined(changes: &Changes) -> StateChange {
     let begin = KeptState { start_offset: i64::MIN, ..KeptState::default() };
     let kept = changes.iter().fold(begin, |kept, (change, _)| kept.merged(change));

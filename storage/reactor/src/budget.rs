@@ -1,4 +1,4 @@
-//! A budget of bytes on one core: who wants some waits until they are there, in order of asking.
+//! A budget of bytes on one core: a semaphore that serves waiting tasks in FIFO order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -18,7 +18,7 @@ struct Inner {
     waiting: RefCell<VecDeque<(usize, oneshot::Sender<Permit>)>>,
 }
 
-/// Bytes taken from a budget; they go back when this is dropped.
+/// Bytes taken from a budget. Dropping the permit returns them.
 pub struct Permit {
     budget: Rc<Inner>,
     bytes: usize,
@@ -33,12 +33,12 @@ impl Budget {
         self.inner.total - self.inner.free.get()
     }
 
-    /// Takes `bytes` if they are there and nobody waits for them.
+    /// Takes `bytes` if they are free and no task is waiting.
     pub fn try_take(&self, bytes: usize) -> Option<Permit> {
         self.inner.grant(bytes)
     }
 
-    /// Takes `bytes`, or all there is if a single request is larger than the budget: it then runs alone.
+    /// Waits for `bytes`. A request larger than the budget takes the whole budget, and so runs alone.
     pub async fn take(&self, bytes: usize) -> Permit {
         let bytes = bytes.min(self.inner.total);
         if let Some(permit) = self.inner.grant(bytes) {
@@ -48,7 +48,7 @@ impl Budget {
         self.inner.waiting.borrow_mut().push_back((bytes, sender));
         match receiver.await {
             Ok(permit) => permit,
-            // The budget itself holds the sender, and it lives as long as `self`.
+            // Unreachable: the budget holds the sender, and lives as long as `self`.
             Err(_) => Permit { budget: Rc::clone(&self.inner), bytes: 0 },
         }
     }
@@ -70,7 +70,7 @@ impl Drop for Permit {
         budget.free.set(budget.free.get() + self.bytes);
         assert!(budget.free.get() <= budget.total, "a permit was returned twice");
         loop {
-            // Whoever hung up is not served: each of them would give it back from within this.
+            // Skip cancelled waiters. Each would drop its permit here and deepen the recursion.
             while budget.waiting.borrow().front().is_some_and(|(_, sender)| sender.is_canceled()) {
                 budget.waiting.borrow_mut().pop_front();
             }
@@ -81,7 +81,7 @@ impl Drop for Permit {
             let Some((_, sender)) = budget.waiting.borrow_mut().pop_front() else { return };
             budget.free.set(budget.free.get() - next);
             let permit = Permit { budget: Rc::clone(budget), bytes: next };
-            // If the receiver is gone, the permit comes back here and its own drop serves the next in line.
+            // If the receiver is gone, the permit is dropped here, which serves the next waiter.
             drop(sender.send(permit));
         }
     }

@@ -1,4 +1,4 @@
-//! A wake-up for tasks of one core: a counter that only grows, and whoever waits for it to pass a value.
+//! Wakes tasks on one core. They wait for an increasing counter to exceed a value.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -12,7 +12,7 @@ pub struct Signal {
 }
 
 impl Signal {
-    /// How often the signal was raised so far; the `seen` of a later wait.
+    /// The number of raises so far. Pass it to [`Self::wait`] as `seen`.
     pub fn count(&self) -> u64 {
         self.raised.get()
     }
@@ -25,7 +25,7 @@ impl Signal {
         }
     }
 
-    /// Resolves once the signal was raised more than `seen` times in all.
+    /// Resolves when the count exceeds `seen`, and returns the count.
     pub async fn wait(&self, seen: u64) -> u64 {
         poll_fn(|context| {
             if self.raised.get() > seen {

@@ -1,4 +1,4 @@
-//! What is asked of a shard for one share-partition, by whichever node owns the partition.
+//! Requests to a shard about one share-partition. They can come from any node.
 
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::TimestampMs;
@@ -10,19 +10,19 @@ use crate::share::partition::StateChange;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
-    /// What is kept. From then on leaders of older epochs write nothing more.
+    /// Reads the stored state, and fences leaders of older epochs.
     Read {
         leader_epoch: i32,
     },
-    /// Without an epoch of the state it becomes the next one.
+    /// Creates or resets the state. `state_epoch` defaults to the next epoch.
     Initialize {
         state_epoch: Option<i32>,
         start_offset: i64,
         leader_epoch: i32,
     },
-    /// The same for what is not known yet, without saying where: the first who reads does.
+    /// Creates the state if it is missing, without a start offset. The first leader to read it sets one.
     Begin,
-    /// Where nobody has said yet where it begins: here.
+    /// Sets the start offset, unless the state already has one.
     BeginAt {
         start_offset: i64,
         leader_epoch: i32,

@@ -1,4 +1,5 @@
-//! Keys and values of `__share_group_state`, byte for byte as Kafka 4.3 writes them (`docs/formats/share-group-state.md`).
+//! Keys and values of `__share_group_state`, byte for byte as Kafka 4.3 writes them
+//! (`docs/formats/share-group-state.md`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::TimestampMs;
@@ -13,18 +14,18 @@ use crate::share::partition::{KeptState, StateBatch, StateChange};
 const SNAPSHOT_KEY: i16 = 0;
 const UPDATE_KEY: i16 = 1;
 const VALUE_VERSION: i16 = 0;
-/// Of the tagged field with the count of what is done with; -1 where it is not known.
+/// The tag of the delivery-complete count. The count is -1 if unknown.
 const TAG_DELIVERY_COMPLETE: u64 = 0;
 const DELIVERY_COMPLETE_UNKNOWN: i32 = -1;
 
 /// One record.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Record {
-    /// Everything that is kept of a share-partition; without it, nothing is any more.
+    /// The full state of a share-partition. `None` is a tombstone.
     Snapshot(StateKey, Option<State>),
-    /// What changed since.
+    /// A change on top of the last snapshot.
     Update(StateKey, Update),
-    /// Of a key version that is not known.
+    /// A record with an unknown key version.
     Other(i16),
 }
 
@@ -141,7 +142,7 @@ fn decode_update(from: &mut &[u8]) -> Result<Update, CodecError> {
     Ok(Update { snapshot_epoch, leader_epoch, change })
 }
 
-/// Each must really be there: their number is not counted on.
+/// The count is untrusted, so nothing is preallocated from it.
 fn batches(from: &mut &[u8]) -> Result<Vec<StateBatch>, CodecError> {
     let count = varint(from, "state batches")?.saturating_sub(1);
     (0..count)

@@ -1,4 +1,4 @@
-//! The shard of share-partitions as its driver sees it.
+//! The [`Shard`] implementation of the share coordinator.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 

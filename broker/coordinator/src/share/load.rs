@@ -5,7 +5,7 @@ use super::shard::ShareStateShard;
 use crate::Phase;
 use crate::load::{LoadError, LogOf};
 
-/// The largest batch, once decompressed, that is looked into.
+/// The maximum decompressed size of a batch during loading.
 const LOAD_BATCH_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 const LOG: LogOf = LogOf { topic: "__share_group_state", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
@@ -28,7 +28,7 @@ impl ShareStateShard {
         })
     }
 
-    /// The log has been replayed: begins to serve.
+    /// Starts serving, after the log has been replayed.
     pub fn loaded(&mut self) {
         self.current = self.durable.clone();
         self.phase = Phase::Serving;

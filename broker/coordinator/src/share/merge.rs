@@ -1,9 +1,9 @@
-//! Bringing kept state up to date.
+//! Merges changes into the stored state.
 
 use super::partition::{KeptState, StateBatch, StateChange};
 
 impl KeptState {
-    /// The state after a change: newer batches go before older ones, and what lies before the start is forgotten.
+    /// The state after a change. Newer batches override older ones, and offsets before the start offset are dropped.
     #[must_use]
     pub fn merged(&self, change: &StateChange) -> Self {
         let start_offset = if change.start_offset < 0 { self.start_offset } else { change.start_offset };
@@ -28,7 +28,7 @@ impl KeptState {
     }
 }
 
-/// The pieces of `old` that none of `newer` says something of, which are in order and do not overlap.
+/// Appends the parts of `old` that `newer` does not cover. `newer` must be sorted and free of overlaps.
 fn keep_uncovered(old: StateBatch, newer: &[StateBatch], to: &mut Vec<StateBatch>) {
     let mut first = old.first;
     let behind = newer.partition_point(|batch| batch.last < old.first);

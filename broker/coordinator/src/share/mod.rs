@@ -1,13 +1,14 @@
-//! The share coordinator: keeps what share groups are done with, and how often they were given the rest (KIP-932).
+//! The share coordinator (KIP-932). It stores the records that share groups have completed, and the delivery counts of
+//! the others.
 //!
-//! One [`ShareStateShard`] is all share-partitions of one partition of `__share_group_state`. It belongs to the core that owns
-//! that partition; the core that owns a share-partition's topic partition asks it ([`self::partition`]). It does no I/O and reads
-//! no clock: a request goes in with the time, [`Effect`]s come out.
+//! A [`ShareStateShard`] holds all share-partitions of one partition of `__share_group_state`, on that partition's
+//! owner. Its requests come from the owners of the topic partitions ([`self::partition`]). It is sans-IO: a request and
+//! the time go in, [`Effect`]s come out.
 //!
-//! A share-partition is written down whole now and then (`ShareSnapshot`), and as what changed in between (`ShareUpdate`), as
-//! Kafka's `ShareCoordinatorShard` does.
+//! Like Kafka's `ShareCoordinatorShard`, it writes the full state periodically (`ShareSnapshot`) and only the changes
+//! in between (`ShareUpdate`).
 //!
-//! **Invariant:** what was read, or answered as written, is durable.
+//! **Invariant:** reads return only durable state, and every acknowledged write is durable.
 
 mod ask;
 mod codec;
@@ -31,7 +32,7 @@ use uuid::Uuid;
 
 pub use super::effect::{AppendToken, ReplyToken};
 
-/// A partition as one share group reads it.
+/// Identifies a share-partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct StateKey {
     pub group: StrBytes,
@@ -40,15 +41,15 @@ pub struct StateKey {
 }
 
 impl StateKey {
-    /// What its partition of `__share_group_state` is chosen by: Kafka's `SharePartitionKey.asCoordinatorKey`. Topic ids are
-    /// written as Kafka writes them.
+    /// The key that selects the partition of `__share_group_state`: Kafka's `SharePartitionKey.asCoordinatorKey`, with
+    /// the topic id in Kafka's text form.
     #[must_use]
     pub fn coordinator_key(&self) -> String {
         format!("{}:{}:{}", &*self.group, topic_text(self.topic), self.partition)
     }
 }
 
-/// Kafka's text of a topic id: URL-safe base 64 without padding.
+/// Kafka's text form of a topic id: URL-safe Base64 without padding.
 #[must_use]
 pub fn topic_text(topic: Uuid) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -63,23 +64,23 @@ pub fn topic_text(topic: Uuid) -> String {
     text
 }
 
-/// Something for the driver to do.
+/// An action for the driver.
 pub type Effect = crate::Effect<Response, Errand>;
 
-/// What a shard asks for besides answers and writes.
+/// The shard's effects other than replies and appends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Errand {
-    /// Nothing before this offset of its partition is needed any more.
+    /// Delete the records before this offset from the shard's partition.
     DeleteBefore(KafkaOffset),
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Response {
-    /// What is kept, if anything is.
+    /// The stored state, if any.
     Read(Result<Option<State>, ErrorCode>),
     Written(Result<(), ErrorCode>),
 }
 
-/// Where what share groups have done is kept.
+/// The internal topic of the share coordinator.
 pub const STATE_TOPIC: &str = "__share_group_state";

@@ -14,23 +14,22 @@ use super::{AppendToken, Effect, ErrorCode, ReplyToken, Response, StateKey};
 use crate::share::partition::{KeptState, StateChange};
 use crate::{Phase, append_error, batch};
 
-/// Share-partitions of one shard: beyond them nobody begins a new one.
+/// The maximum number of share-partitions per shard.
 const STATES_MAX: usize = 1_000_000;
 
-/// What may be kept of one share-partition besides where it begins: no record of it outgrows a batch. A leader has at most
-/// `share.partition.max.record.locks` records under way, 10 000.
+/// The maximum number of state batches per share-partition, so that a snapshot fits one record batch. A leader has up
+/// to `share.partition.max.record.locks` records in flight, which is at most 10 000.
 const BATCHES_MAX: usize = 20_000;
 
-/// Of an asker that does not know it.
+/// Skips the epoch check, for a caller that does not know the epoch.
 const ANY_EPOCH: i32 = -1;
 
-/// Where a share-partition begins of which nobody has said it, and how much of it is done with.
+/// The start offset and delivery-complete count of a share-partition whose start is not set yet.
 pub(super) const UNINITIALIZED: i64 = -1;
 
-/// The leader's epoch of what no leader has asked for yet (Kafka's `UNINITIALIZED_EPOCH`).
+/// The leader epoch of a state that no leader has read yet (Kafka's `UNINITIALIZED_EPOCH`).
 pub(super) const UNINITIALIZED_EPOCH: i32 = 0;
 
-/// Tombstones that go into one batch.
 const TOMBSTONES_PER_BATCH_MAX: usize = 1_000;
 
 /// Kafka's settings of the share coordinator, with its defaults.
@@ -57,28 +56,28 @@ impl Default for ShareStateConfig {
     }
 }
 
-/// What is kept of a share-partition.
+/// The stored state of a share-partition, with its epochs and timestamps.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
     pub kept: KeptState,
     pub snapshot_epoch: i32,
-    /// Of the topic partition, when it last wrote.
+    /// The leader epoch of the topic partition at the last write.
     pub leader_epoch: i32,
-    /// How many updates there are since the snapshot.
+    /// The number of updates after the last snapshot.
     pub updates: u32,
     pub created_at: TimestampMs,
     pub written_at: TimestampMs,
 }
 
-/// A write under way, and who waits for it.
+/// An append in flight, and the requests that wait for it.
 #[derive(Debug)]
 struct Pending {
     records: Vec<Record>,
-    /// Where the first of them stands.
+    /// The offset of the first record.
     first: Option<KafkaOffset>,
-    /// Nobody waits for any but the last batch of several.
+    /// A request that spans several batches waits only for the last.
     replies: Vec<ReplyToken>,
-    /// Who wants to know what is kept once this is decided.
+    /// Reads that wait for the result of this append.
     reads: Vec<(ReplyToken, StateKey)>,
 }
 
@@ -87,16 +86,16 @@ struct Pending {
 pub struct ShareStateShard {
     pub(super) phase: Phase,
     pub(super) config: ShareStateConfig,
-    /// What a restart would find.
+    /// The committed state, which a restart would load.
     pub(super) durable: States,
-    /// With what is being written.
+    /// `durable` plus the appends in flight.
     pub(super) current: States,
-    /// Where the newest snapshot of each stands: nothing before the first of them is needed.
+    /// The offset of each share-partition's latest snapshot. The log before the lowest one can be deleted.
     pub(super) snapshots: Snapshots,
     pub(super) upkeep: Upkeep,
     token_next: u64,
     pending: BTreeMap<AppendToken, Pending>,
-    /// What is kept counts there.
+    /// The budget that the state counts against.
     memory: Arc<StateMemory>,
     held: Held,
     effects: Vec<Effect>,
@@ -121,14 +120,14 @@ impl ShareStateShard {
         }
     }
 
-    /// Counts what it keeps as part of the node's memory for that.
+    /// Counts the shard's state against the node's state memory.
     #[must_use]
     pub fn with_memory(mut self, memory: Arc<StateMemory>) -> Self {
         self.memory = memory;
         self
     }
 
-    /// What is kept of a share-partition. Answered once nothing of it is being written.
+    /// Reads the stored state of a share-partition, after its appends in flight have finished.
     pub fn read(&mut self, key: &StateKey, token: ReplyToken) -> Vec<Effect> {
         if let Err(error) = self.check_serving() {
             self.reply(token, Response::Read(Err(error)));
@@ -141,8 +140,7 @@ impl ShareStateShard {
         self.finish()
     }
 
-    /// The same for a leader of this epoch: where it is a newer one than what is kept, that is written down first, and the
-    /// leaders of before are refused.
+    /// Like [`Self::read`], for a leader. A newer leader epoch is stored first, which fences earlier leaders.
     pub fn read_for(&mut self, key: &StateKey, leader_epoch: i32, token: ReplyToken, now: TimestampMs) -> Vec<Effect> {
         let state = self.current.get(key).filter(|state| state.leader_epoch < leader_epoch);
         let record = state.and_then(|state| {
@@ -159,8 +157,8 @@ impl ShareStateShard {
         effects
     }
 
-    /// Begins a share-partition, or begins it anew: nothing is done with from `start_offset` on. Each time the state's epoch
-    /// grows, and those who know an older one are refused.
+    /// Creates or resets a share-partition, with no complete records from `start_offset` on. `state_epoch` defaults to
+    /// the next epoch. Writes with an older state epoch are fenced.
     pub fn initialize(
         &mut self,
         key: &StateKey,
@@ -188,16 +186,16 @@ impl ShareStateShard {
         self.finish()
     }
 
-    /// Whether one more may begin.
+    /// Checks the limits for one more share-partition.
     fn check_room(&self, key: &StateKey) -> Result<(), ErrorCode> {
         if self.current.len() >= STATES_MAX {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        // It is there twice.
+        // `durable` and `current` each hold a copy.
         self.memory.check(Kind::ShareGroups, 2 * size_of_key(key)).map_err(|Full| ErrorCode::CoordinatorNotAvailable)
     }
 
-    /// Writes down what changed of a share-partition.
+    /// Stores a change of a share-partition.
     pub fn write(
         &mut self,
         key: &StateKey,
@@ -214,17 +212,17 @@ impl ShareStateShard {
         self.finish()
     }
 
-    /// Whether what is kept is of a newer state than that.
+    /// Whether the stored state epoch is newer than `state_epoch`.
     pub(super) fn is_fenced(&self, key: &StateKey, state_epoch: i32) -> bool {
         state_epoch != ANY_EPOCH && self.current.get(key).is_some_and(|state| state_epoch < state.kept.state_epoch)
     }
 
-    /// Whether somebody has said where it begins.
+    /// Whether the start offset is set.
     pub(super) fn has_begun(&self, key: &StateKey) -> bool {
         self.current.get(key).is_some_and(|state| state.kept.start_offset != UNINITIALIZED)
     }
 
-    /// Whether a newer leader than that has been here.
+    /// Whether the stored leader epoch is newer than `leader_epoch`.
     pub(super) fn is_led_by_newer(&self, key: &StateKey, leader_epoch: i32) -> bool {
         leader_epoch != ANY_EPOCH && self.current.get(key).is_some_and(|state| leader_epoch < state.leader_epoch)
     }
@@ -274,7 +272,7 @@ impl ShareStateShard {
         Ok(Record::Snapshot(key.clone(), Some(snapshot)))
     }
 
-    /// Forgets share-partitions; answered, where somebody waits, once that is durable.
+    /// Deletes share-partitions. Replies to `token`, if given, after the tombstones are durable.
     pub fn delete(
         &mut self,
         wanted: impl Fn(&StateKey) -> bool,
@@ -287,7 +285,7 @@ impl ShareStateShard {
         }
         let gone: Vec<StateKey> = self.current.keys().filter(|key| wanted(key)).cloned().collect();
         if gone.is_empty() {
-            // They may only just be going.
+            // Their tombstones may still be in flight.
             match self.pending.last_entry() {
                 Some(mut newest) => newest.get_mut().replies.extend(token),
                 None => self.reply_written(token, Ok(())),
@@ -301,18 +299,18 @@ impl ShareStateShard {
         self.finish()
     }
 
-    /// What is kept of a group.
+    /// The durable state of a group's share-partitions.
     pub fn of_group<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (&'a StateKey, &'a State)> {
         self.durable.iter().filter(move |(key, _)| &*key.group == group)
     }
 
-    /// Whether requests are answered with more than an error.
+    /// Returns the error for requests unless the shard is serving.
     pub fn check_serving(&self) -> Result<(), ErrorCode> {
         self.phase.check_serving()
     }
 
     pub(super) fn append(&mut self, records: Vec<Record>, reply: Option<ReplyToken>, now: TimestampMs) {
-        // As Kafka's: a base sequence of 0, though there is no producer id.
+        // Kafka writes base sequence 0 here, although there is no producer id.
         let builder = BatchBuilder::new().with_producer(ProducerId::NONE, ProducerEpoch(-1), 0);
         let encoded = records.iter().map(codec::encode);
         match batch::build(builder, encoded, self.config.batch_size_max_bytes, now) {
@@ -328,14 +326,14 @@ impl ShareStateShard {
         }
     }
 
-    /// Where an append stands, if it comes to be in the log.
+    /// Reports the first offset that an append will have if it commits.
     pub fn placed(&mut self, token: AppendToken, first: KafkaOffset) {
         if let Some(pending) = self.pending.get_mut(&token) {
             pending.first = Some(first);
         }
     }
 
-    /// Reports the fate of an append. A token that is not known (of before an unload) is ignored.
+    /// Reports the result of an append. Ignores unknown tokens, such as those from before an unload.
     pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>) -> Vec<Effect> {
         if let Some(pending) = self.pending.remove(&token) {
             self.complete(pending, result.map_err(append_error));
@@ -355,13 +353,13 @@ impl ShareStateShard {
         }
         self.reply_written(pending.replies, result);
         for (token, key) in pending.reads {
-            // Who reads to keep older leaders out must not go on before they are.
+            // The read fails with the append: a leader must not continue until older leaders are fenced.
             let kept = result.map(|()| self.durable.get(&key).cloned());
             self.reply(token, Response::Read(kept));
         }
     }
 
-    /// A write failed: the share-partition is what is durable, and what is still under way.
+    /// After a failed append, rebuilds the share-partition from its durable state and the appends still in flight.
     fn rebuild(&mut self, failed: &Record) {
         let Some(key) = failed.key() else { return };
         self.current.set(key, self.durable.get(key).cloned());
@@ -371,7 +369,7 @@ impl ShareStateShard {
         }
     }
 
-    /// The partition is led elsewhere: everybody who waits is told, and all is forgotten.
+    /// Fails all pending requests and drops the state, after leadership is lost.
     pub fn unload(&mut self) -> Vec<Effect> {
         self.phase = Phase::Unloaded;
         for (_, pending) in std::mem::take(&mut self.pending) {
@@ -394,7 +392,7 @@ impl ShareStateShard {
         self.effects.push(Effect::Reply { token, response: Box::new(response) });
     }
 
-    /// Counts what is kept.
+    /// Updates the memory accounting.
     pub(super) fn take_stock(&mut self) {
         let size_bytes = self.durable.size_bytes() + self.current.size_bytes();
         self.held.set(&self.memory, Kind::ShareGroups, size_bytes);

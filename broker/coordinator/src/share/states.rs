@@ -1,4 +1,4 @@
-//! What is kept of share-partitions, as records make it, and the memory that it takes.
+//! The state of share-partitions as built from records, with its size in memory.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -14,7 +14,7 @@ pub(super) struct States {
     size_bytes: usize,
 }
 
-/// What a share-partition takes without any batches: maps are half full.
+/// The memory of a share-partition without state batches. Assumes that maps are half full.
 pub(super) fn size_of_key(key: &StateKey) -> usize {
     2 * size_of::<(StateKey, State)>() + key.group.len()
 }
@@ -39,12 +39,12 @@ impl States {
         self.size_bytes -= before.map_or(0, |before| size_of_state(key, &before));
     }
 
-    /// What the record says is so from now on.
+    /// Applies a record.
     pub(super) fn replay(&mut self, record: &Record) {
         match record {
             Record::Snapshot(key, state) => self.set(key, state.clone()),
             Record::Update(key, update) => {
-                // Without a snapshot nothing is known of when it began.
+                // An update has no base without a snapshot.
                 let Some(state) = self.by_key.get_mut(key) else { return };
                 let batches_before = state.kept.batches.len();
                 state.kept = state.kept.merged(&update.change);

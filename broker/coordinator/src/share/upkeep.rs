@@ -1,5 +1,5 @@
-//! What a shard does by itself now and then, as Kafka's `ShareCoordinatorService`: it writes share-partitions down whole that
-//! have not been for long, and has deleted what newer snapshots made superfluous.
+//! The periodic work of a shard, as in Kafka's `ShareCoordinatorService`. It snapshots cold share-partitions, and
+//! prunes the records that newer snapshots supersede.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use super::codec::Record;
 use super::shard::{ShareStateShard, State};
 use super::{Effect, Errand, StateKey};
 
-/// Share-partitions that one round writes down whole. The others wait for the next one.
+/// The maximum number of cold snapshots per round. The rest wait for the next round.
 const COLD_PER_ROUND_MAX: usize = 1_000;
 
-/// Where the newest snapshot of each share-partition stands in the log.
+/// The log offset of each share-partition's latest snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots(BTreeMap<StateKey, KafkaOffset>);
 
 impl Snapshots {
-    /// A record is durable.
+    /// Tracks a record that has become durable.
     pub(super) fn note(&mut self, record: &Record, offset: KafkaOffset) {
         match record {
             Record::Snapshot(key, Some(_)) => drop(self.0.insert(key.clone(), offset)),
@@ -26,13 +26,13 @@ impl Snapshots {
         }
     }
 
-    /// Nothing before it says anything that is not said again behind it. `None` while there is no share-partition.
+    /// The offset before which all records are superseded. `None` if there is no share-partition.
     fn first(&self) -> Option<KafkaOffset> {
         self.0.values().min().copied()
     }
 }
 
-/// When what is due next.
+/// The deadlines of the periodic work.
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
     cold_at: Option<TimestampMs>,
@@ -72,7 +72,7 @@ impl ShareStateShard {
         Some(Effect::Errand(Errand::DeleteBefore(first)))
     }
 
-    /// Once all have been written down like this, and none otherwise since, there is nothing to be won.
+    /// Does nothing if the latest snapshot of every share-partition is already a cold one.
     fn snapshot_cold(&mut self, now: TimestampMs) {
         let was_cold = |state: &State| state.created_at != state.written_at;
         if self.current.values().all(was_cold) {
@@ -81,14 +81,14 @@ impl ShareStateShard {
         let interval_ms = i64::from(self.config.cold_snapshot_interval_ms);
         let is_cold = |(_, state): &(_, &State)| now.0.saturating_sub(state.written_at.0) >= interval_ms;
         let mut cold: Vec<(&StateKey, &State)> = self.current.iter().filter(is_cold).collect();
-        // Those that hold the log back longest.
+        // The oldest snapshots block pruning, so they go first.
         cold.sort_by_key(|(_, state)| state.written_at);
         let snapshots = cold.into_iter().take(COLD_PER_ROUND_MAX).map(|(key, state)| {
             let snapshot_epoch = state.snapshot_epoch.saturating_add(1);
             let state = State { snapshot_epoch, updates: 0, written_at: now, ..state.clone() };
             Record::Snapshot(key.clone(), Some(state))
         });
-        // Each may be as large as a batch.
+        // One append each, because a snapshot can fill a batch.
         for snapshot in snapshots.collect::<Vec<_>>() {
             self.append(vec![snapshot], None, now);
         }

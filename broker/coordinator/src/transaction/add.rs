@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn: what a transaction touches, and whether it touches something.
+//! AddPartitionsToTxn and AddOffsetsToTxn: adding and verifying the partitions of a transaction.
 
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{StrBytes, TimestampMs};
@@ -14,7 +14,7 @@ use super::{ErrorCode, ReplyToken, record_codec};
 use crate::codec::own;
 
 impl TransactionShard {
-    /// Adds all partitions to the transaction, or none; the first ones begin it.
+    /// Adds all partitions or none. The first addition starts the transaction.
     pub fn add_partitions(
         &mut self,
         id: &str,
@@ -33,7 +33,7 @@ impl TransactionShard {
         self.finish()
     }
 
-    /// What the id becomes; `None` if it is that already.
+    /// The next metadata of the id, or `None` if the transaction already has all partitions.
     fn prepare_addition(
         &self,
         id: &str,
@@ -68,7 +68,7 @@ impl TransactionShard {
         Ok(Some((transaction.id.clone(), next)))
     }
 
-    /// A transaction that cannot be ended for its size must not become so large.
+    /// Rejects a transaction so large that its decision record would not fit a batch.
     fn check_room_to_end(&self, id: &str, next: &Metadata) -> Result<(), ErrorCode> {
         let (_, value) =
             record_codec::encode(id, Some(next), self.config.version).map_err(|_| ErrorCode::UnknownServerError)?;
@@ -77,7 +77,8 @@ impl TransactionShard {
         if size_bytes > room_bytes { Err(ErrorCode::UnknownServerError) } else { Ok(()) }
     }
 
-    /// Whether each partition is in the producer's transaction (KIP-890: asked before older clients' batches are written).
+    /// Checks whether each partition is in the producer's transaction. Leaders request this before they append batches
+    /// from older clients (KIP-890).
     pub fn verify_partitions(
         &mut self,
         id: &str,
@@ -95,7 +96,7 @@ impl TransactionShard {
         self.finish()
     }
 
-    /// What is being written is not looked at: the batch is checked again when it is appended.
+    /// Ignores pending transitions, because the partition checks the batch again at the append.
     fn verify(&self, id: &str, producer: Producer, partitions: &[TopicPartition]) -> Result<Vec<ErrorCode>, ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);

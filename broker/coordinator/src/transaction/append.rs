@@ -1,4 +1,4 @@
-//! Writes to `__transaction_state` that are under way, and what happens once they are done.
+//! Appends to `__transaction_state` in flight, and their completion.
 
 use std::collections::BTreeMap;
 
@@ -12,37 +12,37 @@ use super::shard::TransactionShard;
 use super::{AppendToken, ErrorCode, ReplyToken, record_codec};
 use crate::{append_error, batch};
 
-/// What is written.
+/// The contents of an append.
 #[derive(Debug)]
 pub(super) enum Change {
-    /// A transactional id goes on to this.
+    /// The next metadata of a transactional id.
     Next { id: StrBytes, next: Box<Metadata> },
     /// These ids are removed.
     Gone(Vec<StrBytes>),
 }
 
-/// What is to be done when a write is done.
+/// The action that follows an append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Completion {
-    /// Somebody waits to hear of his producer.
+    /// Respond to InitProducerId.
     Init(ReplyToken),
-    /// Somebody waits to hear that his partitions are added.
+    /// Respond to the request that added partitions.
     Added(ReplyToken),
-    /// A decision: its markers follow.
+    /// Write the markers of a decision.
     Decided(DecidedBy),
     /// The last step of a transaction.
     Completed,
     Expired,
 }
 
-/// Who decided.
+/// The origin of a decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum DecidedBy {
-    /// The client of before transactions V2, which is told nothing new, or of V2, which gets a new producer.
+    /// EndTxn. With transactions V2 (`bumped`), the response carries the next producer id and epoch.
     Client { token: ReplyToken, bumped: bool },
-    /// A new producer with the same transactional id, which is to ask again.
+    /// A new producer with the same transactional id. It must retry InitProducerId.
     NewProducer(ReplyToken),
-    /// The clock.
+    /// The transaction timeout.
     Timeout,
 }
 
@@ -63,12 +63,12 @@ pub(super) struct PendingAppend {
 pub(super) struct Appends {
     token_next: u64,
     pending: BTreeMap<AppendToken, PendingAppend>,
-    /// Could not even be tried.
+    /// Appends whose batch could not be built.
     refused: Vec<(PendingAppend, ErrorCode)>,
 }
 
 impl TransactionShard {
-    /// Begins to write what a transactional id is to become; until that is done, nothing else may change it.
+    /// Starts a transition of a transactional id. The id accepts no other change until the append finishes.
     pub(super) fn write(&mut self, id: &StrBytes, next: Metadata, completion: Completion) {
         if let Some(transaction) = self.transactions.get_mut(id) {
             transaction.pending = Some(next.state);
@@ -76,7 +76,7 @@ impl TransactionShard {
         self.append(Change::Next { id: id.clone(), next: Box::new(next) }, completion);
     }
 
-    /// Begins a write. If it cannot even be tried, `completion` follows when the event's handling ends.
+    /// Starts an append. If the batch cannot be built, `completion` runs at the end of the current event.
     pub(super) fn append(&mut self, change: Change, completion: Completion) {
         let built = self.build(&change);
         let pending = PendingAppend { change, completion };
@@ -100,8 +100,8 @@ impl TransactionShard {
         batch::build(BatchBuilder::new(), records.into_iter(), self.config.batch_size_max_bytes, self.now)
     }
 
-    /// Reports the fate of an [`Effect::Append`]. Appends are reported in the order of their tokens: that is the order
-    /// of the log. A token that is not known (of before an unload) is ignored.
+    /// Reports the result of an [`Effect::Append`]. Results must arrive in token order, which is log order. Ignores
+    /// unknown tokens, such as those from before an unload.
     pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         debug_assert!(self.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
@@ -111,14 +111,14 @@ impl TransactionShard {
         self.finish()
     }
 
-    /// Ends the writes that were refused while the event was handled.
+    /// Fails the appends of the current event whose batches could not be built.
     pub(super) fn complete_refused(&mut self) {
         while let Some((pending, error)) = self.appends.refused.pop() {
             self.complete(pending, Err(append_error(error)));
         }
     }
 
-    /// Fails all that is under way: the partition is another node's now.
+    /// Fails all appends in flight, after leadership is lost.
     pub(super) fn fail_appends(&mut self, error: ErrorCode) {
         for (_, pending) in std::mem::take(&mut self.appends.pending) {
             self.complete(pending, Err(error));
@@ -132,7 +132,7 @@ impl TransactionShard {
         }
     }
 
-    /// A transition is durable, or did not happen.
+    /// Applies a durable transition, or discards a failed one.
     fn settle(&mut self, id: &StrBytes, next: Metadata, completion: Completion, result: Result<(), ErrorCode>) {
         let producer = next.producer;
         if completion == Completion::Completed {
@@ -173,7 +173,7 @@ impl TransactionShard {
                 self.reply(token, Response::Ended(told));
             }
             DecidedBy::NewProducer(token) => {
-                // Its transaction is being ended: the producer asks again, and gets an epoch of its own then.
+                // The old transaction is still aborting. The new producer gets its epoch on a retry.
                 let code = result.err().unwrap_or(ErrorCode::ConcurrentTransactions);
                 self.reply(token, Response::Init(Err(code)));
             }
@@ -193,7 +193,7 @@ impl TransactionShard {
         }
     }
 
-    /// An id whose first record could not be written was never here.
+    /// Removes an id whose first record could not be written.
     fn forget_unwritten(&mut self, id: &StrBytes) {
         if self.transactions.get(id).is_some_and(|transaction| transaction.current.producer.epoch.0 < 0) {
             self.transactions.swap_remove(id);

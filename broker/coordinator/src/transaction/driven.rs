@@ -1,4 +1,4 @@
-//! The shard of transactions as its driver sees it.
+//! The [`Shard`] implementation of the transaction coordinator.
 
 use thalweg_protocol::TimestampMs;
 

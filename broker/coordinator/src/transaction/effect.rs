@@ -1,14 +1,14 @@
-//! What a shard of transactions answers and asks for.
+//! The responses and effects of a transaction shard.
 
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::ErrorCode;
 use super::version::TransactionVersion;
 
-/// Something for the driver to do.
+/// An action for the driver.
 pub type Effect = crate::Effect<Response, Marking>;
 
-/// A producer as partitions know it.
+/// A producer id with its epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Producer {
     pub id: ProducerId,
@@ -16,11 +16,11 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// Nobody.
+    /// No producer.
     pub const NONE: Self = Self { id: ProducerId::NONE, epoch: NO_EPOCH };
 }
 
-/// Before a producer has an epoch.
+/// The epoch of a producer that is not initialised yet.
 pub(super) const NO_EPOCH: ProducerEpoch = ProducerEpoch(-1);
 
 /// A partition of a transaction.
@@ -30,20 +30,20 @@ pub struct TopicPartition {
     pub index: i32,
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Response {
-    /// To InitProducerId.
+    /// For InitProducerId.
     Init(Result<Producer, ErrorCode>),
-    /// To AddPartitionsToTxn and AddOffsetsToTxn: all partitions or none.
+    /// For AddPartitionsToTxn and AddOffsetsToTxn: one result for all partitions.
     Added(ErrorCode),
-    /// To a verification: of each partition, in the order asked.
+    /// For a verification: one result per partition, in request order.
     Verified(Vec<ErrorCode>),
-    /// To EndTxn: who the producer is from now on. Before transactions V2, nobody is told.
+    /// For EndTxn: the next producer id and epoch, or [`Producer::NONE`] before transactions V2.
     Ended(Result<Producer, ErrorCode>),
 }
 
-/// Markers to be written: to each of `partitions`, a control batch with the decision.
+/// A request to write a marker (a control batch with the decision) to each of `partitions`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Marking {
     pub transactional_id: StrBytes,
@@ -51,9 +51,9 @@ pub struct Marking {
     /// The leader epoch of the partition of `__transaction_state`.
     pub coordinator_epoch: i32,
     pub commit: bool,
-    /// What was spoken when it was decided: with V2 the epoch is a later one than that of the records.
+    /// The version in use at the decision. With V2, the marker has a higher epoch than the records.
     pub version: TransactionVersion,
-    /// Another coordinator may have taken partitions in of which this node does not know yet.
+    /// A previous coordinator added partitions, which this node's image may still lack.
     pub inherited: bool,
     pub partitions: Vec<TopicPartition>,
 }

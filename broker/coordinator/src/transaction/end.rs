@@ -11,16 +11,16 @@ use super::state::State;
 use super::version::TransactionVersion;
 use super::{ErrorCode, ReplyToken};
 
-/// What comes of an EndTxn.
+/// The outcome of a valid EndTxn.
 enum Verdict {
-    /// The decision is to be written.
+    /// The decision must be written.
     Decide,
-    /// It was made before, and this is the same request again.
+    /// The request is a retry of a completed decision.
     Repeated,
 }
 
 impl TransactionShard {
-    /// `version` is what the client speaks.
+    /// Handles EndTxn. `version` is the client's transaction version.
     pub fn end(
         &mut self,
         id: &str,
@@ -77,7 +77,7 @@ impl TransactionShard {
         let Some(current) = self.transactions.get(id).map(|transaction| transaction.current.clone()) else {
             return Err(ErrorCode::NotCoordinator);
         };
-        // The producer gets a new id with its next epoch where this one has no more to give.
+        // A producer whose epochs are exhausted gets a new id.
         let rotate = version.bumps_epochs() && current.is_epoch_exhausted();
         let next_id = if rotate { self.take_producer_id()? } else { ProducerId::NONE };
         let next = current.decided(commit, version, next_id, self.now);
@@ -100,8 +100,8 @@ fn judge_v1(transaction: &Transaction, producer: Producer, commit: bool) -> Resu
     }
 }
 
-/// With transactions V2 every transaction has an epoch of its own: a request with the one before is the last transaction's,
-/// sent again; one with the present epoch is the next transaction's.
+/// With transactions V2, each transaction has its own epoch. A request with the previous epoch is a retry for the last
+/// transaction. A request with the current epoch belongs to the next one.
 fn judge(transaction: &Transaction, producer: Producer, commit: bool) -> Result<Verdict, ErrorCode> {
     let current = &transaction.current;
     if transaction.pending.is_some() {
@@ -110,8 +110,8 @@ fn judge(transaction: &Transaction, producer: Producer, commit: bool) -> Result<
     let rotated = current.previous_id == producer.id
         && is_exhausted(producer.epoch)
         && current.producer.epoch == ProducerEpoch(0);
-    // Only where a transaction's end has raised the epoch: a new producer of before V2 has an epoch more as well, and what
-    // it decided must not be told to the one that it fenced. Where the id changed too, the new one begins with epoch 0.
+    // The previous epoch means a retry only if the end of a transaction bumped it. A new pre-V2 producer also bumps the
+    // epoch, and the fenced producer must not receive its decisions. A rotated id starts at epoch 0.
     let bumped = i32::from(current.producer.epoch.0) == i32::from(producer.epoch.0) + 1;
     let repeated = rotated || (bumped && current.client_version.bumps_epochs());
     let present = current.producer.epoch == producer.epoch;
@@ -129,7 +129,7 @@ fn judge(transaction: &Transaction, producer: Producer, commit: bool) -> Result<
     match (current.state, commit) {
         (State::Ongoing, _) | (State::Empty, false) => Ok(Verdict::Decide),
         (State::CompleteCommit, true) | (State::CompleteAbort, false) if repeated => Ok(Verdict::Repeated),
-        // A producer that is not sure whether anything reached a partition aborts: the new epoch fences what is late.
+        // A producer aborts if it cannot tell whether a batch reached a partition. The new epoch fences late batches.
         (State::CompleteCommit | State::CompleteAbort, false) if !repeated => Ok(Verdict::Decide),
         (State::PrepareCommit, true) | (State::PrepareAbort, false) => Err(ErrorCode::ConcurrentTransactions),
         _ => Err(ErrorCode::InvalidTxnState),

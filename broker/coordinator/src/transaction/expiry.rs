@@ -1,4 +1,4 @@
-//! Transactional ids end `transactional.id.expiration.ms` after they were last used.
+//! Transactional ids expire `transactional.id.expiration.ms` after their last use.
 
 use thalweg_protocol::{StrBytes, TimestampMs};
 
@@ -8,15 +8,14 @@ use super::metadata::Transaction;
 use super::shard::TransactionShard;
 use super::state::State;
 
-/// Tombstones of one batch.
 const TOMBSTONES_PER_BATCH_MAX: usize = 1000;
 
-/// How soon a round goes on that could not look at all ids at once.
+/// The delay between the steps of one expiry round.
 const ROUND_CONTINUES_MS: i64 = 1;
 
 impl TransactionShard {
-    /// Looks at some ids, and sets when to go on: at once if there are more, or when the next round is due. It goes from the
-    /// end of the table to its beginning: when an id goes, the last one takes its place, and that was seen already.
+    /// Checks a bounded number of ids, then schedules the next step or round. The scan runs backwards, because a
+    /// removal moves the last id into the gap, and that id has then been checked already.
     pub(super) fn expire(&mut self) {
         let end = self.transactions.len().min(self.expiry_left.unwrap_or(usize::MAX));
         let begin = end.saturating_sub(EXPIRY_IDS_PER_TICK_MAX);
@@ -40,13 +39,12 @@ impl TransactionShard {
         }
     }
 
-    /// The next round begins after the interval.
     pub(super) fn schedule_expiry(&mut self) {
         self.expiry_left = None;
         self.expiry_at = Some(self.after(self.config.expiry_interval_ms));
     }
 
-    /// The tombstones are durable, or the ids live on.
+    /// Removes the ids if their tombstones are durable, and keeps them otherwise.
     pub(super) fn expired(&mut self, ids: &[StrBytes], durable: bool) {
         for id in ids {
             if durable {

@@ -1,4 +1,4 @@
-//! Aborting a transaction over its producer's head: because a new producer has come, or it takes too long.
+//! Aborts by the coordinator, after a timeout or when a new producer takes over the transactional id.
 
 use thalweg_protocol::StrBytes;
 
@@ -10,13 +10,13 @@ use super::shard::TransactionShard;
 use super::version::TransactionVersion;
 
 impl TransactionShard {
-    /// Raises the epoch and decides to abort, in one step.
+    /// Bumps the epoch and decides to abort, in one step.
     pub(super) fn fence(&mut self, id: &StrBytes, by: DecidedBy) -> Result<(), ErrorCode> {
-        // Of before V2 all there is, is V0: V1 is only about the form of records.
+        // V1 changes only the record format, so it behaves like V0.
         let bumps = self.config.version.bumps_epochs();
         let version = if bumps { TransactionVersion::V2 } else { TransactionVersion::V0 };
         if !bumps && let Some(transaction) = self.transactions.get_mut(id) {
-            // The epoch counts at once: should the record fail, its producer must not go on. V2 raises it with the decision.
+            // Bump at once, so that the producer stays fenced if the append fails. V2 bumps with the decision.
             if !transaction.failed_fence {
                 transaction.current.producer.epoch = bumped(transaction.current.producer.epoch);
             }

@@ -1,4 +1,4 @@
-//! InitProducerId of a transactional id: who the producer is, and that nobody else is it any more.
+//! InitProducerId for a transactional id: assigns the producer id and epoch, and fences earlier producers.
 
 use thalweg_model::state_memory::{Full, Kind};
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
@@ -12,16 +12,16 @@ use super::state::State;
 use super::{ErrorCode, ReplyToken};
 use crate::codec::own;
 
-/// What comes of an InitProducerId.
+/// The outcome of a valid InitProducerId.
 enum Step {
-    /// The producer is this from now on.
+    /// Assign this producer id and epoch.
     Become(Producer),
-    /// A transaction is ongoing: it is aborted first, and its producer fenced.
+    /// Abort the ongoing transaction first, and fence its producer.
     Fence,
 }
 
 impl TransactionShard {
-    /// `expected` is who the producer thinks it is, if it goes on after an error (KIP-360).
+    /// `expected` is the id and epoch of a producer that recovers from an error (KIP-360).
     pub fn init_producer_id(
         &mut self,
         id: &str,
@@ -97,19 +97,19 @@ impl TransactionShard {
         }
     }
 
-    /// Whether there is room for so much more to remember.
+    /// Checks that the state memory has space for `more_bytes`.
     pub(super) fn check_memory(&self, more_bytes: usize) -> Result<(), ErrorCode> {
         self.memory.check(Kind::Transactions, more_bytes).map_err(|Full| ErrorCode::CoordinatorNotAvailable)
     }
 
-    /// An id that nobody has. The driver sees to it that there is one.
+    /// Takes an unused producer id. The driver supplies them in advance.
     pub(super) fn take_producer_id(&mut self) -> Result<ProducerId, ErrorCode> {
         self.producer_ids.pop().ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 }
 
-/// Whether a producer that names itself may go on: it is the present one; or nobody has an epoch yet; or it is the one
-/// that became the present one, under another id, and asks again because the answer was lost.
+/// Whether a producer that sends its id may continue. It may if it has the current id, if no epoch is assigned yet, or
+/// if it retries a request that rotated its id.
 fn is_known(current: &Metadata, expected: Producer) -> bool {
     current.producer.epoch == NO_EPOCH
         || expected.id == current.producer.id
@@ -125,7 +125,7 @@ fn next_epoch(current: &Metadata, expected: Option<Producer>) -> Result<Step, Er
         Some(expected) if epoch == NO_EPOCH || (expected == current.producer && !is_exhausted(epoch)) => {
             Ok(Step::Become(next))
         }
-        // A repeated request whose answer was lost. Nobody else has asked since: that would have cleared the last epoch.
+        // A retry after a lost response. A request from another producer would have cleared `last_epoch`.
         Some(expected) if expected.epoch == current.last_epoch => Ok(Step::Become(current.producer)),
         Some(_) => Err(ErrorCode::ProducerFenced),
     }

@@ -1,4 +1,4 @@
-//! Building a shard from its partition's log, and giving it up.
+//! Loading a shard from its partition's log, and unloading it.
 
 use thalweg_protocol::{StrBytes, TimestampMs};
 
@@ -15,8 +15,8 @@ use crate::load::{LoadError, LogOf};
 const LOG: LogOf = LogOf { topic: "__transaction_state", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl TransactionShard {
-    /// Replays record batches of the partition, in order, from its start: one or more whole ones, whose checksums were
-    /// looked at.
+    /// Replays the partition's batches, in order from its start. `batch` must hold whole batches with verified
+    /// checksums.
     pub fn load(&mut self, batch: &[u8]) -> Result<(), LoadError> {
         LOG.each_record(batch, record_codec::decode, |record| match record {
             Record::Transaction(id, metadata) => self.replay(id, metadata.map(|metadata| *metadata)),
@@ -26,7 +26,7 @@ impl TransactionShard {
 
     fn replay(&mut self, id: StrBytes, metadata: Option<Metadata>) {
         match metadata {
-            // No record says so: an id ends with a tombstone.
+            // This state is never written, because an id ends with a tombstone.
             Some(metadata) if metadata.state == State::Dead => drop(self.transactions.swap_remove(&id)),
             Some(metadata) => {
                 let inherited = !metadata.partitions.is_empty();
@@ -38,7 +38,7 @@ impl TransactionShard {
         }
     }
 
-    /// The log has been replayed: begins to serve, and goes on with what was decided and not completed.
+    /// Starts serving after the log has been replayed, and resumes the decided transactions.
     pub fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         self.phase = Phase::Serving;
@@ -51,8 +51,7 @@ impl TransactionShard {
         self.finish()
     }
 
-    /// The partition is led elsewhere: everybody who waits is told, and all is forgotten. To lead again, make a new
-    /// shard and load it.
+    /// Fails all pending requests and drops the state, after leadership is lost. To lead again, load a new shard.
     pub fn unload(&mut self) -> Vec<Effect> {
         self.phase = Phase::Unloaded;
         self.fail_appends(ErrorCode::NotCoordinator);
@@ -61,7 +60,7 @@ impl TransactionShard {
         self.retries.clear();
         (self.abort_at, self.expiry_at) = (None, None);
         let mut effects = self.finish();
-        // There is no log any more to append to, and no markers are this node's to write.
+        // Only the leader may append records and write markers.
         effects.retain(|effect| matches!(effect, Effect::Reply { .. }));
         effects
     }

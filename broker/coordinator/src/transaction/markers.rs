@@ -1,4 +1,4 @@
-//! From a decision to its end: a marker in every partition, tried until it is written, then the record that says so.
+//! Completes a decided transaction: writes a marker to each partition, with retries, and then the completion record.
 
 use thalweg_protocol::{StrBytes, TimestampMs};
 
@@ -10,16 +10,16 @@ use super::shard::TransactionShard;
 use super::state::State;
 
 impl TransactionShard {
-    /// A decision is durable: asks for its markers.
+    /// Requests the markers of a durable decision.
     pub(super) fn begin_marking(&mut self, id: &StrBytes) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
         let Some(commit) = transaction.current.state.decision() else { return };
-        // From here on nothing but its end can come.
+        // Completion is the only transition left.
         transaction.pending = Some(State::completed(commit));
         self.proceed(id);
     }
 
-    /// Asks for the markers that are missing and not under way; with none missing, completes.
+    /// Requests the missing markers that are not in flight. Completes the transaction if none is missing.
     fn proceed(&mut self, id: &StrBytes) {
         let coordinator_epoch = self.coordinator_epoch;
         let Some(transaction) = self.transactions.get_mut(id) else { return };
@@ -50,7 +50,8 @@ impl TransactionShard {
         self.push(Effect::Errand(marking));
     }
 
-    /// Reports what became of some of the partitions of a [`Marking`]. A partition that is no more needs no marker: `Ok`.
+    /// Reports the results for some partitions of a [`Marking`]. A deleted partition needs no marker and counts as
+    /// `Ok`.
     pub fn marked(
         &mut self,
         marking: &Marking,
@@ -71,7 +72,7 @@ impl TransactionShard {
                     Ok(()) => {
                         transaction.current.partitions.remove(&partition);
                     }
-                    // A newer coordinator or producer has spoken: what is to be done is no longer this one's to do.
+                    // A newer coordinator or producer has taken over.
                     Err(ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced) => {
                         transaction.abandoned = true;
                     }
@@ -88,7 +89,7 @@ impl TransactionShard {
         self.finish()
     }
 
-    /// Tries again what is due.
+    /// Runs the retries that are due.
     pub(super) fn retry_markers(&mut self) {
         while let Some((at, _)) = self.retries.first()
             && *at <= self.now
@@ -98,7 +99,7 @@ impl TransactionShard {
         }
     }
 
-    /// After a load: goes on with the decisions whose end is not in the log.
+    /// After loading, resumes the decided transactions that have no completion record.
     pub(super) fn resume_marking(&mut self) {
         let decided = self.transactions.values().filter(|transaction| transaction.current.state.decision().is_some());
         let decided: Vec<StrBytes> = decided.map(|transaction| transaction.id.clone()).collect();

@@ -1,4 +1,4 @@
-//! What is known of one transactional id, and what each event makes of it.
+//! The metadata of a transactional id, and its transitions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,32 +10,32 @@ use super::effect::{NO_EPOCH, Producer, TopicPartition};
 use super::state::State;
 use super::version::TransactionVersion;
 
-/// The last epoch that a producer is given: one more is left to fence it with.
+/// The highest epoch that a producer receives. The one above it is reserved for fencing.
 const EPOCH_EXHAUSTED: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
-/// What a record of `__transaction_state` says: Kafka's `TransactionLogValue`, and an epoch of our own.
+/// The value of a `__transaction_state` record: Kafka's `TransactionLogValue`, plus `last_epoch`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Metadata {
     pub(super) producer: Producer,
-    /// The id before the last transition: tells a repeated EndTxn whose answer was lost when the id changed.
+    /// The producer id before the last transition. It identifies a retried EndTxn after an id rotation.
     pub(super) previous_id: ProducerId,
-    /// The id that the producer was promised and gets once all markers are written; -1 if it stays as it is.
+    /// The producer id that applies after all markers are written, or -1 if the id stays.
     pub(super) next_id: ProducerId,
-    /// The epoch before the last bump that the producer asked for itself (KIP-360): by it a repeated
-    /// request is known. Not in records of version 0.
+    /// The epoch before the last bump that the producer requested (KIP-360). It identifies a retry. Records of version
+    /// 0 omit it.
     pub(super) last_epoch: ProducerEpoch,
     pub(super) timeout_ms: i32,
     pub(super) state: State,
     pub(super) partitions: BTreeSet<TopicPartition>,
-    /// When the transaction began.
+    /// The start of the transaction.
     pub(super) started_at: TimestampMs,
     pub(super) updated_at: TimestampMs,
-    /// What the client spoke when it last changed something.
+    /// The client's transaction version at its last change.
     pub(super) client_version: TransactionVersion,
 }
 
 impl Metadata {
-    /// Before the first InitProducerId is written.
+    /// The metadata before the first InitProducerId is written.
     pub(super) fn new(id: ProducerId, timeout_ms: i32, now: TimestampMs) -> Self {
         Self {
             producer: Producer { id, epoch: NO_EPOCH },
@@ -55,17 +55,18 @@ impl Metadata {
         is_exhausted(self.producer.epoch)
     }
 
-    /// When an ongoing transaction has taken too long.
+    /// The time at which an ongoing transaction times out.
     pub(super) fn expires_at(&self) -> TimestampMs {
         TimestampMs(self.started_at.0.saturating_add(i64::from(self.timeout_ms)))
     }
 
-    /// The same on the way to `state`.
+    /// A copy in `state`, as the base of a transition.
     fn to(&self, state: State, now: TimestampMs) -> Self {
         Self { state, previous_id: self.producer.id, updated_at: now, ..self.clone() }
     }
 
-    /// A producer without a transaction. `previous` is who it said it was, without an epoch if it did not.
+    /// The metadata after InitProducerId. `previous` is the producer named in the request, and has no epoch if the
+    /// request named none.
     pub(super) fn initialised(
         &self,
         producer: Producer,
@@ -85,7 +86,7 @@ impl Metadata {
         }
     }
 
-    /// With more partitions; the first ones begin a transaction.
+    /// Adds partitions. The first addition starts a transaction.
     pub(super) fn with_partitions(
         &self,
         added: impl Iterator<Item = TopicPartition>,
@@ -98,7 +99,7 @@ impl Metadata {
         next
     }
 
-    /// Decided. `next_id` is the producer's id afterwards where its epochs are used up.
+    /// The metadata after a decision. `next_id` replaces a producer id whose epochs are exhausted.
     pub(super) fn decided(
         &self,
         commit: bool,
@@ -116,7 +117,7 @@ impl Metadata {
         next
     }
 
-    /// Every partition has its marker.
+    /// The metadata after all markers are written.
     pub(super) fn completed(&self, commit: bool, now: TimestampMs) -> Self {
         Self {
             producer: self.after_completion(),
@@ -126,7 +127,7 @@ impl Metadata {
         }
     }
 
-    /// Who the producer is once the transaction is completed.
+    /// The producer id and epoch after the transaction completes.
     pub(super) fn after_completion(&self) -> Producer {
         if self.client_version.bumps_epochs() && self.next_id != ProducerId::NONE {
             Producer { id: self.next_id, epoch: ProducerEpoch(0) }
@@ -136,12 +137,12 @@ impl Metadata {
     }
 }
 
-/// What an id takes of the node's memory, with its places in tables.
+/// The memory of a transactional id, including its table entries.
 pub(super) fn size_of_id(id: &str) -> usize {
     size_of::<Transaction>() + 256 + id.len()
 }
 
-/// And each partition of its transaction: maps are half full.
+/// The memory of one partition in a transaction. Assumes that maps are half full.
 pub(super) fn size_of_partition(partition: &TopicPartition) -> usize {
     2 * size_of::<TopicPartition>() + partition.topic.len()
 }
@@ -151,7 +152,7 @@ pub(super) fn is_exhausted(epoch: ProducerEpoch) -> bool {
     epoch >= EPOCH_EXHAUSTED
 }
 
-/// The next epoch. The last one of all stays as it is: nobody was ever given it.
+/// The next epoch. Saturating is safe, because no producer ever receives `i16::MAX`.
 pub(super) fn bumped(epoch: ProducerEpoch) -> ProducerEpoch {
     ProducerEpoch(epoch.0.saturating_add(1))
 }
@@ -160,20 +161,19 @@ pub(super) fn bumped(epoch: ProducerEpoch) -> ProducerEpoch {
 #[derive(Debug)]
 pub(super) struct Transaction {
     pub(super) id: StrBytes,
-    /// What is durable. Of a decided transaction, `partitions` are those without a marker yet.
+    /// The durable metadata. In a decided transaction, `partitions` holds only those that still lack a marker.
     pub(super) current: Metadata,
-    /// The state that is being written, or worked towards by writing markers. Meanwhile nothing else may change it.
+    /// The target state of the append or markers in flight. It blocks all other changes.
     pub(super) pending: Option<State>,
-    /// An epoch was raised to fence a producer, and the record of it failed: it need not be raised again, as nobody was
-    /// told of it.
+    /// The epoch was bumped to fence a producer, but the append failed. No client saw that epoch, so a retry reuses it.
     pub(super) failed_fence: bool,
-    /// Partitions whose markers are under way.
+    /// Partitions whose markers are in flight.
     pub(super) marking: BTreeSet<TopicPartition>,
-    /// The record that completes the transaction is under way.
+    /// The completion record is in flight.
     pub(super) completing: bool,
-    /// It has partitions that another coordinator took in, with metadata that may be newer than what this node has.
+    /// A previous coordinator added partitions, possibly with a newer image than this node has.
     pub(super) inherited: bool,
-    /// Somebody newer fenced the markers: nothing more is done until the log is read again.
+    /// A newer coordinator or producer fenced the markers. Work on the transaction stops until the shard is reloaded.
     pub(super) abandoned: bool,
     held: Held,
 }
@@ -193,7 +193,7 @@ impl Transaction {
         }
     }
 
-    /// Counts what it takes of the node's memory.
+    /// Updates the memory accounting.
     pub(super) fn weigh(&mut self, memory: &Arc<StateMemory>) {
         let partitions = self.current.partitions.iter().map(size_of_partition);
         self.held.set(memory, Kind::Transactions, size_of_id(&self.id) + partitions.sum::<usize>());

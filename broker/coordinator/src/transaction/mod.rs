@@ -1,23 +1,26 @@
-//! The transaction coordinator: producer ids of transactional ids, which partitions a transaction touches, and its decision.
+//! The transaction coordinator. For each transactional id it tracks the producer, the partitions and the decision.
 //!
-//! One [`TransactionShard`] is all transactional ids of one partition of `__transaction_state`. It belongs to the core that
-//! owns that partition. It does no I/O and reads no clock: a request or a timer goes in with the time, [`Effect`]s come out.
+//! A [`TransactionShard`] holds all transactional ids of one partition of `__transaction_state`, on that partition's
+//! owner. It is sans-IO: a request or timer goes in with the time, and [`Effect`]s come out.
 //!
-//! How a driver uses it:
-//! 1. [`TransactionShard::new`], [`TransactionShard::load`] with every batch of the partition, [`TransactionShard::loaded`].
-//! 2. Requests: [`TransactionShard::init_producer_id`], [`TransactionShard::add_partitions`], [`TransactionShard::end`], …
-//!    While [`TransactionShard::wants_producer_id`] says so, [`TransactionShard::supply`] comes first. Every
-//!    [`Effect::Append`] is proposed to the partition's Raft group in the order given and reported, once it is committed or
-//!    failed, with [`TransactionShard::appended`], in that order.
-//! 3. [`Effect::Errand`]: markers to be written. What became of each is reported with [`TransactionShard::marked`].
-//! 4. [`TransactionShard::tick`] when [`TransactionShard::next_deadline`] has come.
-//! 5. [`TransactionShard::unload`] when leadership is lost.
+//! A driver uses it as follows:
+//! 1. Call [`TransactionShard::new`], [`TransactionShard::load`] for every batch, then [`TransactionShard::loaded`].
+//! 2. Pass requests to [`TransactionShard::init_producer_id`], [`TransactionShard::add_partitions`],
+//!    [`TransactionShard::end`] and the like. Call [`TransactionShard::supply`] first while
+//!    [`TransactionShard::wants_producer_id`] is true.
+//! 3. Propose each [`Effect::Append`] to the partition's Raft group, in order. Report each commit or failure with
+//!    [`TransactionShard::appended`], in the same order.
+//! 4. Write the markers of each [`Effect::Errand`], and report the results with [`TransactionShard::marked`].
+//! 5. Call [`TransactionShard::tick`] at [`TransactionShard::next_deadline`].
+//! 6. Call [`TransactionShard::unload`] when leadership is lost.
 //!
-//! Behaviour follows Kafka's `TransactionCoordinator` and `TransactionMetadata` (4.3): KIP-98, KIP-360 (a producer goes on
-//! after an error) and KIP-890 (a new epoch with every transaction).
+//! Behaviour follows Kafka's `TransactionCoordinator` and `TransactionMetadata` (4.3): KIP-98, KIP-360 (producer
+//! recovery after an error) and KIP-890 (a new epoch for every transaction).
 //!
-//! **Invariant:** a decision (`PrepareCommit`, `PrepareAbort`) is durable before its first marker is asked for, and nothing
-//! changes it. **Invariant:** nobody is told of a producer id and epoch that is not durable.
+//! **Invariant:** a decision (`PrepareCommit`, `PrepareAbort`) is durable before its first marker is requested, and
+//! never changes.
+//!
+//! **Invariant:** a producer id and epoch are durable before a client receives them.
 
 mod add;
 mod append;
@@ -49,5 +52,5 @@ pub use version::TransactionVersion;
 
 pub use super::effect::{AppendToken, ReplyToken};
 
-/// Where transactions live.
+/// The internal topic of the transaction coordinator.
 pub const STATE_TOPIC: &str = "__transaction_state";

@@ -1,4 +1,4 @@
-//! What DescribeTransactions and ListTransactions show.
+//! DescribeTransactions and ListTransactions.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub struct Described {
     pub state: State,
     pub timeout_ms: i32,
     pub started_at: TimestampMs,
-    /// Those that have no marker yet.
+    /// The partitions that have no marker yet.
     pub partitions: Vec<TopicPartition>,
 }
 
@@ -30,14 +30,14 @@ pub struct Listed {
     pub state: State,
 }
 
-/// Which transactional ids are listed: those that pass all of it.
+/// The filters of ListTransactions. An id must pass all of them.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
-    /// Any, if absent. States that do not exist were named where this is empty.
+    /// `None` matches any state. An empty set matches none: the request named only unknown states.
     pub states: Option<BTreeSet<State>>,
-    /// Any, if empty.
+    /// An empty set matches any producer.
     pub producer_ids: BTreeSet<ProducerId>,
-    /// Running for longer than this. An id without a transaction counts as running since forever, as with Kafka.
+    /// Matches transactions that started longer ago than this. As in Kafka, an id without a start time also matches.
     pub duration_ms: Option<i64>,
     /// Must match the whole id.
     pub pattern: Option<Regex>,
@@ -55,7 +55,7 @@ impl Filter {
 }
 
 impl TransactionShard {
-    /// One transactional id.
+    /// Describes one transactional id.
     pub fn describe(&self, id: &str) -> Result<Described, ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
@@ -72,7 +72,7 @@ impl TransactionShard {
         })
     }
 
-    /// All that pass the filter.
+    /// Lists the transactional ids that pass the filter.
     pub fn list(&self, filter: &Filter, now: TimestampMs) -> Result<Vec<Listed>, ErrorCode> {
         self.check_serving()?;
         let passing = self.transactions.values().filter(|transaction| filter.passes(transaction, now));

@@ -1,8 +1,8 @@
-//! Keys and values of `__transaction_state`, byte for byte as Kafka writes them: an int16 version, then Kafka's
-//! `TransactionLogKey` and `TransactionLogValue`.
+//! Keys and values of `__transaction_state` in Kafka's format: an int16 version, then `TransactionLogKey` or
+//! `TransactionLogValue`.
 //!
-//! Written: key 0; value 0 while `transaction.version` is 0, else value 1, which is flexible and has the fields of KIP-890
-//! as tagged ones, and one of our own that Kafka passes over. Read: both.
+//! Keys have version 0. Values are written in version 0 while `transaction.version` is 0, and in version 1 otherwise.
+//! Both can be read. Version 1 is flexible: it has the tagged fields of KIP-890, and one of Thalweg's that Kafka skips.
 
 use std::collections::BTreeSet;
 
@@ -24,14 +24,14 @@ const VALUE_VERSION_FLEXIBLE: i16 = 1;
 const TAG_PREVIOUS_ID: u64 = 0;
 const TAG_NEXT_ID: u64 = 1;
 const TAG_CLIENT_VERSION: u64 = 2;
-/// The epoch before the producer's present one, by which a repeated InitProducerId is known. Far from the tags that Kafka gives.
+/// The producer's previous epoch, which identifies a retried InitProducerId. The tag is far above Kafka's tags.
 const TAG_LAST_EPOCH: u64 = 1000;
 
-/// One record: a transactional id, and what is known of it, or a tombstone.
+/// A transactional id with its metadata, or a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Record {
     Transaction(StrBytes, Option<Box<Metadata>>),
-    /// Of a key version from the future.
+    /// A record with an unknown key version.
     Other(i16),
 }
 
@@ -68,7 +68,7 @@ fn encode_value(metadata: &Metadata, version: TransactionVersion) -> Result<Byte
     Ok(value.freeze())
 }
 
-/// Partitions by topic; they are in order.
+/// Groups the partitions by topic. Relies on their sort order.
 fn by_topic(metadata: &Metadata) -> Vec<(&StrBytes, Vec<i32>)> {
     let mut topics: Vec<(&StrBytes, Vec<i32>)> = Vec::new();
     for partition in &metadata.partitions {
@@ -109,7 +109,7 @@ fn put_topics_flexible(to: &mut BytesMut, metadata: &Metadata) {
     }
 }
 
-/// The tagged fields that are not what they are by default.
+/// Writes the tagged fields that differ from their defaults.
 fn put_tagged(to: &mut BytesMut, metadata: &Metadata) {
     let ids = [(TAG_PREVIOUS_ID, metadata.previous_id), (TAG_NEXT_ID, metadata.next_id)];
     let ids: Vec<_> = ids.into_iter().filter(|(_, id)| *id != ProducerId::NONE).collect();
@@ -172,7 +172,7 @@ fn decode_value(mut from: &[u8]) -> Result<Metadata, CodecError> {
     Ok(metadata)
 }
 
-/// Counts are not believed: each entry must really be there.
+/// The counts are untrusted, so nothing is preallocated from them.
 fn topics(from: &mut &[u8]) -> Result<BTreeSet<TopicPartition>, CodecError> {
     let mut partitions = BTreeSet::new();
     for _ in 0..int32(from, "topics")? {
@@ -205,7 +205,7 @@ fn read_tagged(from: &mut &[u8], metadata: &mut Metadata) -> Result<(), CodecErr
                 metadata.client_version = TransactionVersion::from_level(int16(&mut field, "client version")?);
             }
             TAG_LAST_EPOCH => metadata.last_epoch = ProducerEpoch(int16(&mut field, "last producer epoch")?),
-            // From the future.
+            // A tag from a later version.
             _ => {}
         }
         Ok(())

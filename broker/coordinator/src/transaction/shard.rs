@@ -50,25 +50,25 @@ impl Default for TransactionConfig {
 pub struct TransactionShard {
     pub(super) phase: Phase,
     pub(super) config: TransactionConfig,
-    /// The leader epoch of the partition, which every marker carries: partitions refuse those of an older coordinator.
+    /// The leader epoch of the shard's partition. Markers carry it, so that partitions can fence older coordinators.
     pub(super) coordinator_epoch: i32,
     pub(super) transactions: IndexMap<StrBytes, Transaction>,
-    /// Ongoing transactions by the time at which they have taken too long.
+    /// Ongoing transactions, ordered by deadline.
     pub(super) ongoing: BTreeSet<(TimestampMs, StrBytes)>,
-    /// Decided transactions that have something to be tried again, by when.
+    /// Decided transactions with a failed marker or completion record, ordered by retry time.
     pub(super) retries: BTreeSet<(TimestampMs, StrBytes)>,
     pub(super) appends: Appends,
-    /// Ids that no producer was given yet.
+    /// Unused producer ids.
     pub(super) producer_ids: Vec<ProducerId>,
-    /// When transactions that take too long are looked for next.
+    /// The next check for timed-out transactions.
     pub(super) abort_at: Option<TimestampMs>,
-    /// When expired ids are looked for next.
+    /// The next check for expired ids.
     pub(super) expiry_at: Option<TimestampMs>,
-    /// How many ids of this round are still to be looked at, once it has begun.
+    /// The number of ids left to check, during an expiry round.
     pub(super) expiry_left: Option<usize>,
-    /// The time of the event that is being handled.
+    /// The time of the current event.
     pub(super) now: TimestampMs,
-    /// What is remembered of ids counts there.
+    /// The budget that the state counts against.
     pub(super) memory: Arc<StateMemory>,
     effects: Vec<Effect>,
 }
@@ -95,58 +95,58 @@ impl TransactionShard {
         }
     }
 
-    /// Counts what it remembers as part of the node's memory for that.
+    /// Counts the shard's state against the node's state memory.
     #[must_use]
     pub fn with_memory(mut self, memory: Arc<StateMemory>) -> Self {
         self.memory = memory;
         self
     }
 
-    /// Takes new settings, from the next event on.
+    /// The settings apply from the next event on.
     pub fn set_config(&mut self, config: TransactionConfig) {
         self.config = config;
     }
 
-    /// The largest batch that its log takes from now on.
+    /// Sets the maximum size of a batch in the shard's log.
     pub fn set_batch_size_max(&mut self, bytes: usize) {
         self.config.batch_size_max_bytes = bytes;
     }
 
-    /// The level of `transaction.version` from now on.
+    /// Sets the level of `transaction.version`.
     pub fn set_version(&mut self, version: TransactionVersion) {
         self.config.version = version;
     }
 
-    /// Whether the next request may need a producer id that is not here.
+    /// Whether the shard has no unused producer id for the next request.
     #[must_use]
     pub fn wants_producer_id(&self) -> bool {
         self.producer_ids.is_empty()
     }
 
-    /// Whether a decision is not in all its partitions yet.
+    /// Whether any transaction is decided but not complete.
     pub fn is_marking(&self) -> bool {
         self.transactions.values().any(|transaction| transaction.current.state.decision().is_some())
     }
 
-    /// An id that nobody has.
+    /// Supplies an unused producer id.
     pub fn supply(&mut self, id: ProducerId) {
         self.producer_ids.push(id);
     }
 
-    /// How many transactional ids there are.
+    /// The number of transactional ids.
     #[must_use]
     pub fn transactions_count(&self) -> usize {
         self.transactions.len()
     }
 
-    /// When [`Self::tick`] is to be called next.
+    /// The time of the next [`Self::tick`].
     #[must_use]
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         let retry = self.retries.first().map(|(at, _)| *at);
         [retry, self.abort_at, self.expiry_at].into_iter().flatten().min()
     }
 
-    /// Does what has become due. Early calls do nothing.
+    /// Runs the timers that are due. Early calls do nothing.
     pub fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
         self.retry_markers();
@@ -194,7 +194,7 @@ impl TransactionShard {
         self.transactions.get_mut(id.as_bytes())
     }
 
-    /// What is durable of an id from now on.
+    /// Replaces the durable metadata of an id.
     pub(super) fn set_current(&mut self, id: &StrBytes, next: Metadata) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
         let before = std::mem::replace(&mut transaction.current, next);

@@ -1,7 +1,7 @@
-//! The states of a transactional id, by Kafka's numbers and names.
+//! The states of a transactional id, with Kafka's numbers and names.
 
-/// Where the transaction of a transactional id is. Kafka's `PrepareEpochFence` is never in a log: fencing and the decision
-/// to abort are one step here.
+/// The state of a transactional id. Kafka's `PrepareEpochFence` is omitted: it never appears in a log, and this
+/// coordinator fences and aborts in one step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum State {
     /// No transaction since the producer was initialised.
@@ -16,7 +16,7 @@ pub enum State {
     CompleteCommit,
     /// Every partition has its marker.
     CompleteAbort,
-    /// The id has expired, its tombstone is being written.
+    /// The id has expired, and its tombstone is in flight.
     Dead,
 }
 
@@ -37,7 +37,7 @@ impl State {
         Self::ALL.iter().find(|(state, ..)| *state == self).map_or("", |(.., name)| name)
     }
 
-    /// The state of this name.
+    /// The inverse of [`Self::name`].
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().find(|(.., known)| *known == name).map(|(state, ..)| *state)
@@ -51,12 +51,12 @@ impl State {
         Self::ALL.iter().find(|(_, known, _)| *known == number).map(|(state, ..)| *state)
     }
 
-    /// Whether nothing is under way: a transaction may begin, and the id may expire.
+    /// Whether no transaction is open, so that one may start or the id may expire.
     pub(super) fn is_idle(self) -> bool {
         matches!(self, Self::Empty | Self::CompleteCommit | Self::CompleteAbort)
     }
 
-    /// Whether the decision is made and not yet everywhere; if so, whether it is to commit.
+    /// The decision whose markers are being written, if any: `true` for commit.
     pub(super) fn decision(self) -> Option<bool> {
         match self {
             Self::PrepareCommit => Some(true),
@@ -65,7 +65,7 @@ impl State {
         }
     }
 
-    /// What a decision becomes when every partition has its marker.
+    /// The state after all markers are written.
     pub(super) fn completed(commit: bool) -> Self {
         if commit { Self::CompleteCommit } else { Self::CompleteAbort }
     }

@@ -1,4 +1,4 @@
-//! Transactions that take longer than their producer said they would.
+//! Transaction timeouts.
 
 use thalweg_protocol::StrBytes;
 
@@ -7,14 +7,14 @@ use super::limits::TIMEOUTS_PER_TICK_MAX;
 use super::shard::TransactionShard;
 
 impl TransactionShard {
-    /// Aborts those whose time is over, and sets when to look again.
+    /// Aborts timed-out transactions, and schedules the next check.
     pub(super) fn abort_timed_out(&mut self) {
         let due = self.ongoing.iter().take_while(|(at, _)| *at < self.now);
         let due: Vec<StrBytes> = due.take(TIMEOUTS_PER_TICK_MAX).map(|(_, id)| id.clone()).collect();
         let all_seen = due.len() < TIMEOUTS_PER_TICK_MAX;
         for id in due {
             let idle = self.transactions.get(&id).is_some_and(|transaction| transaction.pending.is_none());
-            // Without a producer id for what comes after, the next round tries again.
+            // Fencing fails if it needs a new producer id and none is left. The next round retries.
             if idle && self.fence(&id, DecidedBy::Timeout).is_err() {
                 break;
             }

@@ -1,9 +1,9 @@
 //! The levels of the feature `transaction.version`.
 
-/// What client and server agree on for a transaction (KIP-890).
+/// The transaction protocol that client and broker agree on (KIP-890).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum TransactionVersion {
-    /// As of KIP-98.
+    /// The original protocol (KIP-98).
     #[default]
     V0,
     /// Records of the transaction log have tagged fields.
@@ -13,10 +13,10 @@ pub enum TransactionVersion {
 }
 
 impl TransactionVersion {
-    /// The highest that this broker supports.
+    /// The highest level that this broker supports.
     pub const MAX: i16 = 2;
 
-    /// From a feature level; what is above the highest counts as that.
+    /// Converts a feature level, clamped to the supported range.
     #[must_use]
     pub const fn from_level(level: i16) -> Self {
         match level {
@@ -31,7 +31,7 @@ impl TransactionVersion {
         self as i16
     }
 
-    /// Whether the epoch goes up whenever a transaction ends.
+    /// Whether the end of each transaction bumps the epoch.
     #[must_use]
     pub fn bumps_epochs(self) -> bool {
         self >= Self::V2

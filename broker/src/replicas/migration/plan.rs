@@ -1,18 +1,19 @@
-//! Which replica should migrate to which core. Sans-IO.
+//! Chooses the replica to migrate and its target core. Sans-IO.
 
 use thalweg_model::CoreId;
 use thalweg_raft_types::GroupId;
 
-/// A migration must lower the load of the busiest core by this share. Each one then narrows the spread, so none is undone.
+/// A migration must lower the load of the busiest core by this share. Each one then narrows the spread, so none is
+/// undone.
 const GAIN_MIN_PERCENT: u64 = 10;
 
-/// What one core did since it was last asked.
+/// The load of one core since the last sample.
 #[derive(Debug)]
 pub(super) struct CoreLoad {
     pub(super) busy_percent: u64,
-    /// Of all its replicas, see `Partition::take_work`.
+    /// The work of all its replicas; see `Partition::take_work`.
     pub(super) work: u64,
-    /// Those that may migrate.
+    /// The replicas that may migrate, with their work.
     pub(super) movable: Vec<(GroupId, u64)>,
 }
 
@@ -27,7 +28,7 @@ pub(super) const fn may_relieve(gain: u64, core_work: u64) -> bool {
     gain * 100 > core_work * GAIN_MIN_PERCENT
 }
 
-/// Relieves the busiest core that can be relieved, by the replica that brings it closest to the idlest one.
+/// Picks the busiest core that a migration can relieve, and the replica that brings it closest to the idlest core.
 pub(super) fn plan(cores: &[CoreLoad], busy_min_percent: u64) -> Option<Migration> {
     let (to, idlest) = cores.iter().enumerate().min_by_key(|(_, core)| core.work)?;
     let busy = cores.iter().enumerate().filter(|(_, core)| core.busy_percent >= busy_min_percent);

@@ -1,4 +1,4 @@
-//! What is written of records that were given up, as Kafka's `ShareGroupDLQStateManager.topicProduceData`.
+//! Builds batches of dead letters, as Kafka's `ShareGroupDLQStateManager.topicProduceData` does.
 
 use std::collections::VecDeque;
 
@@ -9,13 +9,13 @@ use thalweg_protocol::records::{BatchBuilder, RecordError, RecordRef, RecordRefs
 
 use crate::share::partition::{GivenUp, Reason};
 
-/// Of a record, and of a header: lengths and deltas at their longest.
+/// The worst-case size of the lengths and deltas in a record and in a header.
 const RECORD_OVERHEAD_BYTES: usize = 40;
 const HEADER_OVERHEAD_BYTES: usize = 10;
-/// Of a record without key and value, and without the names in it.
+/// The size of a dead letter, excluding key, value, topic name and group name.
 const DESCRIPTION_BYTES: usize = 400;
 
-/// Where the records are from.
+/// The share-partition that the records come from.
 #[derive(Clone, Debug)]
 pub struct Source {
     pub topic: String,
@@ -23,26 +23,26 @@ pub struct Source {
     pub group: String,
 }
 
-/// What was read of them, for who wants copies.
+/// The original records, for groups that copy them into their dead letters.
 #[derive(Clone, Copy, Debug)]
 pub struct Copies<'a> {
     pub chunks: &'a [Bytes],
-    /// Nothing was read from here on.
+    /// The exclusive end offset of the read.
     pub until: i64,
 }
 
-/// Records that were given up and are not written yet, in order.
+/// Undeliverable records whose dead letters are not written yet, in offset order.
 #[derive(Clone, Debug)]
 pub struct Letters {
     source: Source,
     given_up: VecDeque<GivenUp>,
 }
 
-/// What one write has.
+/// The contents of one write.
 #[derive(Clone, Debug)]
 pub struct Round {
     pub batch: Bytes,
-    /// First and last offsets of the records that the batch is about.
+    /// The inclusive offset ranges of the records that the batch reports.
     pub written: Vec<(i64, i64)>,
     pub rest: Letters,
 }
@@ -63,27 +63,28 @@ impl Letters {
         Self { source, given_up: given_up.into() }
     }
 
-    /// The first that is not written yet.
+    /// The first offset without a dead letter.
     pub fn next(&self) -> Option<i64> {
         self.given_up.front().map(|piece| piece.first)
     }
 
-    /// First and last offsets of what is left.
+    /// The inclusive offset ranges that remain.
     pub fn rest(&self) -> Vec<(i64, i64)> {
         self.given_up.iter().map(|piece| (piece.first, piece.last)).collect()
     }
 
-    /// What describing all that is left takes at most.
+    /// An upper bound on the size of the remaining dead letters, without copies.
     pub fn size_bytes(&self) -> usize {
         let count: u64 = self.given_up.iter().map(|piece| piece.last.abs_diff(piece.first) + 1).sum();
         let each = DESCRIPTION_BYTES + self.source.topic.len() + self.source.group.len();
         usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(each)
     }
 
-    /// The next batch, with at least one letter, and no more than fit; with `copies` no further than those reach. Records that are gone, or too large to be copied, are described without key and value.
+    /// Builds the next batch, with as many dead letters as fit and at least one. With `copies`, the batch ends where
+    /// they end. A record that is deleted or too large to copy is reported without key and value.
     ///
     /// # Errors
-    /// When a name does not fit the format.
+    /// If a name does not fit the format.
     pub fn round(
         &self,
         copies: Option<Copies<'_>>,
@@ -108,7 +109,7 @@ impl Letters {
         };
         rest.describe(until, &mut round)?;
         if round.builder.is_empty() {
-            // What was read ends before the first of them.
+            // The read ended before the first undeliverable record.
             rest.put(None, &mut round)?;
         }
         let Growing { builder, written, .. } = round;
@@ -121,7 +122,7 @@ impl Letters {
             if next >= batch.header.next_offset().0 || batch.header.attributes.is_control() {
                 continue;
             }
-            // One that cannot be read leaves its records without copies.
+            // The records of an unreadable batch are reported without copies.
             let size_max_bytes = DEAD_LETTERS_DECOMPRESSED_MAX_BYTES.max(round.size_max_bytes);
             let Ok(body) = batch.decompressed(size_max_bytes) else { continue };
             for record in RecordRefs::new(&batch.header, &body).flatten() {
@@ -134,7 +135,7 @@ impl Letters {
         Ok(())
     }
 
-    /// Those before `until`, of which there is nothing to copy.
+    /// Adds dead letters without copies for the records before `until`.
     fn describe(&mut self, until: i64, round: &mut Growing<'_>) -> Result<(), RecordError> {
         while !round.is_full && self.next().is_some_and(|next| next < until) {
             self.put(None, round)?;
@@ -142,7 +143,7 @@ impl Letters {
         Ok(())
     }
 
-    /// Puts the next one into the batch, if it fits.
+    /// Adds the next dead letter to the batch, if it fits.
     fn put(&mut self, copy: Option<RecordRef<'_>>, round: &mut Growing<'_>) -> Result<(), RecordError> {
         let Some(piece) = self.given_up.front_mut() else { return Ok(()) };
         if round.push(piece, copy)? {
@@ -156,7 +157,7 @@ impl Letters {
 }
 
 impl Growing<'_> {
-    /// Whether it fitted.
+    /// Returns whether the dead letter fit.
     fn push(&mut self, piece: &GivenUp, copy: Option<RecordRef<'_>>) -> Result<bool, RecordError> {
         let (key, value) = copy.map_or((None, None), |copy| (copy.key, copy.value));
         let (offset, partition) = (piece.first.to_string(), self.source.partition.to_string());
@@ -188,7 +189,7 @@ impl Growing<'_> {
     }
 }
 
-/// Kafka's words.
+/// The texts match Kafka's.
 const fn message(reason: Reason) -> &'static str {
     match reason {
         Reason::Rejected => "Offset rejected by client.",

@@ -1,6 +1,6 @@
-//! Dead-letter queues (KIP-1191): a record that a group gives up is described in a topic, and copied there if the group wants it.
+//! Dead-letter queues (KIP-1191). A share group reports each undeliverable record in a topic, optionally with a copy.
 //!
-//! Decisions and bytes only; `reactor/dead_letters.rs` writes them.
+//! This module is sans-IO; `broker/src/coordination/dead_letters.rs` does the writing.
 
 mod letters;
 mod queue;

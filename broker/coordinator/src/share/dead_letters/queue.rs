@@ -1,9 +1,9 @@
-//! Which topic a group's dead letters go to: Kafka's `ShareGroupDLQStateManager.validateDlqTopic`.
+//! Validates a group's dead-letter topic, as Kafka's `ShareGroupDLQStateManager.validateDlqTopic` does.
 
-/// Names of the broker's own topics begin with it.
+/// The prefix of internal topics.
 const INTERNAL: &str = "__";
 
-/// What is set, and what there is.
+/// The settings that decide whether a topic can be a dead-letter queue.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules<'a> {
     /// `errors.deadletterqueue.topic.name` of the group; empty for none.
@@ -16,15 +16,15 @@ pub struct Rules<'a> {
     pub topic: Option<bool>,
 }
 
-/// Where dead letters go.
+/// The status of a valid dead-letter topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Queue {
     Exists,
-    /// It is to be created first.
+    /// The topic must be created first.
     Missing,
 }
 
-/// Why a group's dead letters go nowhere.
+/// The reason that a group has no usable dead-letter queue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
     #[error("the group has no dead-letter queue any more")]

@@ -1,4 +1,4 @@
-//! What members say of records that they have.
+//! Acknowledgements of acquired records.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use thalweg_protocol::error::ErrorCode;
 use super::runs::{RecordState, Run};
 use super::{Reason, SharePartition, StateBatch, StateChange};
 
-/// Kafka's `AcknowledgeType`, and 0 for "there is no record".
+/// Kafka's `AcknowledgeType`, plus 0 for an offset without a record.
 const GAP: i8 = 0;
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
-/// The hold goes on, from now (KIP-1222).
+/// Restarts the acquisition lock (KIP-1222).
 const RENEW: i8 = 4;
 
 /// One batch of acknowledgements: one type for all its offsets, or one for each.
@@ -25,7 +25,7 @@ pub struct Acknowledgement {
 }
 
 impl Acknowledgement {
-    /// Whether the form is right; the number of types must not be made up from offsets that are not there.
+    /// Checks the offset range, the number of types and their values. The offsets are untrusted.
     fn is_valid(&self, may_renew: bool) -> bool {
         let count = self.last.checked_sub(self.first).and_then(|count| count.checked_add(1));
         let sizes = self.first >= 0
@@ -36,7 +36,7 @@ impl Acknowledgement {
         sizes && self.types.iter().all(|kind| (GAP..=last).contains(kind))
     }
 
-    /// Whether that may be asked at all: each in its form, and one behind the other.
+    /// Whether the batches are well-formed and in ascending order.
     #[must_use]
     pub fn are_valid(batches: &[Self], may_renew: bool) -> bool {
         let in_order = batches.iter().zip(batches.iter().skip(1)).all(|(before, next)| next.first >= before.last);
@@ -49,19 +49,19 @@ impl Acknowledgement {
     }
 }
 
-/// A piece of the runs in flight and what becomes of it.
+/// The planned state of a range of in-flight offsets.
 struct Step {
     last: i64,
     state: RecordState,
     count: i16,
 }
 
-/// By first offset.
+/// Keyed by first offset.
 type Steps = BTreeMap<i64, Step>;
 
 impl SharePartition {
-    /// All of it holds, or nothing does: with an error everything is as it was. What is returned is to be written down; until
-    /// it is, the answer must wait. `renewal`: the request said that it renews holds, at this time.
+    /// Applies the acknowledgements atomically: an error changes nothing. The response must wait until the returned
+    /// change is durable. `renewal` is the current time if the request declares that it renews locks.
     pub fn acknowledge(
         &mut self,
         member: &str,
@@ -88,7 +88,7 @@ impl SharePartition {
             self.runs.set(first, last, state, count);
         }
         if kept.is_empty() && renews {
-            // Holds are not kept: a new leader knows of none.
+            // Locks are not stored: a new leader starts without any.
             return Ok(None);
         }
         self.move_start();
@@ -102,7 +102,7 @@ impl SharePartition {
         batch: &Acknowledgement,
         steps: &mut Steps,
     ) -> Result<(), ErrorCode> {
-        // What lies before the start has gone from the log while the member had it.
+        // Offsets before the start were deleted from the log while the member held them.
         let mut next = batch.first.max(self.start);
         if batch.last >= self.runs.end() {
             let some = self.runs.end() > self.start;
@@ -114,7 +114,7 @@ impl SharePartition {
                 return Err(ErrorCode::InvalidRecordState);
             }
             if steps.range(..=next).next_back().is_some_and(|(_, step)| next <= step.last) {
-                // The same offset twice.
+                // The request repeats an offset.
                 return Err(ErrorCode::InvalidRecordState);
             }
             next = self.plan_run(until, batch, &run, next, steps)? + 1;
@@ -122,7 +122,7 @@ impl SharePartition {
         Ok(())
     }
 
-    /// Plans as much of a run as has one type; the last offset of it.
+    /// Plans the longest part of a run that starts at `first` and has one type. Returns its last offset.
     fn plan_run(
         &self,
         until: TimestampMs,
@@ -146,7 +146,7 @@ impl SharePartition {
             _ => RecordState::Archived,
         };
         if steps.range(first..=last).next().is_some() {
-            // What lies behind was said before.
+            // An earlier batch of the request covers part of this range.
             return Err(ErrorCode::InvalidRecordState);
         }
         steps.insert(first, Step { last, state, count });

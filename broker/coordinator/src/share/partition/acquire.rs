@@ -1,4 +1,4 @@
-//! Giving records out.
+//! Acquisition of records by members.
 
 use thalweg_protocol::TimestampMs;
 
@@ -6,7 +6,7 @@ use super::retries::Portion;
 use super::runs::{RecordState, Run};
 use super::{Holder, SharePartition};
 
-/// Offsets that were given to a member, and how often they have been given out by now.
+/// A range of offsets that a member acquired. The delivery count includes this delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Acquired {
     pub first: i64,
@@ -14,30 +14,30 @@ pub struct Acquired {
     pub delivery_count: i16,
 }
 
-/// What was read from the log for a group.
+/// The result of a log read for a share group.
 #[derive(Clone, Copy, Debug)]
 pub struct Read<'a> {
-    /// Where reading began: [`SharePartition::next_offset`] of before.
+    /// The start of the read: [`SharePartition::next_offset`] at that time.
     pub from: i64,
-    /// Behind what was read.
+    /// The exclusive end offset of the read.
     pub until: i64,
     /// First and last offsets of the batches, in order.
     pub batches: &'a [(i64, i64)],
 }
 
-/// What a member asks for.
+/// The limits of a member's request.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
     pub records_max: i64,
-    /// Not one more, though a batch is torn by it (KIP-1206: `record_limit`).
+    /// Enforces `records_max` even if that splits a batch (KIP-1206: `record_limit`).
     pub exactly: bool,
-    /// As large should the pieces be at least that are acknowledged as one.
+    /// The preferred minimum number of records in a range that is acknowledged as a unit.
     pub batch_size: i64,
 }
 
 impl SharePartition {
-    /// Where to read next for somebody who wants records: the first that nobody has. `None` while as many are in flight as
-    /// may be.
+    /// The first offset that a member can acquire. `None` if the in-flight limit is reached and no in-flight record is
+    /// available.
     #[must_use]
     pub fn next_offset(&self) -> Option<i64> {
         let available = self.runs.iter().find(|run| run.delivery.state == RecordState::Available);
@@ -47,7 +47,7 @@ impl SharePartition {
         }
     }
 
-    /// Whether there may be something to give out before `end`, the end of the log.
+    /// Whether records may be available before `end`, the end of the log.
     #[must_use]
     pub fn has_available(&self, end: i64) -> bool {
         self.next_offset().is_some_and(|next| next < end)
@@ -57,9 +57,11 @@ impl SharePartition {
         self.runs.end() - self.start
     }
 
-    /// Gives `member` what is available of what was read from the log: whole batches, until there are as many as are wanted or
-    /// more; or no more than that, if the batches need not be whole. What is in none of the batches holds no record for the
-    /// group, and is passed over. Records that were given out often come by themselves (`retries`).
+    /// Acquires the available records of `read` for `member`.
+    ///
+    /// Takes whole batches until `wanted.records_max` is reached, or stops at that count with `wanted.exactly`. Offsets
+    /// outside the batches hold no record for the group and are skipped. Records with a high delivery count are
+    /// delivered separately (see `retries`).
     pub fn acquire(&mut self, member: &Holder, read: &Read<'_>, wanted: Wanted, now: TimestampMs) -> Vec<Acquired> {
         let state = RecordState::Acquired { holder: member.clone(), until: self.held_until(now) };
         let mut given = Given { wanted, pieces: Vec::new(), count: 0, portion: None, is_closed: false };
@@ -85,8 +87,8 @@ impl SharePartition {
         self.in_flight() >= self.limits.records_in_flight_max
     }
 
-    /// From `first` up to, not including, `until` there are no records: a compacted log, or the end of a transaction. Where
-    /// something before was not given out, it is passed over another time.
+    /// Archives `first..until`, a gap left by compaction or a transaction marker. A gap beyond the end offset is left
+    /// for a later call.
     fn pass_over(&mut self, first: i64, until: i64) {
         if first >= until || first > self.runs.end() {
             return;
@@ -99,12 +101,12 @@ impl SharePartition {
         }
     }
 
-    /// The parts of runs that are available between two offsets.
+    /// The available parts of the runs in `first..=last`.
     fn available_within(&self, first: i64, last: i64) -> Vec<Run> {
         self.runs.within(first, last).filter(|run| run.delivery.state == RecordState::Available).collect()
     }
 
-    /// What of a batch is available that was given out before.
+    /// Acquires the available records of a batch that were delivered before.
     fn acquire_again(&mut self, (first, last): (i64, i64), until: i64, state: &RecordState, given: &mut Given) {
         for mut run in self.available_within(first, last) {
             while run.first <= run.last {
@@ -124,7 +126,7 @@ impl SharePartition {
         }
     }
 
-    /// What of a batch that ends with `last` was never given out.
+    /// Acquires the records up to `last` that were never delivered.
     fn acquire_new(&mut self, last: i64, state: &RecordState, given: &mut Given) {
         let first = self.runs.end();
         let last = last.min(given.last_from(first));
@@ -137,14 +139,14 @@ impl SharePartition {
     }
 }
 
-/// What was given out so far.
+/// The records acquired so far for one response.
 pub(super) struct Given {
     wanted: Wanted,
     pieces: Vec<Acquired>,
     pub(super) count: i64,
-    /// What the last of it was part of when it was new.
+    /// The portion of the last redelivered record.
     pub(super) portion: Option<Portion>,
-    /// Nothing may come beside what there is.
+    /// The response accepts no more records.
     is_closed: bool,
 }
 
@@ -157,12 +159,12 @@ impl Given {
         !self.is_closed && !self.portion.as_ref().is_some_and(Portion::is_tried_often)
     }
 
-    /// Up to where records from `first` on may be given out.
+    /// The last offset that the record limit allows, counting from `first`.
     fn last_from(&self, first: i64) -> i64 {
         if self.wanted.exactly { first.saturating_add(self.wanted.records_max - self.count - 1) } else { i64::MAX }
     }
 
-    /// Adds to the last piece where it goes on, until that is as large as members want pieces to be. Whether it is a new one.
+    /// Extends the last range if `next` continues it and it is below `batch_size`. Returns whether a new range started.
     fn push(&mut self, next: Acquired) -> bool {
         self.count += next.last - next.first + 1;
         let small = |last: &Acquired| self.wanted.exactly || last.last - last.first + 1 < self.wanted.batch_size;

@@ -1,9 +1,10 @@
-//! Records that a group gives up while it has a dead-letter queue (KIP-1191): they stay in flight until their copy is written.
+//! Undeliverable records of a group with a dead-letter queue (KIP-1191). They stay in flight until their dead letters
+//! are written.
 
 use super::runs::{ARCHIVING, RecordState, Run};
 use super::{SharePartition, StateBatch, StateChange};
 
-/// Why a record was given up.
+/// The reason that a record is undeliverable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
     Rejected,
@@ -20,25 +21,25 @@ pub struct GivenUp {
 }
 
 impl StateChange {
-    /// First and last offsets of what goes to the dead-letter queue once this is kept.
+    /// The inclusive offset ranges that go to the dead-letter queue after this change is durable.
     pub fn given_up(&self) -> impl Iterator<Item = (i64, i64)> + '_ {
         self.batches.iter().filter(|batch| batch.state == ARCHIVING).map(|batch| (batch.first, batch.last))
     }
 }
 
 impl SharePartition {
-    /// What a record becomes that nobody is given any more.
+    /// The next state of an undeliverable record.
     pub(super) fn given_up(&self, reason: Reason) -> RecordState {
         if self.limits.dead_letters { RecordState::Archiving(reason) } else { RecordState::Archived }
     }
 
-    /// Whether records wait for their copies.
+    /// Whether any record waits for its dead letter.
     #[must_use]
     pub fn has_given_up(&self) -> bool {
         self.runs.iter().any(|run| matches!(run.delivery.state, RecordState::Archiving(_)))
     }
 
-    /// What of these offsets goes to the dead-letter queue, in order.
+    /// The records in `first..=last` that wait for their dead letters, in offset order.
     #[must_use]
     pub fn given_up_within(&self, first: i64, last: i64) -> Vec<GivenUp> {
         let given_up = self.runs.within(first, last).filter_map(|Run { first, last, delivery }| match delivery.state {
@@ -48,7 +49,7 @@ impl SharePartition {
         given_up.collect()
     }
 
-    /// The letters of these are written, or cannot be: the group is done with them.
+    /// Archives records after their dead letters were written or failed permanently.
     pub fn archive(&mut self, pieces: &[(i64, i64)]) -> Option<StateChange> {
         let archived: Vec<GivenUp> =
             pieces.iter().flat_map(|(first, last)| self.given_up_within(*first, *last)).collect();

@@ -1,11 +1,10 @@
-//! A share-partition (KIP-932): which records of one partition one share group has, may have, and is done with.
+//! A share-partition (KIP-932): one share group's delivery state for one partition.
 //!
-//! Sans-IO: requests and the clock go in, what is to be written down comes out. Lives on the core that owns the partition.
-//! Offsets between [`SharePartition::start_offset`] and [`SharePartition::end_offset`] are *in flight*: each is in one state
-//! (Kafka's `RecordState`). Those before are done with, those behind were never given out.
+//! It lives on the partition's owner and is sans-IO: requests and the time go in, changes to store come out. Offsets
+//! between [`SharePartition::start_offset`] and [`SharePartition::end_offset`] are *in flight*, each in one of Kafka's
+//! `RecordState`s. Earlier offsets are complete (acknowledged or archived). Later ones were never delivered.
 //!
-//! **Invariant:** the runs in flight follow each other without a gap, from the start offset to the end offset, and the first
-//! of them is not done with.
+//! **Invariant:** the runs cover the in-flight offsets without a gap, and the first run is not complete.
 
 mod acknowledge;
 mod acquire;
@@ -24,7 +23,7 @@ pub use runs::{Delivery, RecordState};
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::{StrBytes, TimestampMs};
 
-/// What a group allows itself (`share.*` of the group, `group.share.*` of the broker).
+/// A group's limits: its own `share.*` settings, or else the broker's `group.share.*`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShareLimits {
     /// `share.record.lock.duration.ms`
@@ -35,7 +34,7 @@ pub struct ShareLimits {
     pub records_in_flight_max: i64,
     /// `share.renew.acknowledge.enable`
     pub may_renew: bool,
-    /// Records that are given up are copied to the group's dead-letter queue before they are archived (KIP-1191).
+    /// Undeliverable records go to the group's dead-letter queue before they are archived (KIP-1191).
     pub dead_letters: bool,
 }
 
@@ -51,18 +50,18 @@ impl Default for ShareLimits {
     }
 }
 
-/// Offsets in a state that is worth keeping: Kafka's `StateBatch`.
+/// A stored range of offsets with one state: Kafka's `StateBatch`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StateBatch {
     pub first: i64,
     pub last: i64,
-    /// 0 available, 2 acknowledged, 3 given up and not yet in the dead-letter queue, 4 archived.
+    /// 0 available, 2 acknowledged, 3 archiving (dead letter pending), 4 archived.
     pub state: i8,
     pub delivery_count: i16,
 }
 
 impl StateBatch {
-    /// Puts it behind `batches`, into the last of them where that ends before it and says the same.
+    /// Appends this batch to `batches`, or extends the last one if it is adjacent and has the same state and count.
     pub(crate) fn join(self, batches: &mut Vec<Self>) {
         match batches.last_mut() {
             Some(last)
@@ -77,17 +76,17 @@ impl StateBatch {
     }
 }
 
-/// What is to be written down of a change.
+/// A change for the share coordinator to store.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct StateChange {
-    /// Where the group begins now.
+    /// The start offset after the change.
     pub start_offset: i64,
-    /// Offsets from there on that the group is done with (KIP-1226).
+    /// The number of complete offsets from the start offset on (KIP-1226).
     pub delivery_complete_count: i32,
     pub batches: Vec<StateBatch>,
 }
 
-/// What was written down of a share-partition.
+/// The stored state of a share-partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KeptState {
     pub state_epoch: i32,
@@ -97,7 +96,7 @@ pub struct KeptState {
     pub batches: Vec<StateBatch>,
 }
 
-/// See the module.
+/// One share group's delivery state for one partition.
 #[derive(Debug)]
 pub struct SharePartition {
     limits: ShareLimits,
@@ -107,7 +106,7 @@ pub struct SharePartition {
 }
 
 impl SharePartition {
-    /// Goes on from what was kept. Records that were out for delivery are available again.
+    /// Restores the stored state. Records that were acquired are available again.
     #[must_use]
     pub fn new(kept: &KeptState, limits: ShareLimits) -> Self {
         let (start, runs) = (kept.start_offset, Runs::new(kept.start_offset));
@@ -118,7 +117,7 @@ impl SharePartition {
                 continue;
             }
             if first > partition.runs.end() {
-                // Nothing was kept of these: they were given out once at most.
+                // These offsets have no stored state, so no delivery of them was recorded.
                 let end = partition.runs.end();
                 partition.runs.push(end, first - 1, RecordState::Available, 0);
                 partition.portions.begin_at(end);
@@ -139,36 +138,37 @@ impl SharePartition {
         self.limits = limits;
     }
 
-    /// The first offset that the group is not done with.
+    /// The first offset that is not complete.
     #[must_use]
     pub fn start_offset(&self) -> i64 {
         self.start
     }
 
-    /// Behind the last offset that was given out.
+    /// The offset after the last one in flight.
     #[must_use]
     pub fn end_offset(&self) -> i64 {
         self.runs.end()
     }
 
-    /// Into how many runs of records in the same state it is divided.
+    /// The number of runs: ranges of records with the same state.
     #[must_use]
     pub fn runs_count(&self) -> usize {
         self.runs.iter().count()
     }
 
-    /// When a hold next runs out.
+    /// The earliest expiry of an acquisition lock.
     #[must_use]
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         self.runs.iter().filter_map(|run| run.delivery.state.deadline()).min()
     }
 
-    /// Ends holds whose time is over: the records may go to others, unless they were delivered often enough.
+    /// Releases expired locks. Their records become available unless they have reached the delivery limit.
     pub fn expire(&mut self, now: TimestampMs) -> Option<StateChange> {
         self.release_where(|state| state.deadline().is_some_and(|deadline| deadline <= now))
     }
 
-    /// A member's session is over. The delivery counts, as in Kafka 4.3: it may have been what ended the member.
+    /// Releases a member's records when its session ends. The delivery counts, as in Kafka 4.3, because one of the
+    /// records may have crashed the member.
     pub fn release_member(&mut self, member: &str) -> Option<StateChange> {
         self.release_where(|state| state.holder().is_some_and(|holder| &**holder == member))
     }
@@ -193,7 +193,7 @@ impl SharePartition {
         Some(self.change(batches))
     }
 
-    /// What a record becomes that nobody holds any more.
+    /// The next state of a released record.
     fn released(&self, delivery_count: i16) -> RecordState {
         if delivery_count < self.limits.delivery_count_max {
             return RecordState::Available;
@@ -201,7 +201,7 @@ impl SharePartition {
         self.given_up(Reason::DeliveredTooOften)
     }
 
-    /// The log begins later now: what is gone cannot be delivered.
+    /// Drops the offsets before a new log start offset.
     pub fn log_starts_at(&mut self, offset: i64) -> Option<StateChange> {
         if offset <= self.start {
             return None;
@@ -218,7 +218,7 @@ impl SharePartition {
         StateChange { start_offset: self.start, delivery_complete_count, batches }
     }
 
-    /// Passes over what is done with.
+    /// Advances the start offset past complete records.
     fn move_start(&mut self) {
         self.start = self.runs.pop_done();
         self.portions.forget_before(self.start);
@@ -226,5 +226,5 @@ impl SharePartition {
     }
 }
 
-/// Who holds records.
+/// The id of the member that holds an acquisition lock.
 pub type Holder = StrBytes;

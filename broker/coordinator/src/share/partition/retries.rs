@@ -1,5 +1,7 @@
-//! Records that were given out often. One of them may be what its members fail at, and the others of its batch would be given up
-//! with it: so they come by themselves, fewer from one time to the next, and each alone when it is the last time (as in Kafka).
+//! Redelivery of records with a high delivery count.
+//!
+//! One poison record could push its whole batch to the delivery limit. As in Kafka, such records are therefore
+//! delivered apart from others, in smaller ranges on each attempt, and singly on the last attempt.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +9,10 @@ use super::SharePartition;
 use super::acquire::Given;
 use super::runs::{RecordState, Run};
 
-/// However few deliveries there may be, a record is tried again once as it came.
+/// The first redelivery is never split, however low the delivery limit is.
 const OFTEN_MIN: i16 = 2;
 
-/// Where portions begin: what was given out as one piece when it was new.
+/// The first offsets of portions. A portion is a range that was acquired as a unit on its first delivery.
 #[derive(Debug, Default)]
 pub(super) struct Portions(BTreeSet<i64>);
 
@@ -19,26 +21,26 @@ impl Portions {
         self.0.insert(first);
     }
 
-    /// The one that `offset` is in stays.
+    /// Keeps the portion that contains `offset`.
     pub(super) fn forget_before(&mut self, offset: i64) {
         if let Some(first) = self.0.range(..=offset).next_back().copied() {
             self.0 = self.0.split_off(&first);
         }
     }
 
-    /// First offset of the portion that `offset` is in, and where the next begins, if there is one.
+    /// The first offsets of the portion that contains `offset` and of the next portion, if any.
     fn around(&self, offset: i64) -> (i64, Option<i64>) {
         let first = self.0.range(..=offset).next_back().copied().unwrap_or(offset);
         (first, self.0.range(offset.saturating_add(1)..).next().copied())
     }
 }
 
-/// A portion that one answer has something of.
+/// A portion that contributes records to a response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Portion {
     first: i64,
     until: i64,
-    /// As many of it may come together; `None` if nothing available of it was tried often.
+    /// The maximum number of its records in the response. `None` if no available record has a high delivery count.
     room: Option<i64>,
 }
 
@@ -49,8 +51,8 @@ impl Portion {
 }
 
 impl SharePartition {
-    /// The last record of `run`, which is available, that may come with what was `given` before it; `None` if not even its first.
-    /// Nothing was read from `until` on.
+    /// The last offset of the available `run` that may share a response with `given`, if any. `until` is the exclusive
+    /// end offset of the read.
     pub(super) fn last_together(&self, run: &Run, until: i64, given: &mut Given) -> Option<i64> {
         let known = given.portion.filter(|portion| (portion.first..portion.until).contains(&run.first));
         let mut portion = match known {
@@ -88,7 +90,7 @@ impl SharePartition {
         Portion { first, until: end, room: is_tried_often.then_some(i64::MAX) }
     }
 
-    /// From so many deliveries on a record is suspicious.
+    /// The delivery count from which a record is a suspected poison record.
     fn often(&self) -> i16 {
         let count_max = self.limits.delivery_count_max;
         (count_max / 2 + count_max % 2).max(OFTEN_MIN)
@@ -99,12 +101,12 @@ impl SharePartition {
         count_max > OFTEN_MIN && count >= count_max - 1
     }
 
-    /// How many of a portion of this size may come with a record that was given out `count` times.
+    /// The maximum number of records per response, for a portion of `size` with a record delivered `count` times.
     fn together_max(&self, size: i64, count: i16) -> i64 {
         if self.is_last_time(count) {
             return 1;
         }
-        // Half of the portion at first, then a quarter of it.
+        // Half of the portion at first, then a quarter, and so on.
         let halvings = u32::try_from(count - self.often() + 1).unwrap_or(0).min(i64::BITS - 1);
         if halvings == 0 { i64::MAX } else { (size >> halvings).max(1) }
     }

@@ -12,20 +12,20 @@ pub(super) const ARCHIVING: i8 = 3;
 /// Kafka's `RecordState`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RecordState {
-    /// May be given out.
+    /// A member can acquire the record.
     Available,
-    /// A member has it, until a deadline.
+    /// A member holds the record's lock until a deadline.
     Acquired { holder: Holder, until: TimestampMs },
-    /// Done with: processed.
+    /// Complete: processed.
     Acknowledged,
-    /// Given up: done with once it is in the dead-letter queue.
+    /// Undeliverable. Complete after its dead letter is written.
     Archiving(Reason),
-    /// Done with: rejected, delivered too often, or no record.
+    /// Complete: rejected, at the delivery limit, or a gap.
     Archived,
 }
 
 impl RecordState {
-    /// Kafka's number, as it is kept. What is out for delivery is kept as available.
+    /// Kafka's number for the stored state. Acquired records are stored as available.
     pub(super) const fn number(&self) -> i8 {
         match self {
             Self::Available | Self::Acquired { .. } => 0,
@@ -35,7 +35,7 @@ impl RecordState {
         }
     }
 
-    /// Why a record was given up is not kept, and is told from its deliveries, as in Kafka.
+    /// The reason for archiving is not stored. As in Kafka, it is inferred from the delivery count.
     pub(super) const fn from_kept(batch: &StateBatch, delivery_count_max: i16) -> Self {
         match batch.state {
             2 => Self::Acknowledged,
@@ -60,7 +60,7 @@ impl RecordState {
         }
     }
 
-    /// As before, but held until then.
+    /// The same state, with its lock extended to `until`.
     pub(super) fn renewed(&self, until: TimestampMs) -> Self {
         match self {
             Self::Acquired { holder, .. } => Self::Acquired { holder: holder.clone(), until },
@@ -73,7 +73,7 @@ impl RecordState {
     }
 }
 
-/// State of a record, and how often it was given out.
+/// The state and delivery count of a record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Delivery {
     pub state: RecordState,
@@ -90,9 +90,9 @@ pub(super) struct Run {
 /// In order and without gaps.
 #[derive(Debug)]
 pub(super) struct Runs {
-    /// By first offset; the last one with its state.
+    /// Maps a run's first offset to its last offset and state.
     runs: BTreeMap<i64, (i64, Delivery)>,
-    /// Behind the last run.
+    /// The offset after the last run.
     end: i64,
 }
 
@@ -109,13 +109,13 @@ impl Runs {
         self.runs.iter().map(|(first, (last, delivery))| Run { first: *first, last: *last, delivery: delivery.clone() })
     }
 
-    /// The run that an offset is in.
+    /// The run that contains `offset`.
     pub(super) fn at(&self, offset: i64) -> Option<Run> {
         let (first, (last, delivery)) = self.runs.range(..=offset).next_back()?;
         (offset <= *last).then(|| Run { first: *first, last: *last, delivery: delivery.clone() })
     }
 
-    /// The parts of runs between two offsets, the first of which is not the greater one.
+    /// The runs clipped to `first..=last`. Requires `first <= last`.
     pub(super) fn within(&self, first: i64, last: i64) -> impl Iterator<Item = Run> + '_ {
         debug_assert!(first <= last);
         let begun = self.runs.range(..=first).next_back().filter(|(_, (end, _))| *end >= first);
@@ -127,7 +127,7 @@ impl Runs {
         })
     }
 
-    /// A new run behind the others.
+    /// Appends a run.
     pub(super) fn push(&mut self, first: i64, last: i64, state: RecordState, count: i16) {
         debug_assert!(first == self.end && last >= first);
         self.runs.insert(first, (last, Delivery { state, count }));
@@ -135,7 +135,7 @@ impl Runs {
         self.join_at(first);
     }
 
-    /// Gives offsets, all of which must be in runs, another state.
+    /// Sets the state of `first..=last`, which existing runs must cover.
     pub(super) fn set(&mut self, first: i64, last: i64, state: RecordState, count: i16) {
         debug_assert!(self.at(first).is_some() && last < self.end && first <= last);
         self.split_at(first);
@@ -149,14 +149,14 @@ impl Runs {
         self.join_at(first);
     }
 
-    /// Lets a run begin at `offset`, if it is within one.
+    /// Splits the run that contains `offset`, so that a run starts there.
     fn split_at(&mut self, offset: i64) {
         let Some(Run { first, last, delivery }) = self.at(offset).filter(|run| run.first < offset) else { return };
         self.runs.insert(first, (offset - 1, delivery.clone()));
         self.runs.insert(offset, (last, delivery));
     }
 
-    /// Makes one of the run at `first` and the one before it, if they are alike.
+    /// Merges the run at `first` into the previous one if state and count match.
     fn join_at(&mut self, first: i64) {
         let Some((last, delivery)) = self.runs.get(&first).cloned() else { return };
         let Some((before, (_, same))) = self.runs.range(..first).next_back().map(|(at, run)| (*at, run.clone())) else {
@@ -168,7 +168,7 @@ impl Runs {
         }
     }
 
-    /// Takes away the first runs that are done with; where the rest begins.
+    /// Removes the leading complete runs, and returns the new start offset.
     pub(super) fn pop_done(&mut self) -> i64 {
         while let Some(entry) = self.runs.first_entry() {
             if !entry.get().1.state.is_done() {
@@ -179,14 +179,14 @@ impl Runs {
         self.end
     }
 
-    /// Everything before `offset` goes.
+    /// Removes all offsets before `offset`.
     pub(super) fn truncate_front(&mut self, offset: i64) {
         self.split_at(offset);
         self.runs = self.runs.split_off(&offset);
         self.end = self.end.max(offset);
     }
 
-    /// How many offsets are done with.
+    /// The number of complete offsets.
     pub(super) fn done_count(&self) -> i64 {
         let done = self.runs.iter().filter(|(_, (_, delivery))| delivery.state.is_done());
         done.map(|(first, (last, _))| last - first + 1).sum()
