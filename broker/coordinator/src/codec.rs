@@ -22,7 +22,7 @@ pub enum CodecError {
     #[error("the record's {0} is not UTF-8")]
     Text(&'static str),
     /// The version is unknown to this release.
-    #[error("the record's value has version {0}, which is not known")]
+    #[error("the record's value has unknown version {0}")]
     Version(i16),
     /// A string is too long for the format.
     #[error("the {what} of {length} bytes does not fit the record format")]

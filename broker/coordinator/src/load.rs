@@ -16,7 +16,7 @@ pub enum LoadError {
     #[error("the record of {topic} at offset {offset} cannot be read: {error}")]
     Record { topic: &'static str, offset: KafkaOffset, error: CodecError },
     /// The bytes end in a partial batch.
-    #[error("a batch of {topic} is cut after {available} bytes")]
+    #[error("a batch of {topic} is truncated after {available} bytes")]
     Cut { topic: &'static str, available: usize },
 }
 

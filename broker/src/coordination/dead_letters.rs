@@ -38,7 +38,7 @@ enum Undelivered {
     #[error("{0}")]
     Failed(ErrorCode),
     /// The next leader continues the work, or this node after a restart.
-    #[error("the share-partition is not here any more")]
+    #[error("the share-partition was unloaded")]
     Left,
 }
 
@@ -91,7 +91,7 @@ impl Core {
     fn complain(&self, group: &str, why: &Undelivered) {
         let queue = self.dead_letter_queue_of(group).unwrap_or_default();
         if errors::is_news(&format!("{group} {queue} {why}"), Instant::now()) {
-            tracing::error!(group, queue, %why, "records that a share group gave up are not in its dead-letter queue");
+            tracing::error!(group, queue, %why, "cannot write a share group's dead letters; the records are archived without them");
         }
     }
 
@@ -190,7 +190,7 @@ impl Core {
                 Some((read.batches, until.0))
             }
             Err(error) => {
-                tracing::warn!(group = &*hosted.key.group, %error, "records go to the dead-letter queue without copies");
+                tracing::warn!(group = &*hosted.key.group, %error, "cannot read records; their dead letters omit key and value");
                 None
             }
         }

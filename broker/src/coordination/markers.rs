@@ -64,7 +64,7 @@ impl Core {
             .ask_shard::<GroupShard>(group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
         let code = match asked.await {
             Ok(Response::TransactionEnd(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-            Ok(_) => unreachable!("the end of a transaction is answered as such"),
+            Ok(_) => unreachable!("end_transaction responds with TransactionEnd"),
             Err(code) => code,
         };
         match code {

@@ -33,7 +33,7 @@ impl Core {
                 self.coordination.producer_ids.set(IdBlock { start: first + 1, end: first + PRODUCER_ID_BLOCK_SIZE });
                 Ok(ProducerId(first))
             }
-            Outcome::Done => Err(ControllerError::Unwritable("the controller handed out no producer ids".to_owned())),
+            Outcome::Done => Err(ControllerError::Unwritable("the controller allocated no producer ids".to_owned())),
         }
     }
 }

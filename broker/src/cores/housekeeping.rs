@@ -28,8 +28,8 @@ impl Refusals {
         }
         tracing::warn!(
             refused = count - self.told,
-            "clients were refused, as what they have this node remember takes all the memory that there is for it: see \
-             thalweg_state_memory_bytes in /metrics, and thalweg.state.memory.bytes"
+            "requests were rejected because the memory for client state is full: check \
+             thalweg_state_memory_bytes in /metrics, or raise thalweg.state.memory.bytes"
         );
         (self.told, self.last) = (count, Some(now));
     }

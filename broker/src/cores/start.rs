@@ -80,7 +80,7 @@ pub fn check_cpus(config: &Config) -> Result<(), String> {
 /// Picks a CPU for each core from the process's affinity mask, which a service manager may have restricted.
 fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
     let allowed = sched_getaffinity(None)
-        .map_err(|error| format!("thalweg.cpu.pin: cannot see which CPUs this process may use: {error}"))?;
+        .map_err(|error| format!("thalweg.cpu.pin: cannot read the CPU affinity of this process: {error}"))?;
     let cpus: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu)).take(cores).collect();
     if cpus.len() < cores {
         let few = cpus.len();
@@ -97,7 +97,7 @@ pub fn rehome(shared: &Shared) -> Result<(), String> {
     let moved = run_alone(async move {
         thalweg_storage::store::rehome(thalweg_storage::io::direct_disk(), &dirs, cores, &lost).await
     });
-    moved?.map_err(|error| format!("the data of the last run cannot be taken over: {error}"))
+    moved?.map_err(|error| format!("cannot assign the existing data to this node's cores: {error}"))
 }
 
 /// Runs a future to completion on this thread, before the cores exist.
@@ -214,7 +214,7 @@ impl Core {
                 remembers: thalweg_raft_types::Term::ZERO,
             };
             if let Err(error) = self.create_group(GROUP, descriptor).await {
-                fatal(&format!("no room for the controller's log: {error}"));
+                fatal(&format!("no disk space for the controller's log: {error}"));
             }
         }
     }

@@ -47,7 +47,7 @@ impl Core {
             self.tell(core, move |core| drop(core.view.image.replace(image)));
         }
         tracing::warn!(
-            "nobody leads the cluster's metadata: clients have to wait, and operators can see what is left of them"
+            "the controller has no leader: serving only operators' requests until a majority of its voters is up"
         );
         self.accept_clients(doors);
     }

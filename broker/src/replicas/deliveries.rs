@@ -45,11 +45,11 @@ enum DeliveryError {
     Ask(#[from] AskError),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("{0} bytes are too much to say what is in it")]
+    #[error("the shipment's table of contents is too large: {0} bytes")]
     Contents(u64),
-    #[error("this replica does not need it any more")]
+    #[error("this replica no longer needs the shipment")]
     Unwanted,
-    #[error("nobody leads the partition")]
+    #[error("the partition has no leader")]
     NoLeader,
 }
 
@@ -80,7 +80,7 @@ impl Core {
             thalweg_reactor::spawn(async move {
                 let source = Source { group, node, shipment: offer.id };
                 if let Err(error) = core.take_delivery(source, offer, message).await {
-                    tracing::warn!(%group, node = node.0, %error, "segments did not come; they will be offered again");
+                    tracing::warn!(%group, node = node.0, %error, "a shipment failed; the leader will offer it again");
                 }
                 core.replicas.deliveries.coming.borrow_mut().remove(&group);
             })
@@ -119,7 +119,7 @@ impl Core {
 
     async fn unload(self: &Rc<Self>, source: Source, delivery: &Delivery) -> Result<(), DeliveryError> {
         let size_bytes: u64 = delivery.files().iter().map(|file| file.size_bytes).sum();
-        tracing::info!(group = %source.group, node = source.node.0, size_bytes, files = delivery.files().len(), "taking in a partition's segments");
+        tracing::info!(group = %source.group, node = source.node.0, size_bytes, files = delivery.files().len(), "receiving a partition's segments");
         for file in delivery.files() {
             let mut unloading = delivery.unload(file).await?;
             let mut pieces = self.pieces(source, file.name(), file.size_bytes).boxed_local();
@@ -162,7 +162,7 @@ impl Core {
             match asked {
                 Ok(PeerResponse::Answer(bytes)) if bytes.len() == piece.length as usize => return Ok(bytes),
                 Ok(PeerResponse::Answer(_)) => {
-                    return Err(AskError::Malformed("a piece of another length came".to_owned()).into());
+                    return Err(AskError::Malformed("a shipment piece has the wrong length".to_owned()).into());
                 }
                 Ok(PeerResponse::Refused(why)) => return Err(AskError::Refused(why).into()),
                 Ok(PeerResponse::Busy) => {}
@@ -190,7 +190,7 @@ impl Core {
         self.replicas.deliveries.arrived.borrow_mut().insert(group, delivery);
         // No await until the turn ends, so that the delivery is then either installed or known to be useless.
         if let Err(error) = self.replicas.raft.borrow_mut().step(group, message) {
-            tracing::warn!(%group, %error, "segments that were shipped are of no use");
+            tracing::warn!(%group, %error, "Raft rejected a received shipment");
         }
         self.take_turn();
         match self.replicas.deliveries.take(group) {

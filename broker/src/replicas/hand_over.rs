@@ -59,7 +59,7 @@ impl Core {
 
     pub(super) async fn hand_over_group(self: &Rc<Self>, group: GroupId, to: NodeId) {
         if let Err(error) = self.replicas.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
-            tracing::debug!(%group, %error, "leadership stays here");
+            tracing::debug!(%group, %error, "cannot transfer leadership");
             return;
         }
         self.replicas.turn.raise();

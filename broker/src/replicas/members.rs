@@ -115,7 +115,7 @@ impl Core {
                 // This fails only on a timeout or during a shutdown.
                 let _ = thalweg_reactor::within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await;
             }
-            Err(error) => tracing::info!(%error, "the controller did not hear of members that changed"),
+            Err(error) => tracing::info!(%error, "cannot report membership changes to the controller; retrying"),
         }
     }
 }

@@ -118,7 +118,7 @@ impl Core {
         let listed = owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await;
         self.replicas.migrations.owners.replace(owners.clone());
         if let Err(error) = listed {
-            tracing::warn!(%group, %error, "a replica stays on its core");
+            tracing::warn!(%group, %error, "migration skipped: cannot write the list of owners");
             return Ok(());
         }
         let began = Instant::now();

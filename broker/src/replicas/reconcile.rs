@@ -80,7 +80,7 @@ impl Core {
             match change {
                 Change::Gone(topic) => self.drop_topic(&topic),
                 Change::Unlisted(group) => {
-                    tracing::info!(%group, "removing a replica that was moved to other nodes");
+                    tracing::info!(%group, "removing a replica that was reassigned to another node");
                     self.drop_group(group);
                 }
                 Change::Altered(topic) => self.reconfigure(&topic),
@@ -132,7 +132,7 @@ impl Core {
                 while let Err(error) = core.store.finish_removals().await
                     && !core.shared.is_stopping()
                 {
-                    tracing::error!(%error, "the directories of removed replicas are in the way of new ones");
+                    tracing::error!(%error, "cannot delete the directories of removed replicas; new replicas wait");
                     sleep(REMOVAL_RETRY_INTERVAL).await;
                 }
             })
@@ -147,7 +147,7 @@ impl Core {
         let set = |resource: Option<i32>| image.broker_configs.get(&resource).cloned().unwrap_or_default();
         match self.shared.config.with_dynamic(set(Some(node_id)), set(None)) {
             Ok(config) => drop(self.view.config.replace(Arc::new(config))),
-            Err(error) => return tracing::error!(%error, "a broker setting cannot be taken over"),
+            Err(error) => return tracing::error!(%error, "cannot apply the dynamic broker settings"),
         }
         self.store.set_producer_id_expiration(self.config().producer_id_expiration_ms());
         self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
@@ -224,7 +224,7 @@ impl Core {
         let first = Membership { voters, learners, ..Membership::default() };
         let restore = match restore_of(&log.borrow(), hard_state, first, votes_from) {
             Ok(restore) => restore,
-            Err(error) => fatal(&format!("the members of {}-{}: {error}", descriptor.topic, descriptor.partition)),
+            Err(error) => fatal(&format!("invalid membership of {}-{}: {error}", descriptor.topic, descriptor.partition)),
         };
         let partition = Partition::open(group, log, &self.config());
         if let Err(error) = self.replicas.raft.borrow_mut().open(group, restore) {
@@ -249,7 +249,7 @@ impl Core {
     /// Starts an election for this core's replica. If it cannot campaign now, it waits for its election timeout.
     pub fn campaign(&self, group: GroupId) {
         if let Err(error) = self.replicas.raft.borrow_mut().campaign(group) {
-            tracing::debug!(%group, %error, "no election");
+            tracing::debug!(%group, %error, "cannot start an election");
         }
         self.replicas.turn.raise();
     }
@@ -298,7 +298,7 @@ impl Core {
             .collect();
         let here: Vec<GroupId> = self.replicas.partitions.borrow().keys().copied().collect();
         for group in here.into_iter().filter(|group| *group != crate::controller::GROUP && !known.contains(group)) {
-            tracing::info!(%group, "removing a replica that is not wanted here any more");
+            tracing::info!(%group, "removing a replica that is not assigned to this node");
             self.drop_group(group);
         }
     }

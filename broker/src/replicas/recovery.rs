@@ -131,7 +131,7 @@ impl Core {
                 return;
             }
             if let Err(error) = self.replicas.raft.borrow_mut().step(group, message) {
-                tracing::debug!(%group, %error, "an append that was held back is of no use");
+                tracing::debug!(%group, %error, "Raft rejected a deferred append");
             }
             self.replicas.turn.raise();
             let next = {

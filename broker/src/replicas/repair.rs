@@ -59,9 +59,9 @@ impl Core {
         let Some((topic, index)) = image.groups.get(&group) else { return };
         let is_only = image.partition_of_group(group).is_some_and(|info| info.replicas.len() == 1);
         let what = if is_only {
-            "this replica is damaged, and there is no other: what is left can be read"
+            "this replica is damaged, and there is no other: its intact records remain readable"
         } else {
-            "this replica is damaged; it is made again when all others are in sync"
+            "this replica is damaged; it will be rebuilt when all others are in sync"
         };
         tracing::error!(%topic, partition = index.0, %damage, "{what}");
     }
@@ -119,7 +119,7 @@ impl Core {
     fn begin_anew(self: &Rc<Self>, group: GroupId) {
         let image = self.image();
         let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
-        tracing::info!(topic = %topic.name, %group, "a damaged replica begins anew");
+        tracing::info!(topic = %topic.name, %group, "rebuilding a damaged replica");
         self.close_group(group);
         // If the replica's drive has failed, rebuild it on another one.
         let old = self.store.log(group).map(|log| log.borrow().descriptor().dir.clone()).unwrap_or_default();

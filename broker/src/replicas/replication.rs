@@ -72,7 +72,7 @@ pub fn admit(
     }
     if super::snapshots::is_foreign(group, &message) {
         let from = message.from;
-        return Err(RaftError::BadMessage { group, from, reason: "it offers what this version does not know" });
+        return Err(RaftError::BadMessage { group, from, reason: "this version cannot install its snapshot" });
     }
     Ok(Some(message))
 }
@@ -173,7 +173,7 @@ impl Core {
         let early = self.replicas.early.borrow_mut().take(group);
         for message in early {
             if let Err(error) = self.receive_message(group, message) {
-                tracing::warn!(%group, %error, "an early message makes no sense");
+                tracing::warn!(%group, %error, "rejected a Raft message that arrived before its group was created");
             }
         }
     }

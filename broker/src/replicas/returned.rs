@@ -20,7 +20,7 @@ impl Core {
     /// Runs on the first core, after the node starts serving.
     pub(crate) async fn run_returned(self: Rc<Self>) {
         if let Err(error) = self.look_after_returned().await {
-            tracing::error!(%error, "what a drive that is back had cannot be used");
+            tracing::error!(%error, "cannot use the replicas on a returned drive");
         }
     }
 
@@ -39,7 +39,7 @@ impl Core {
             if !wanted.is_empty() {
                 tracing::warn!(
                     partitions = wanted.len(),
-                    "a drive is back, and has replicas that no other node has: starting anew with them"
+                    "a drive is back, and has replicas that no other node has: restarting to restore them"
                 );
                 want_returned(direct_disk(), &dirs, &wanted).await?;
                 self.shared.starts_anew.store(true, Ordering::Release);

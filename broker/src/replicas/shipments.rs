@@ -142,7 +142,7 @@ impl Core {
 
     fn add_shipment(&self, group: GroupId, shipment: Shipment) {
         tracing::info!(%group, index = %shipment.end.index, offset = %shipment.end.next_offset, size_bytes = shipment.size_bytes(),
-            "a follower is behind what compaction left for it, and is offered the segments");
+            "a follower lags into the compacted log, and is offered the segments");
         let id = uuid::Uuid::new_v4().as_u64_pair().1;
         let ready = Ready {
             group,
@@ -180,7 +180,7 @@ impl Core {
     async fn read_piece(&self, asker: NodeId, piece: PieceRequest) -> PeerResponse {
         let ready = self.replicas.shipments.ready.borrow().get(&piece.shipment).cloned();
         let Some(ready) = ready.filter(|ready| ready.group == piece.group) else {
-            return PeerResponse::Refused("this shipment is over".to_owned());
+            return PeerResponse::Refused("this shipment has expired".to_owned());
         };
         ready.note(asker, &piece.file);
         let len = piece.length as usize;

@@ -88,7 +88,7 @@ impl Core {
         self.replicas.raft.borrow_mut().compact(group, start.index);
         if self.offer(group, start, members, Offer::Beginning(start.next_offset)) {
             tracing::info!(%group, node = node_id(follower).map_or(-1, |node| node.0), index = %start.index, offset = %start.next_offset,
-                "a follower is behind what there still is, and begins again there");
+                "a follower needs deleted entries; its log will restart at the leader's log start");
         } else {
             // Raft's log starts later than the segments, because they were themselves shipped from another replica.
             self.offer_shipment(group);
@@ -105,7 +105,7 @@ impl Core {
     ) -> bool {
         let members = match members.map(|(_, bytes)| Membership::decode(&bytes)) {
             Some(Ok(members)) => members,
-            Some(Err(error)) => fatal(&format!("the members of group {group}: {error}")),
+            Some(Err(error)) => fatal(&format!("invalid membership of group {group}: {error}")),
             None => {
                 let voters = self.store.log(group).map(|log| log.borrow().descriptor().voters.clone());
                 Membership { voters: voters.unwrap_or_default(), ..Membership::default() }
@@ -114,7 +114,7 @@ impl Core {
         let offered =
             self.replicas.raft.borrow_mut().snapshot_of_beginning(group, place.index, members, offer.encode());
         if let Err(error) = &offered {
-            tracing::debug!(%group, %error, "no snapshot");
+            tracing::debug!(%group, %error, "cannot offer a snapshot");
         }
         self.replicas.turn.raise();
         offered.is_ok()
@@ -148,14 +148,14 @@ impl Core {
         let log = match offer {
             Some(Offer::Beginning(next_offset)) => {
                 let start = LogPoint { index: snapshot.index, term: snapshot.term, next_offset };
-                tracing::info!(%group, index = %start.index, offset = %start.next_offset, "this replica begins again where its leader's log does");
+                tracing::info!(%group, index = %start.index, offset = %start.next_offset, "this replica's log restarts at the leader's log start");
                 self.store.install_snapshot(group, start, members)
             }
             Some(Offer::Shipment(_)) => {
                 let Some(delivery) = self.replicas.deliveries.take(group) else {
-                    fatal(&format!("group {group} was offered segments that it does not have"));
+                    fatal(&format!("group {group} cannot install a shipment that it has not received"));
                 };
-                tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "this replica goes on behind the segments that were shipped to it");
+                tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "installing shipped segments; replication continues after them");
                 self.store.install(group, delivery, members)
             }
             // `admit` rejects undecodable offers before Raft sees them.

@@ -23,7 +23,7 @@ impl Core {
             while let Err(error) = self.set_aside(group).await
                 && !self.shared.is_stopping()
             {
-                tracing::error!(%group, %error, "a replica that the cluster does not know any more is in the way of others");
+                tracing::error!(%group, %error, "cannot set aside a replica that the recovered metadata lacks; retrying");
                 sleep(REMOVAL_RETRY_INTERVAL).await;
             }
         }
@@ -35,7 +35,7 @@ impl Core {
         if let Some(dir) = self.store.set_aside(group).await? {
             tracing::warn!(
                 topic = %descriptor.topic, partition = descriptor.partition.0, dir = %dir.display(),
-                "the metadata that went on know nothing of this replica: its records are kept aside, see `thalweg log dump`"
+                "the recovered metadata lacks this replica: its records are kept aside; read them with `thalweg log dump`"
             );
         }
         Ok(())

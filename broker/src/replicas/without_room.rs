@@ -20,7 +20,7 @@ impl Core {
         if all.is_empty() {
             tracing::error!(
                 topic = %topic.name, partition = index.0, %error,
-                "no room for this replica, and perhaps others; free space or delete topics, and they are made within a second"
+                "no disk space for this replica, and perhaps others; free space or delete topics, and they are created within a second"
             );
         }
         all.insert((Arc::clone(&topic.name), topic.id, index));

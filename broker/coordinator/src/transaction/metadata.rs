@@ -74,7 +74,7 @@ impl Metadata {
         timeout_ms: i32,
         now: TimestampMs,
     ) -> Self {
-        debug_assert!(self.state.is_idle(), "a transaction is under way: {self:?}");
+        debug_assert!(self.state.is_idle(), "a transaction is still open: {self:?}");
         Self {
             producer,
             previous_id: previous.id,

@@ -27,7 +27,7 @@ pub enum Queue {
 /// The reason that a group has no usable dead-letter queue.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
-    #[error("the group has no dead-letter queue any more")]
+    #[error("the group's errors.deadletterqueue.topic.name is not set")]
     None,
     #[error("names of dead-letter queues must not begin with {INTERNAL}")]
     Internal,
