@@ -1,11 +1,11 @@
-//! How much of a kind the cluster's metadata may have: every node holds all of it in memory.
+//! Limits on the number of objects of one kind in the cluster's metadata. Every node holds all of them in memory.
 
 use thalweg_protocol::error::ErrorCode;
 
 use super::topics::creation::Refused;
 
-/// What is left of it, for one request. Requests that are under way at the same time do not see each other, and may go beyond it by what
-/// one of them is allowed.
+/// The remaining capacity, as one request sees it. Concurrent requests count separately, so together they can exceed
+/// the limit.
 pub struct Room {
     what: &'static str,
     max: usize,
@@ -17,11 +17,11 @@ impl Room {
         Self { what, max, left: max.saturating_sub(count) }
     }
 
-    /// For one more.
+    /// Reserves capacity for one object.
     pub fn take(&mut self) -> Result<(), Refused> {
         let Self { what, max, .. } = *self;
         self.left = self.left.checked_sub(1).ok_or_else(|| {
-            let message = format!("A cluster has at most {max} {what}: delete those that are not needed.");
+            let message = format!("A cluster can have at most {max} {what}: delete unused ones.");
             Refused::new(ErrorCode::PolicyViolation, message)
         })?;
         Ok(())

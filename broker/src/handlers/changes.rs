@@ -1,4 +1,4 @@
-//! Changes of the metadata that nodes of older releases would not understand: they stop at a command that they do not know.
+//! Metadata changes that need a minimum cluster level. A node of an older release stops at an unknown command.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -11,12 +11,12 @@ use super::topics::creation::Refused;
 use crate::controller::ControllerError;
 use crate::cores::Core;
 
-/// Waits for it a moment: the level of a cluster that has just begun is about to rise.
+/// Waits briefly for the cluster to reach `level`. A cluster's level rises shortly after its first start.
 pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused> {
     let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
     while core.image().level < level {
         if Instant::now() > until || core.shared.is_stopping() {
-            let message = "a node is down, or of an older release that does not know this: start it, or upgrade it";
+            let message = "a node is down or runs an older release without this feature: start or upgrade it";
             return Err(Refused::new(ErrorCode::UnsupportedVersion, message));
         }
         thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
@@ -24,7 +24,7 @@ pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused
     Ok(())
 }
 
-/// Has the controller carry out all of it, on one way to the disk.
+/// Submits the changes to the controller together, so that they share a write to the drive.
 pub async fn change_security(
     core: &Rc<Core>,
     changes: impl IntoIterator<Item = SecurityChange>,

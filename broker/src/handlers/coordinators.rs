@@ -1,4 +1,4 @@
-//! What the APIs of all coordinators share: their topics, and which partition of them a name belongs to.
+//! Code shared by all coordinators' APIs: creating the internal topics and mapping a key to its partition.
 
 use std::collections::BTreeMap;
 

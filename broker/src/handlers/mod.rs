@@ -1,4 +1,5 @@
-//! One file per Kafka API, numbered as Kafka numbers them; what several share stands beside them without a number.
+//! Request handlers, in one folder per area. Each Kafka API has a file named after its key, such as
+//! `produce/k00_produce.rs`. Files without a key hold supporting code.
 
 pub mod capacity;
 pub mod changes;
@@ -17,7 +18,7 @@ pub mod topics;
 pub mod transactions;
 pub mod twins;
 
-/// Whether a topic is the broker's own, as Kafka's `Topic.INTERNAL_TOPICS`.
+/// Whether a topic is internal, as in Kafka's `Topic.INTERNAL_TOPICS`.
 pub fn internal(name: &str) -> bool {
     matches!(
         name,

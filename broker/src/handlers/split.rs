@@ -1,4 +1,4 @@
-//! Splitting a request's partitions by the core that owns them, and putting the owners' answers back in the request's order.
+//! Splits a request's partitions by owner, and merges the owners' results in request order.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -15,16 +15,15 @@ use super::topics;
 use crate::cores::Core;
 use crate::dispatch::Context;
 
-/// One partition that a request names, with what it asks of it.
+/// One partition of a request, with its query.
 pub struct Asked<Q> {
     pub topic: TopicName,
     pub partition: i32,
     pub question: Q,
 }
 
-/// Asks each owner about its partitions, one message per core, and gives the answers in the order of `asked`. A
-/// partition that does not exist, whose owner is stopping, or with whose topic the client may not do what is `needed`, is answered
-/// with the error.
+/// Sends each owner its partitions in one hop, and returns the results in the order of `asked`. A partition gets an
+/// error if it does not exist, its owner is stopping, or the operation `needed` is denied on its topic.
 pub async fn ask_owners<Q, A, F, Fut>(
     context: &Context,
     needed: Option<Operation>,

@@ -1,4 +1,4 @@
-//! Parts of responses that Kafka's schema repeats, alike in every field, and that are yet a type each: filled once here.
+//! Conversions for response types that Kafka's schema defines several times with identical fields.
 
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{
@@ -8,7 +8,7 @@ use thalweg_protocol::messages::{
 use super::topics::BrokerAddress;
 use super::topics::creation::Refused;
 
-/// What became of one resource of AlterConfigs or IncrementalAlterConfigs.
+/// The result for one resource of AlterConfigs or IncrementalAlterConfigs.
 pub struct Altered {
     pub resource_type: i8,
     pub resource_name: StrBytes,

@@ -1,13 +1,13 @@
 //! ApiVersions
 //!
-//! Behaviour: answers from the one table in `dispatch`, and names the one API of our own (`handlers/admin.rs`). Telemetry (KIP-714) is offered while
-//! somebody has subscribed to clients' metrics. A version we do not know is answered in v0 with
-//! UNSUPPORTED_VERSION and the versions of this API, so that any client can come down to what we speak (KIP-511).
+//! Behaviour: lists the APIs of the table in `dispatch`, plus Thalweg's admin API (`handlers/cluster/admin.rs`).
+//! Telemetry (KIP-714) is listed only while a client metrics subscription exists. A request of an unknown version gets
+//! a v0 response with UNSUPPORTED_VERSION and this API's versions, so that the client can downgrade (KIP-511).
 //!
 //! Version notes:
 //! - v3 is flexible and carries the client's software name, which must be well-formed; its response header stays v0
 //! - v4 lists features with minimum version 0 (KIP-584)
-//! - v5 says which node of which cluster the client means: an address may belong to others by now (KIP-1242)
+//! - v5 names the cluster and node that the client expects, because an address may have been reassigned (KIP-1242)
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -24,10 +24,10 @@ use crate::net::Software;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
-/// As much as is kept of what a client calls itself, for as long as it is connected.
+/// Characters of a client's software name and version that the connection keeps.
 const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
 
-/// Of a client that does not say which node it means.
+/// The node id in a request that expects no particular node.
 const NO_NODE: i32 = -1;
 
 pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
@@ -54,7 +54,7 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
     future::ready(answer).boxed_local()
 }
 
-/// The answer to a version that is not ours.
+/// The response to an unsupported version.
 pub(crate) async fn unsupported(context: Context) -> Answer {
     let ours = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions).map(described).collect();
     encode(context.correlation_id, 0, &refusal(ErrorCode::UnsupportedVersion).with_api_keys(ours))
@@ -71,7 +71,7 @@ fn check(context: &Context, request: &ApiVersionsRequest) -> Result<(), ErrorCod
         return Err(ErrorCode::InvalidRequest);
     }
     let is_here = |id: &StrBytes| shared.cluster_id() == &**id && request.node_id == shared.config.node_id.0;
-    // The client looks for its own cluster then, instead of writing into this one.
+    // On a mismatch the client bootstraps again, instead of writing to the wrong cluster.
     if request.cluster_id.as_ref().is_none_or(is_here) { Ok(()) } else { Err(ErrorCode::RebootstrapRequired) }
 }
 
@@ -95,12 +95,12 @@ fn response(context: &Context) -> ApiVersionsResponse {
         .with_finalized_features(finalized(&image))
 }
 
-/// Clients that are offered these ask what is wanted of them, and some tell their users so each time.
+/// A client that is offered these APIs requests its subscriptions, and some clients report that each time.
 fn is_telemetry(key: ApiKey) -> bool {
     matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
 }
 
-/// Older clients stop at a least level of 0: for them such features do not exist (KAFKA-17011).
+/// Before v4, features with minimum level 0 are omitted, because older clients fail on them (KAFKA-17011).
 fn supported(version: i16) -> Vec<SupportedFeatureKey> {
     let shown = features::SUPPORTED.iter().filter(|feature| version >= 4 || feature.min > 0);
     let key = |feature: &Feature| {
@@ -112,7 +112,7 @@ fn supported(version: i16) -> Vec<SupportedFeatureKey> {
     shown.map(key).collect()
 }
 
-/// The levels that everybody goes by; a level of 0 is the same as none.
+/// The cluster's finalized feature levels. Level 0 means disabled and is omitted.
 fn finalized(image: &ClusterImage) -> Vec<FinalizedFeatureKey> {
     let levels = features::SUPPORTED.iter().map(|feature| (feature.name, image.feature(feature.name)));
     let key = |(name, level)| {

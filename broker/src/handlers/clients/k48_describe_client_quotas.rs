@@ -1,6 +1,7 @@
 //! DescribeClientQuotas (KIP-546)
 //!
-//! Behaviour: the quotas whose entity has all that the filter names; a strict filter wants no more than that (`ClientQuotasImage`).
+//! Behaviour: returns the quotas whose entity matches every component of the filter. A strict filter excludes entities
+//! with further components (`ClientQuotasImage`).
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,7 @@ fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<
     Ok(matching.map(|(entity, quotas)| entry(entity, quotas)).collect())
 }
 
-/// What is wanted of a part of the entity.
+/// The filter for one component of an entity.
 enum Wanted {
     Anything,
     Name(Option<String>),

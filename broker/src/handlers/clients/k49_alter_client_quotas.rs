@@ -1,7 +1,7 @@
 //! AlterClientQuotas (KIP-546)
 //!
-//! Behaviour: each entity is judged by itself, in the order and words of `ClientQuotaControlManager`; what is right is changed at once
-//! on every core. The answer has as many entries as there are entities.
+//! Behaviour: each entity is validated separately, with the order of checks and the messages of
+//! `ClientQuotaControlManager`. Valid changes take effect at once on every core. The response has one entry per entity.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,10 +25,10 @@ use crate::handlers::topics::creation::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
-/// What an entity's quotas become; without a value they are removed.
+/// The quota values to set for an entity. `None` removes a quota.
 type Changes = BTreeMap<String, Option<f64>>;
 
-/// What becomes of each entity.
+/// The error for each entity, if any.
 type Results = BTreeMap<QuotaEntity, Option<Refused>>;
 
 pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
@@ -39,7 +39,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
         let entity = entity(entry);
         let checked = match &refused {
             Some(refused) => Err(refused.clone()),
-            // What was said of it first is done all the same, as in Kafka.
+            // The entity's first entry is still applied, as in Kafka.
             None if results.contains_key(&entity) => {
                 Err(invalid(format!("Ignoring duplicate entity {}", describe(&entity))))
             }
@@ -60,7 +60,7 @@ fn refuse_all(context: &Context, request: &AlterClientQuotasRequest) -> Result<(
         return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
     }
     if request.entries.iter().map(|entry| entry.ops.len()).sum::<usize>() > QUOTA_CHANGES_MAX {
-        let message = format!("One request changes at most {QUOTA_CHANGES_MAX} quotas.");
+        let message = format!("One request can change at most {QUOTA_CHANGES_MAX} quotas.");
         return Err(Refused::new(ErrorCode::PolicyViolation, message));
     }
     Ok(())
@@ -75,7 +75,7 @@ fn entity(entry: &EntryData) -> QuotaEntity {
     parts.map(|part| (part.entity_type.to_string(), part.entity_name.as_ref().map(StrBytes::to_string))).collect()
 }
 
-/// As Kafka writes an entity in its messages.
+/// Formats an entity as Kafka's messages do.
 fn describe(entity: &QuotaEntity) -> String {
     let parts = entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));
     format!("ClientQuotaEntity(entries={{{}}})", parts.collect::<Vec<_>>().join(", "))
@@ -109,7 +109,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<(), Refused> {
         match name.as_ref().map(String::len) {
             Some(0) => return Err(invalid(format!("Empty {kind} not supported"))),
             Some(length) if length > QUOTA_NAME_MAX_BYTES => {
-                return Err(invalid(format!("A {kind} has at most {QUOTA_NAME_MAX_BYTES} bytes")));
+                return Err(invalid(format!("A {kind} can have at most {QUOTA_NAME_MAX_BYTES} bytes")));
             }
             _ => {}
         }
@@ -150,7 +150,7 @@ fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Makes the changes that are right, all on one way to the disk.
+/// Submits the valid changes together, so that they share a write to the drive.
 async fn change(context: &Context, wanted: &[(QuotaEntity, Changes)], results: &mut Results) {
     let (changed, changes) = plan(&context.core.image().security, wanted, results);
     if let Err(refused) = change_security(&context.core, changes).await {
@@ -158,7 +158,8 @@ async fn change(context: &Context, wanted: &[(QuotaEntity, Changes)], results: &
     }
 }
 
-/// What is to change, and of which entities. That it is so here already says nothing: it may just have been changed elsewhere.
+/// The affected entities and their changes. A change that matches the local image is still submitted, because the image
+/// may be stale.
 fn plan(
     security: &SecurityImage,
     wanted: &[(QuotaEntity, Changes)],

@@ -1,8 +1,8 @@
 //! GetTelemetrySubscriptions (KIP-714)
 //!
-//! Behaviour: which metrics are wanted of this client, from the CLIENT_METRICS resources that fit it, and how often it is
-//! to push them. A client without an id is given one. Kafka offers this only where a plugin takes the metrics; here
-//! `GET /metrics` always does.
+//! Behaviour: returns the metrics that the client should push and the push interval, from the matching CLIENT_METRICS
+//! resources. A client without an instance id is assigned one. Kafka offers this API only with a receiver plugin.
+//! Thalweg needs none, because `GET /metrics` exports the metrics.
 
 use thalweg_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 use thalweg_protocol::records::Compression;
@@ -39,7 +39,7 @@ fn accepted() -> Vec<i8> {
     [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy].map(|codec| codec.id() as i8).into()
 }
 
-/// Who asks, as far as the connection tells.
+/// The client's attributes, as known from its connection.
 pub(crate) fn about(context: &Context, id: uuid::Uuid) -> About {
     let client = &context.client;
     let software = client.software();

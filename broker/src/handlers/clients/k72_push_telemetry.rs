@@ -1,8 +1,8 @@
 //! PushTelemetry (KIP-714)
 //!
-//! Behaviour: takes a client's metrics, compressed or not, as OpenTelemetry's protobuf. They are kept until the client has
-//! been silent for three intervals, and `GET /metrics` shows them. What is no such message is INVALID_RECORD, as from
-//! Kafka's plugin.
+//! Behaviour: accepts a client's metrics as OpenTelemetry protobuf, optionally compressed. `GET /metrics` exports them
+//! until the client has been silent for three intervals. A malformed payload gets INVALID_RECORD, as from Kafka's
+//! plugin.
 
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};

@@ -1,4 +1,4 @@
-//! API versions, client quotas and client telemetry.
+//! Client APIs: ApiVersions, DescribeClientQuotas, AlterClientQuotas, GetTelemetrySubscriptions and PushTelemetry.
 
 pub(crate) mod k18_api_versions;
 pub(crate) mod k48_describe_client_quotas;

@@ -1,4 +1,4 @@
-//! The API of our own, which `thalweg` speaks: see `thalweg_protocol::admin`.
+//! Thalweg's admin API, used by the `thalweg` command. See `thalweg_protocol::admin`.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -26,12 +26,12 @@ impl From<Refused> for AdminReply {
 pub async fn answer(context: Context, body: Bytes) -> Answer {
     let reply = match serde_json::from_slice(&body) {
         Ok(request) => handle(&context, request).await.unwrap_or_else(AdminReply::from),
-        // A newer `thalweg` may ask for what this version does not know.
-        Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("not understood: {error}")).into(),
+        // A newer `thalweg` may send a request that this release does not know.
+        Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
     };
     match encode(context.correlation_id, &reply) {
         Some(frame) => Answer::Send(vec![frame]),
-        None => Answer::Close("an answer to thalweg cannot be written".to_owned()),
+        None => Answer::Close("an admin response could not be encoded".to_owned()),
     }
 }
 
@@ -77,7 +77,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::SetNodeState { node, state } => {
             await_level(core, ClusterLevel::SNAPSHOTS).await?;
             core.change(Command::SetNodeState { node_id: node, state }).await?;
-            tracing::info!(node, state = state.name(), "what a node is to do was changed");
+            tracing::info!(node, state = state.name(), "node state changed");
             Ok(AdminReply::Done)
         }
         AdminRequest::Refusing => {
@@ -92,15 +92,15 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             let info =
                 info.ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such partition"))?;
             if core.leader_of(info).node.is_some() {
-                return Err(Refused::new(ErrorCode::ElectionNotNeeded, "it has a leader"));
+                return Err(Refused::new(ErrorCode::ElectionNotNeeded, "the partition already has a leader"));
             }
             match core.keep(info.group, node, Instant::now() + ELECTIONS_TIME_MAX).await {
                 ErrorCode::None => Ok(AdminReply::Done),
-                code => Err(Refused::new(code, "the replica did not come to lead; look at the log of its node")),
+                code => Err(Refused::new(code, "the replica did not become leader; check its node's log")),
             }
         }
         AdminRequest::Metadata => {
-            let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node stops");
+            let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is shutting down");
             core.report_metadata().await.map(AdminReply::Metadata).ok_or_else(stopping)
         }
         AdminRequest::KeepMetadata { node } => {
@@ -110,11 +110,11 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::Balance | AdminRequest::Plan { .. } | AdminRequest::Rebalance => {
             if let AdminRequest::Plan { without: Some(node) } = request {
-                // Would that be refused?
+                // A dry run on a copy of the image shows whether the controller would reject the decommissioning.
                 let command = Command::SetNodeState { node_id: node, state: NodeState::Decommissioning };
                 ClusterImage::clone(&core.image()).apply(command).map_err(ControllerError::from)?;
             }
-            let nobody = || Refused::new(ErrorCode::NotController, "nobody leads the controller's group now");
+            let nobody = || Refused::new(ErrorCode::NotController, "the controller has no leader; try again");
             core.ask_balancer(request).await.ok_or_else(nobody)
         }
     }

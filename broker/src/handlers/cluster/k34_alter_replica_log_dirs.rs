@@ -1,8 +1,8 @@
 //! AlterReplicaLogDirs (KIP-113)
 //!
-//! Behaviour: a partition's files are copied into another directory of `log.dirs` while it serves; DescribeLogDirs shows
-//! the copy until it takes over. Asked for another directory, the first move is called off. After a restart in the middle the
-//! move begins anew.
+//! Behaviour: copies a replica's files to another directory of `log.dirs` while the replica stays online.
+//! DescribeLogDirs lists the copy until it replaces the original. A request for a different directory cancels the
+//! running move. A move that a restart interrupts starts over.
 
 use std::path::{Path, PathBuf};
 
@@ -22,12 +22,12 @@ use crate::dispatch::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
-/// What is added to a replica's name while it is copied: a point, 32 digits, `-future`.
+/// Length of the suffix on the copy's directory name: a dot, 32 digits and `-future`.
 const FUTURE_NAME_LEN: usize = 1 + 32 + "-future".len();
-/// A file name's length.
+/// Maximum length of a file name.
 const NAME_LEN_MAX: usize = 255;
 
-/// What became of a partition.
+/// The result for one partition.
 type Outcome = (TopicName, PartitionIndex, ErrorCode);
 
 pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
@@ -45,7 +45,7 @@ pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest
     answer(future::join_all(moves).await)
 }
 
-/// By topic, in the order in which they were named first.
+/// Groups the results by topic, in request order.
 fn answer(outcomes: impl IntoIterator<Item = Outcome>) -> AlterReplicaLogDirsResponse {
     let mut topics: IndexMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> = IndexMap::new();
     for (name, index, code) in outcomes {
@@ -74,7 +74,7 @@ async fn alter(context: &Context, dir: PathBuf, name: TopicName, index: Partitio
     (name, index, code)
 }
 
-/// The replica's group, and the directory as it is configured, if it may be moved there.
+/// Validates a move. Returns the replica's Raft group and the target directory as `log.dirs` spells it.
 fn find(context: &Context, dir: &Path, name: &str, index: PartitionIndex) -> Result<(GroupId, PathBuf), ErrorCode> {
     if format!("{name}-{index}").len() + FUTURE_NAME_LEN > NAME_LEN_MAX {
         return Err(ErrorCode::InvalidTopicException);

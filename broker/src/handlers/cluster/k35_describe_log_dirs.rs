@@ -1,11 +1,12 @@
 //! DescribeLogDirs
 //!
-//! Behaviour: every directory of `log.dirs` with its partitions' sizes; null topics means all, an empty list none. A copy
-//! that AlterReplicaLogDirs makes is a future replica, with how many offsets it lacks.
+//! Behaviour: lists every directory of `log.dirs` with the sizes of its partitions. A null topic list selects all
+//! topics, and an empty list none. The copy of an AlterReplicaLogDirs move appears as a future replica, with its offset
+//! lag.
 //!
 //! Version notes:
 //! - v3 a top-level error, v4 total and usable bytes (KIP-827)
-//! - v5 directories that take no new replicas (KIP-1066), which there are none of
+//! - v5 cordoned directories (KIP-1066); Thalweg has none
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ use crate::replicas::{FutureSize, LogSize};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 5 };
 
-/// Topic, then its partitions.
+/// Partitions by topic name.
 type Replicas = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
 pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
@@ -55,7 +56,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     DescribeLogDirsResponse::default().with_results(results.collect())
 }
 
-/// The replica, and its copy if one is made.
+/// Adds the replica and, during a move, its copy.
 fn note(by_dir: &mut BTreeMap<PathBuf, Replicas>, size: LogSize) {
     let LogSize { dir, topic, partition, bytes, future } = size;
     let replica = DescribeLogDirsPartition::default().with_partition_index(partition.0);
@@ -74,7 +75,7 @@ fn signed(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-/// As Kafka and its tools name directories.
+/// Kafka and its tools identify directories by absolute path.
 pub(crate) fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }

@@ -1,9 +1,11 @@
 //! ElectLeaders
 //!
-//! Behaviour: leadership goes to the preferred replica, the first in the list, by Raft's transfer; the answer comes when it has,
-//! and when this node knows. When all partitions are asked about, those that need no election are left out, as Kafka's
-//! controller does. An unclean election is for partitions without a leader, which have lost most of their replicas: the one that
-//! goes farthest of those that are up leads alone (`cluster/last_resort.rs`).
+//! Behaviour: a Raft leadership transfer makes the preferred replica, the first in the list, the leader. The response
+//! is sent once this node knows the new leader. A request for all partitions omits those that need no election, as
+//! Kafka's controller does.
+//!
+//! An unclean election applies to a leaderless partition that has lost a majority of its replicas. The live replica
+//! with the most advanced log then leads alone (`cluster/last_resort.rs`).
 //!
 //! Version notes:
 //! - v1 the election type (KIP-460) and a top-level error
@@ -29,7 +31,7 @@ use crate::handlers::topics::creation::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
-/// Kafka's `ElectionType`: the first replica in the list, or any at all.
+/// Kafka's `ElectionType`.
 #[derive(Clone, Copy)]
 enum Kind {
     Preferred,
@@ -46,7 +48,7 @@ impl Kind {
     }
 }
 
-/// What became of an election.
+/// The result of one election.
 type Elected = Result<(), Refused>;
 
 pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
@@ -74,7 +76,7 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> El
     ElectLeadersResponse::default().with_replica_election_results(results.collect())
 }
 
-/// All partitions that are asked about.
+/// The partitions that the request selects.
 fn wanted(image: &ClusterImage, request: &ElectLeadersRequest) -> Vec<(TopicName, i32)> {
     match &request.topic_partitions {
         None => {
@@ -94,7 +96,7 @@ fn wanted(image: &ClusterImage, request: &ElectLeadersRequest) -> Vec<(TopicName
     }
 }
 
-/// What is wrong with the request as a whole stands at every partition too: version 0 has no other place for it.
+/// Repeats a request-level error for every partition, because v0 has no top-level error.
 fn refuse(context: &Context, request: &ElectLeadersRequest, refused: &Refused) -> ElectLeadersResponse {
     let topics = request.topic_partitions.iter().flatten().map(|asked| {
         let results = asked.partitions.iter().map(|index| result(*index, &Err(refused.clone())));
@@ -104,20 +106,20 @@ fn refuse(context: &Context, request: &ElectLeadersRequest, refused: &Refused) -
     if context.version == 0 { response } else { response.with_error_code(refused.code.code()) }
 }
 
-/// What is to be done about a partition.
+/// The next action for a partition.
 enum Step {
     Done(Elected),
     Move {
         from: NodeId,
         election: Election,
     },
-    /// Whatever is left is to lead.
+    /// Force a surviving replica to lead.
     Force(GroupId),
-    /// An election is under way that nobody asked for.
+    /// Raft is already running an election.
     Wait,
 }
 
-/// Moves what has to be moved, and asks again where somebody else came to lead in between.
+/// Runs the elections. A transfer is retried if the leader changed in the meantime.
 async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], until: Instant) -> Vec<Elected> {
     let core = &context.core;
     let mut outcomes: Vec<Option<Elected>> = vec![None; wanted.len()];
@@ -195,7 +197,7 @@ fn preferred(info: &PartitionInfo) -> Option<NodeId> {
     info.replicas.first().copied().map(NodeId)
 }
 
-/// Asks all leaders at once.
+/// Sends the transfer requests to all current leaders concurrently.
 async fn move_all(
     core: &std::rc::Rc<Core>,
     moves: BTreeMap<NodeId, Vec<(usize, Election)>>,
@@ -212,7 +214,7 @@ async fn move_all(
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Whoever asked looks next who leads.
+/// Waits until this node knows the new leaders, because clients look them up next.
 async fn await_known(core: &Core, moved: Vec<&(TopicName, i32)>, until: Instant) {
     let is_known = |(topic, index): &(TopicName, i32)| {
         let image = core.image();

@@ -1,8 +1,9 @@
 //! AlterPartitionReassignments (KIP-455)
 //!
-//! Behaviour: as Kafka's controller. What passes is in the controller's log when it is answered; the partition's leader then
-//! brings the group's members there, and ListPartitionReassignments shows it for as long as that takes. To cancel is to go
-//! back: replicas that were being added are shown as being removed for a moment.
+//! Behaviour: follows Kafka's controller. An accepted reassignment is in the controller's log before the response is
+//! sent. The partition's leader then changes the Raft group's members, and ListPartitionReassignments lists the
+//! partition until that is complete. A cancellation reassigns the partition back, so the adding replicas briefly appear
+//! as removing.
 //!
 //! Version notes:
 //! - v1 says whether the replication factor may change (KIP-860)
@@ -58,7 +59,7 @@ pub(crate) async fn handle(
         .with_responses(topics.collect())
 }
 
-/// Has the controller apply what passed; the results are in the commands' order.
+/// Submits the valid commands to the controller. The results are in the order of `commands`.
 async fn carry_out(context: &Context, commands: Vec<Result<Command, Refused>>) -> Vec<Result<(), Refused>> {
     let passed: Vec<Command> = commands.iter().filter_map(|command| command.as_ref().ok().cloned()).collect();
     let outcomes = if passed.is_empty() { Ok(Vec::new()) } else { context.core.change_all(passed).await };
@@ -104,7 +105,7 @@ fn command(
     Ok(Command::ReassignPartition { id: topic.id, partition: index.0, replicas, assigned: None })
 }
 
-/// As many as there are, or shall be.
+/// Rejects a change of the replication factor. During a reassignment, the target's size counts.
 fn check_size(info: &PartitionInfo, wanted: usize) -> Result<(), Refused> {
     let size = info.target().len();
     if size == wanted {
@@ -114,7 +115,7 @@ fn check_size(info: &PartitionInfo, wanted: usize) -> Result<(), Refused> {
     Err(Refused::new(ErrorCode::InvalidReplicationFactor, message))
 }
 
-/// Known brokers, none twice.
+/// The list must be non-empty and name distinct, registered brokers.
 fn check_replicas(image: &ClusterImage, replicas: &[BrokerId]) -> Result<(), Refused> {
     let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {

@@ -1,6 +1,6 @@
 //! ListPartitionReassignments (KIP-455)
 //!
-//! Behaviour: whatever is not being reassigned is left out, existing or not, as in Kafka.
+//! Behaviour: omits partitions without a running reassignment, including unknown partitions, as in Kafka.
 
 use std::sync::Arc;
 

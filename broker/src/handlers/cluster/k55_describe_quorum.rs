@@ -1,11 +1,11 @@
 //! DescribeQuorum (KIP-595)
 //!
-//! Behaviour: the controller's group as its leader sees it, whichever node is asked. Its founders vote, other nodes observe, until
-//! AddRaftVoter and RemoveRaftVoter change that. Offsets count the entries of Raft's log.
+//! Behaviour: every node returns the leader's view of the controller's Raft group. Founders are voters and other nodes
+//! are observers, until AddRaftVoter or RemoveRaftVoter changes that. Offsets count Raft log entries.
 //!
 //! Version notes:
-//! - v1 when each replica last fetched and was caught up (KIP-836): last fetched is last known to be up
-//! - v2 directory ids, where the voters listen, error messages (KIP-853)
+//! - v1 last fetch and last caught-up times (KIP-836); the last fetch time is when the node was last known to be up
+//! - v2 directory ids, the voters' listeners, error messages (KIP-853)
 
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
@@ -72,7 +72,7 @@ fn replica(image: &ClusterImage, member: &QuorumMember, version: i16) -> Replica
     state
 }
 
-/// The controller has no listeners of its own: it is asked where the broker is.
+/// Returns the broker's listeners, because the controller has none of its own.
 fn listeners(image: &ClusterImage, node: i32) -> Vec<Listener> {
     let endpoints = image.brokers.get(&node).into_iter().flat_map(|broker| &broker.endpoints);
     endpoints
@@ -91,7 +91,7 @@ fn answer(partitions: Vec<PartitionData>) -> DescribeQuorumResponse {
     DescribeQuorumResponse::default().with_topics(vec![topic])
 }
 
-/// There is one quorum, and it must be asked about alone.
+/// The error response to a request that names anything but the single metadata partition.
 fn unknown(request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic

@@ -1,11 +1,11 @@
 //! UpdateFeatures (KIP-584)
 //!
-//! Behaviour: all updates are made, or none; the levels are kept in the controller's log. The checks and their words are
+//! Behaviour: applies all updates or none, and stores the levels in the controller's log. The checks and messages are
 //! those of Kafka's `FeatureControlManager`.
 //!
 //! Version notes:
-//! - v1 kinds of upgrade, and asking without changing anything (KIP-778)
-//! - v2 answers for all features at once
+//! - v1 upgrade types and validate-only requests (KIP-778)
+//! - v2 one result for all features
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
     if context.version > 1 {
         return response;
     }
-    // Kafka's word where nothing is wrong.
+    // Kafka sends the message "NONE" on success.
     let done = StrBytes::from_static_str(ErrorCode::None.name());
     let updated = |update: FeatureUpdateKey| {
         UpdatableFeatureResult::default().with_feature(update.feature).with_error_message(Some(done.clone()))
@@ -86,7 +86,7 @@ fn check(
         return invalid("A feature version cannot be less than 0.".to_owned());
     }
     let Some(feature) = features::find(name) else {
-        // What is to be removed is looked for first.
+        // Level 0 removes a feature, so the message reports the failed lookup.
         return invalid(if level == 0 {
             format!("Feature {name} not found.")
         } else {
@@ -122,7 +122,7 @@ fn check(
     }
 }
 
-/// The metadata's version never goes down: what a newer one wrote would be lost.
+/// `metadata.version` is never downgraded, because data written at the higher version would be lost.
 fn metadata_downgrade(current: i16, level: i16, kind: i8) -> Refused {
     let why = if kind == SAFE_DOWNGRADE {
         "Refusing to perform the requested downgrade because it might delete metadata information."

@@ -1,7 +1,8 @@
 //! DescribeCluster
 //!
-//! Behaviour: brokers as the client's listener shows them, those that are down only where they are asked for. There are no controllers apart from brokers, so a request
-//! for controller endpoints is answered with MISMATCHED_ENDPOINT_TYPE, as Kafka's brokers do (KIP-919).
+//! Behaviour: lists the brokers' addresses for the client's listener. Brokers that are down are included only on
+//! request. Thalweg has no separate controller nodes, so a request for controller endpoints gets
+//! MISMATCHED_ENDPOINT_TYPE, as from a Kafka broker (KIP-919).
 //!
 //! Version notes:
 //! - v2 fenced brokers (KIP-1073)
@@ -19,7 +20,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 /// The endpoint type of brokers.
 const BROKERS: i8 = 1;
-/// That of controllers.
+/// The endpoint type of controllers.
 const CONTROLLERS: i8 = 2;
 
 pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {

@@ -1,8 +1,8 @@
 //! UnregisterBroker (KIP-631)
 //!
-//! Behaviour: a broker that is down and has no replicas is forgotten, and leaves the controller's group. One that runs is refused,
-//! where Kafka would take the client's word for it and fence the node for good; so is one with replicas, which are to be moved
-//! elsewhere first.
+//! Behaviour: removes a broker that is down and has no replicas from the metadata and from the controller's Raft group.
+//! The request is rejected for a running broker, which Kafka would fence permanently. It is also rejected until the
+//! broker's replicas have been reassigned.
 
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
@@ -25,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
     }
 }
 
-/// `kind` is what the client calls a node.
+/// `kind` is the API's word for the node, used in error messages.
 pub(super) async fn unregister(context: &Context, kind: &str, unknown: ErrorCode, id: i32) -> Result<(), Refused> {
     context.check_cluster(Operation::Alter)?;
     let core = &context.core;
@@ -36,7 +36,7 @@ pub(super) async fn unregister(context: &Context, kind: &str, unknown: ErrorCode
     }
     let invalid = |message: String| Err(Refused::new(ErrorCode::InvalidRequest, message));
     if core.is_up(NodeId(id)) {
-        return invalid(format!("{kind} ID {id} is running: only one that is down can be unregistered"));
+        return invalid(format!("{kind} ID {id} is running: stop it before you unregister it"));
     }
     let hosted = image.replica_count(id);
     if hosted > 0 {

@@ -1,12 +1,12 @@
 //! AddRaftVoter (KIP-853)
 //!
-//! Behaviour: a node that reads the controller's log votes from now on, once it has all that is committed. Every node of the
-//! cluster reads it; one that is not in the cluster, or has another data directory, is INVALID_REQUEST, and so
-//! is a change after which no majority would be up. The listeners of the request
-//! are not needed: nodes say themselves where they listen for each other.
+//! Behaviour: promotes a learner of the controller's Raft group to voter, once it has all committed entries. Every node
+//! of the cluster replicates that log. The error is INVALID_REQUEST for an unknown node, for a wrong directory id, or
+//! if the change would leave no majority of voters up. The request's listeners are ignored, because nodes announce
+//! their own peer addresses.
 //!
 //! Version notes:
-//! - v1 may ask to be answered before the change is committed (KIP-1186). It is answered when it is, which promises more
+//! - v1 allows a response before the change is committed (KIP-1186); Thalweg always waits for the commit
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -26,7 +26,7 @@ pub(crate) async fn handle(context: Context, request: AddRaftVoterRequest) -> Ad
     AddRaftVoterResponse::default().with_error_code(code.code()).with_error_message(message)
 }
 
-/// As the controller's leader answers, for the cluster that is meant.
+/// Checks the client's permission and the cluster id, then forwards the change to the controller's leader.
 pub(super) async fn place(context: &Context, cluster: Option<&StrBytes>, placing: Placing) -> ErrorCode {
     if let Err(code) = context.check_cluster(Operation::Alter) {
         return code;

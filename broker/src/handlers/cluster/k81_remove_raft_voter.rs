@@ -1,7 +1,8 @@
 //! RemoveRaftVoter (KIP-853)
 //!
-//! Behaviour: the node does not vote in the controller's group any more, and reads its log on. Refused
-//! (INVALID_REQUEST) is what would leave no majority of the voters up, the last voter above all. A leader that shall go hands over first.
+//! Behaviour: demotes a voter of the controller's Raft group to learner. The error is INVALID_REQUEST if the change
+//! would leave no majority of voters up, which includes removing the last voter. A leader transfers leadership before
+//! its demotion.
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};

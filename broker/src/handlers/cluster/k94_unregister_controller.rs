@@ -1,6 +1,6 @@
 //! UnregisterController (KIP-1312)
 //!
-//! Behaviour: every node is a controller and a broker, with one registration: this is UnregisterBroker under another name.
+//! Behaviour: equivalent to UnregisterBroker, because every node is both controller and broker under one registration.
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};

@@ -1,4 +1,10 @@
-//! Nodes, the quorum, features, leaders and the placement of replicas.
+//! Cluster APIs:
+//!
+//! - nodes: DescribeCluster, UnregisterBroker, UnregisterController, UpdateFeatures
+//! - the quorum: DescribeQuorum, AddRaftVoter, RemoveRaftVoter
+//! - replicas: ElectLeaders, AlterPartitionReassignments, ListPartitionReassignments
+//! - data directories: DescribeLogDirs, AlterReplicaLogDirs
+//! - Thalweg's admin API
 
 pub mod admin;
 pub(crate) mod k34_alter_replica_log_dirs;

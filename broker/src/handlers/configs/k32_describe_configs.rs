@@ -25,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
     let (mut results, mut count) = (Vec::with_capacity(request.resources.len()), 0);
     for resource in &request.resources {
         if count > SETTINGS_PER_ANSWER_MAX {
-            let message = format!("More than {SETTINGS_PER_ANSWER_MAX} settings are not described at a time.");
+            let message = format!("The response exceeds {SETTINGS_PER_ANSWER_MAX} settings: request fewer resources.");
             results.push(refused(resource, Refused::new(ErrorCode::InvalidRequest, &message)));
             continue;
         }

@@ -1,6 +1,6 @@
 //! AlterConfigs
 //!
-//! Behaviour: what is named is all that is set from then on (the incremental API replaced this one, KIP-339).
+//! Behaviour: replaces all dynamic settings of a resource. IncrementalAlterConfigs supersedes this API (KIP-339).
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};

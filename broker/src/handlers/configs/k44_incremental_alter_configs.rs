@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs (KIP-339)
 //!
-//! Behaviour: sets, deletes, appends to and subtracts from single settings; all of a resource or nothing of it.
+//! Behaviour: sets, deletes, appends to and subtracts from single settings. The changes to one resource are atomic.
 
 use std::collections::HashMap;
 

@@ -1,9 +1,9 @@
 //! ListConfigResources
 //!
-//! Behaviour: the names of what has settings, of the types asked for; without any, of all types there are.
+//! Behaviour: lists the names of the resources of the requested types. An empty type list selects all types.
 //!
 //! Version notes:
-//! - v0 is KIP-1000's ListClientMetricsResources: subscriptions to clients' metrics alone
+//! - v0 is KIP-1000's ListClientMetricsResources and lists only client metrics subscriptions
 //! - v1 all types (KIP-1142)
 
 use std::collections::BTreeSet;

@@ -1,4 +1,6 @@
-//! What the config APIs share: naming a resource, what is set on it, and asking the controller for a change.
+//! Config APIs: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
+//!
+//! The shared code here resolves a resource, reads its settings and submits changes to the controller.
 
 pub(crate) mod k32_describe_configs;
 pub(crate) mod k33_alter_configs;
@@ -25,10 +27,10 @@ pub const BROKER_LOGGER: i8 = 8;
 pub const CLIENT_METRICS: i8 = 16;
 pub const GROUP: i8 = 32;
 
-/// Longest name of a group that can have settings: that of a group that can be.
+/// Maximum length of a group resource's name, the same as for a group id.
 const GROUP_NAME_LENGTH_MAX: usize = i16::MAX as usize;
 
-/// Something that has settings.
+/// A resource that has settings.
 pub enum Resource {
     Topic(Arc<Topic>),
     Broker(BrokerTarget),
@@ -36,15 +38,15 @@ pub enum Resource {
     Group(String),
     /// The log level, which is set by the environment and cannot be changed by request.
     Logger,
-    /// A subscription to clients' metrics, which may have no settings yet.
+    /// A client metrics subscription, which may have no settings yet.
     ClientMetrics(String),
 }
 
-/// What a request wants of a resource.
+/// The requested change to a resource.
 pub enum Wish {
     /// IncrementalAlterConfigs
     Alter(Vec<Alteration>),
-    /// AlterConfigs: all that is set from now on.
+    /// AlterConfigs: the complete set of dynamic settings.
     Replace(Vec<(String, Option<String>)>),
 }
 
@@ -58,7 +60,7 @@ impl From<AlterError> for Refused {
     }
 }
 
-/// Something that has settings, if the client may do with them what is `needed`.
+/// Authorizes the operation `needed` and resolves the resource.
 pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Result<Resource, Refused> {
     match kind {
         TOPIC => context.check_topic(needed, name)?,
@@ -81,7 +83,7 @@ pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Resul
         BROKER_LOGGER => {
             match BrokerTarget::parse(name, &config)? {
                 BrokerTarget::This => Ok(Resource::Logger),
-                // Each broker has loggers of its own; there are none of all.
+                // Loggers are per broker and have no cluster-wide default.
                 BrokerTarget::Default => Err(Refused::new(ErrorCode::InvalidRequest, "Broker id must not be empty")),
             }
         }
@@ -103,7 +105,7 @@ pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Resul
     }
 }
 
-/// What was set on a broker resource while brokers ran.
+/// The dynamic settings of a broker resource.
 fn dynamic(context: &Context, target: BrokerTarget) -> Arc<Overrides> {
     let layers = &context.core.config().layers;
     match target {
@@ -112,12 +114,12 @@ fn dynamic(context: &Context, target: BrokerTarget) -> Arc<Overrides> {
     }
 }
 
-/// What was set for a group.
+/// The dynamic settings of a group.
 fn of_group(context: &Context, name: &str) -> Arc<Overrides> {
     context.core.image().group_configs.get(name).cloned().unwrap_or_default()
 }
 
-/// The settings of a subscription; nobody has to create one first.
+/// The settings of a subscription; empty if it does not exist.
 fn subscription(context: &Context, name: &str) -> Arc<Overrides> {
     context.core.image().client_metrics.get(name).cloned().unwrap_or_default()
 }
@@ -134,7 +136,7 @@ pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> V
     }
 }
 
-/// Checks a wish and, unless it is only to be checked, has it carried out.
+/// Validates a change, and applies it unless `validate_only` is set.
 pub async fn change(context: &Context, resource: Resource, wish: Wish, validate_only: bool) -> Result<(), Refused> {
     let config = context.core.config();
     let change = match &resource {

@@ -1,8 +1,8 @@
-//! From which replica a consumer reads (KIP-392).
+//! Replica selection for consumers (KIP-392).
 //!
-//! With `replica.selector.class` = RackAwareReplicaSelector a leader sends consumers of another rack to a replica of theirs that has
-//! what they want. A consumer that asks a follower is served, whatever is configured, up to the high watermark that this
-//! follower knows.
+//! With `replica.selector.class` = RackAwareReplicaSelector, a leader redirects a consumer in another rack to a replica
+//! in that rack that has the requested offset. A follower serves consumers regardless of this setting, up to its own
+//! high watermark.
 
 use thalweg_protocol::{KafkaOffset, NodeId, StrBytes};
 use thalweg_raft::raft_id;
@@ -10,21 +10,21 @@ use thalweg_raft::raft_id;
 use crate::cores::Core;
 use crate::partition::Partition;
 
-/// Who fetches.
+/// The sender of a fetch.
 #[derive(Clone, Default, Debug)]
 pub struct Reader {
-    /// A consumer that can be told of a replica, from version 11 on; older ones, and replicas, read from leaders only.
+    /// True for consumers from v11 on. Older consumers and replicas read only from leaders.
     pub takes_any_replica: bool,
-    /// Another broker, as it says.
+    /// The request claims to come from a replica.
     pub is_replica: bool,
     /// `client.rack`; empty for none.
     pub rack: StrBytes,
-    /// By which it came: it reaches only replicas that have one of the same name.
+    /// The client's listener. The client can reach only brokers with a listener of the same name.
     pub listener: usize,
 }
 
-/// The replica that a reader should ask instead of this leader, if there is one: among those in its rack that are in sync and have
-/// what it asks for, the one whose log goes farthest.
+/// The preferred read replica, if any. Candidates are the in-sync replicas in the reader's rack that have offset
+/// `from`. The candidate with the longest log wins.
 pub fn closer_replica(core: &Core, partition: &Partition, reader: &Reader, from: KafkaOffset) -> Option<NodeId> {
     let config = &core.shared.config;
     if !(config.replica_selector_is_rack_aware && reader.takes_any_replica) || reader.rack.is_empty() {

@@ -1,13 +1,15 @@
 //! Fetch
 //!
 //! Behaviour:
-//! - Each owner reads its partitions; where one core owns them all, it also does the waiting. Where several do, they are
-//!   asked what they have, and only if that is too little do all wait, until the first has something.
-//! - The client's limit is shared evenly between the owners; the first partition with data gives at least one batch.
-//! - Sessions (KIP-227) are in `fetch_session`.
+//! - Each owner reads its partitions. A single owner also does the waiting. Several owners first return the available
+//!   data. If that is too little, all of them wait until one has more.
+//! - The client's size limit is split evenly between the owners. The first partition with data returns at least one
+//!   batch.
+//! - Sessions (KIP-227) are in [`super::session`].
 //!
 //! Version notes:
-//! - v7 sessions; v9 leader epochs (KIP-320); v11 rack, and reading from followers (KIP-392); v12 flexible, divergence (KIP-595)
+//! - v7 sessions; v9 leader epochs (KIP-320); v11 rack, and reading from followers (KIP-392); v12 flexible, divergence
+//!   (KIP-595)
 //! - v13 topics by id (KIP-516); v15 replica state; v16 leader endpoints (KIP-951); v17 and v18 are for followers
 
 use std::collections::BTreeMap;
@@ -43,7 +45,7 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
 }
 
 async fn fetch(context: Context, request: FetchRequest) -> Answer {
-    // A client that left in the meantime is noticed only then.
+    // Cap the wait, because a disconnect may go unnoticed until the wait ends.
     let wait_max = context.core.shared.config.connections_max_idle;
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(wait_max);
     let mut deadline = Instant::now() + wait;
@@ -62,7 +64,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     let held_bytes = WAITING_FETCH_BYTES + WAITING_PARTITION_BYTES * wanted.len();
     let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.budgets.waiting, held_bytes);
     if may_wait {
-        // Nothing refers to it any more.
+        // The request's frame has no references left.
         context.memory.let_go();
     } else {
         deadline = Instant::now();
@@ -97,15 +99,16 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     memory::until_sent(response::lay_out(&context, mode, &wanted, reads, limits.read_committed), held)
 }
 
-/// What a fetch holds while it waits: its tasks, and for each partition what is wanted of it, on the core of the connection and on that of
-/// the partition.
+/// Memory of a waiting fetch: a fixed amount for its tasks, plus each partition's parameters on both the connection's
+/// core and the owner.
 const WAITING_FETCH_BYTES: usize = 8 * 1024;
 const WAITING_PARTITION_BYTES: usize = size_of::<(Key, Wanted)>() + size_of::<Item>() + 64;
 
-/// Where there is no memory to wait with, a client is answered at once, and its next request is read after this time.
+/// A fetch that gets no memory for waiting returns at once. Its connection is then paused for up to this long.
 pub(crate) const PAUSE_INSTEAD_OF_WAIT: Duration = Duration::from_secs(1);
 
-/// A client over its quota is given nothing, and a session that would begin with that does not (`FetchContext.getThrottledResponse`).
+/// A client over its quota gets an empty response. A session that the request created is discarded
+/// (`FetchContext.getThrottledResponse`).
 fn throttled(context: &Context, mode: Mode) -> Answer {
     let session_id = match mode {
         Mode::Incremental(id) => id,
@@ -118,7 +121,7 @@ fn throttled(context: &Context, mode: Mode) -> Answer {
     response::nothing(context, session_id)
 }
 
-/// What holds for a whole request.
+/// Parameters that apply to the whole request.
 #[derive(Clone)]
 struct Limits {
     size_min_bytes: usize,
@@ -128,14 +131,14 @@ struct Limits {
     deadline: Instant,
 }
 
-/// Who asks. A replica has an id, and says it in another place from version 15 on.
+/// Identifies the sender. From v15 on, the replica id is in `replica_state`.
 fn reader(context: &Context, request: &FetchRequest) -> Reader {
     let id = if context.version >= 15 { request.replica_state.replica_id } else { request.replica_id };
     let takes_any_replica = context.version >= 11 && id.0 == -1;
     Reader { takes_any_replica, is_replica: id.0 >= 0, rack: own(&request.rack_id), listener: context.client.listener }
 }
 
-/// Finds or makes the session that the request speaks of, and the partitions to serve.
+/// Finds or creates the request's session, and returns the partitions to serve.
 fn open_session(context: &Context, request: FetchRequest) -> Result<(Mode, Vec<(Key, Wanted)>), ErrorCode> {
     let by_id = context.version >= 13;
     let (id, epoch) = if context.version >= 7 { (request.session_id, request.session_epoch) } else { (0, FINAL_EPOCH) };
@@ -143,7 +146,7 @@ fn open_session(context: &Context, request: FetchRequest) -> Result<(Mode, Vec<(
         .topics
         .into_iter()
         .flat_map(|topic| {
-            // Sessions and waits must not hold the request that it came in.
+            // Copy the name, so that sessions and waits do not pin the request's frame.
             let (name, topic_id) = (topics::wire(&topic.topic), topic.topic_id);
             topic.partitions.into_iter().map(move |partition| {
                 let key = Key { topic: name.clone(), topic_id, partition: partition.partition };
@@ -174,14 +177,15 @@ fn open_session(context: &Context, request: FetchRequest) -> Result<(Mode, Vec<(
         .collect();
     let all = sessions.update(id, epoch, by_id, named, &forgotten, now)?;
     if all.is_empty() {
-        // A session of nothing is none, as Kafka's is none (`IncrementalFetchContext`).
+        // An empty session is closed, as in Kafka (`IncrementalFetchContext`).
         sessions.close(id);
         return Ok((Mode::Full, all));
     }
     Ok((Mode::Incremental(id), all))
 }
 
-/// Partitions that are refused, and the items by owner. Replicas need a right to the cluster, and none to topics.
+/// Returns the rejected partitions, and the others by owner. A replica needs CLUSTER_ACTION instead of READ on the
+/// topics.
 fn plan(context: &Context, is_replica: bool, wanted: &[(Key, Wanted)]) -> (Vec<Read>, BTreeMap<CoreId, Vec<Item>>) {
     let is_refused = is_replica && context.check_cluster(Operation::ClusterAction).is_err();
     let needed = (!is_replica).then_some(Operation::Read);
@@ -207,7 +211,7 @@ fn plan(context: &Context, is_replica: bool, wanted: &[(Key, Wanted)]) -> (Vec<R
     (refusals, by_owner)
 }
 
-/// Asks the owners, and waits with them if the client would rather have more. What was read of each of `count` slots.
+/// Reads from the owners, waiting for the client's minimum size. Returns the result for each of `count` slots.
 async fn gather(
     context: &Context,
     limits: &Limits,
@@ -220,7 +224,7 @@ async fn gather(
     let single = by_owner.len() == 1;
     let mut orders: Vec<(CoreId, Order)> = Vec::with_capacity(by_owner.len());
     for (owner, items) in by_owner {
-        // Several owners, or an error to tell: first only what is there.
+        // With several owners, or an error to report, the first round does not wait.
         let deadline = if single && !failed { limits.deadline } else { Instant::now() };
         let order = Order {
             items: items.into(),
@@ -248,14 +252,14 @@ async fn gather(
             let slots = order.items.iter().map(|item| item.slot);
             let had: usize = slots.filter_map(|slot| reads.get(slot)).map(|read| read.bytes).sum();
             order.deadline = limits.deadline;
-            // Anything new.
+            // Any new data ends the wait.
             order.size_min_bytes = had + 1;
             order.watch = context.core.next_watch();
         }
     }
 }
 
-/// What was read so far. There is room for it once there is something: who waits may have asked for thousands of partitions.
+/// The results so far. Allocated on first use, because a waiting fetch may cover thousands of partitions.
 struct Slots {
     count: usize,
     reads: Vec<Option<Read>>,
@@ -296,14 +300,14 @@ fn ask(context: &Context, owner: CoreId, order: Order) -> impl Future<Output = V
     }
 }
 
-/// Takes the owners' answers. The first that has something ends the others' waits.
+/// Collects the owners' results. The first result cancels the other owners' waits.
 async fn collect(
     context: &Context,
     orders: &[(CoreId, Order)],
     mut running: FuturesUnordered<impl Future<Output = Vec<Read>>>,
     reads: &mut Slots,
 ) {
-    // Who was asked only for what is there does not wait.
+    // An owner whose deadline has passed has no wait to cancel.
     let waiting = orders.iter().filter(|(_, order)| order.deadline > Instant::now());
     let mut waits = Waits::new(&context.core, waiting.map(|(owner, order)| (*owner, order.watch)).collect());
     while let Some(answers) = running.next().await {
@@ -315,10 +319,10 @@ async fn collect(
     waits.are_over();
 }
 
-/// One topic of an answer, named by the first of its keys, with its partitions.
+/// One topic of a response, identified by its first key, with its partitions.
 pub(super) type TopicReads = (Key, Vec<(Key, Read)>);
 
-/// The partitions of an answer that go together under one topic.
+/// Groups the partitions' results by topic.
 pub(super) fn by_topic(wanted: &[(Key, Wanted)], reads: Vec<Option<Read>>) -> Vec<TopicReads> {
     let mut topics: indexmap::IndexMap<(TopicName, Uuid), TopicReads> = indexmap::IndexMap::new();
     for (read, (key, _)) in reads.into_iter().zip(wanted) {

@@ -1,14 +1,14 @@
 //! ListOffsets
 //!
-//! Behaviour: a timestamp finds the first record at or after it; the negative ones have meanings of their own. Without
-//! tiered storage the earliest local offset is the log's start, and there is neither a latest tiered offset nor an earliest
-//! that waits to be tiered: -1, as Kafka says.
+//! Behaviour: returns the first record at or after a timestamp. Negative timestamps are sentinels. Thalweg has no
+//! tiered storage, so the earliest local offset is the log start offset. The latest tiered offset and the earliest
+//! offset pending upload are -1, as in Kafka.
 //!
 //! Version notes:
 //! - v2 isolation level
 //! - v4 leader epochs (KIP-320)
 //! - v7 max timestamp (KIP-734), v8 earliest local (KIP-405), v9 latest tiered (KIP-1005)
-//! - v10 a timeout for remote storage, which there is none of
+//! - v10 a timeout for remote storage, which is ignored
 //! - v11 earliest pending upload (KIP-1023)
 
 use std::collections::HashSet;
@@ -36,7 +36,7 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// What is asked of one partition.
+/// The query for one partition.
 #[derive(Clone, Copy)]
 struct Question {
     timestamp: i64,
@@ -44,8 +44,8 @@ struct Question {
     read_committed: bool,
 }
 
-/// Timestamps with a meaning of their own, and the version from which on clients may ask for them. Kafka refuses them in
-/// older ones: such a client means something else.
+/// Sentinel timestamps, each with the first version that supports it. Kafka rejects a sentinel in older versions, where
+/// the value does not have that meaning.
 const SPECIAL: &[(i64, i16)] = &[
     (LATEST, 1),
     (EARLIEST, 1),
@@ -55,7 +55,7 @@ const SPECIAL: &[(i64, i16)] = &[
     (EARLIEST_PENDING_UPLOAD, 11),
 ];
 
-/// What was found; all -1 where nothing was.
+/// The result of a lookup. All fields are -1 if no record matched.
 #[derive(Clone, Copy)]
 struct Found {
     timestamp: i64,
@@ -140,7 +140,7 @@ async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Foun
 
 type Lookup = Result<Option<(TimestampMs, KafkaOffset, LeaderEpoch)>, thalweg_storage::StorageError>;
 
-/// A record behind what the reader may see is not found.
+/// A record at or after `end` is invisible to the reader and counts as not found.
 fn found(lookup: Lookup, end: KafkaOffset) -> Result<Found, ErrorCode> {
     let record = lookup.map_err(|error| errors::of_storage(&error))?;
     Ok(match record {

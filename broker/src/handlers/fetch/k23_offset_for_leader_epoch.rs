@@ -1,6 +1,6 @@
 //! OffsetForLeaderEpoch
 //!
-//! Behaviour: the newest epoch not larger than the one asked for, and the offset at which it ended (KIP-320).
+//! Behaviour: returns the largest epoch up to the requested one, and its end offset (KIP-320).
 
 use std::rc::Rc;
 
@@ -27,7 +27,7 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
             asked.push(Asked { topic: topic.topic.clone(), partition: partition.partition, question });
         }
     }
-    // Replicas ask this too.
+    // Kafka's replicas also send this request, so CLUSTER_ACTION suffices.
     let needed = (!context.is_allowed_to_cluster(Operation::ClusterAction)).then_some(Operation::Describe);
     let mut answers = ask_owners(&context, needed, &asked, find).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {

@@ -1,8 +1,8 @@
-//! Memory for the answers to fetches: a core's connections together hold only so many bytes that no client has taken yet.
+//! The budget for fetch responses. It limits the unsent bytes of all connections of a core.
 //!
-//! A connection computes one answer at a time, after the one before is sent, and an answer gets at most a share of the
-//! whole: a client that does not read keeps nobody else from reading. Who finds no memory waits for it as long as it
-//! would wait for data, and is then answered with less, or with nothing.
+//! A connection builds a response only after the previous one is sent, and a response gets at most a quarter of the
+//! budget. One stalled client therefore cannot block the others. A fetch waits for memory as long as it would wait for
+//! data, and then returns less data or none.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,19 +14,19 @@ use thalweg_reactor::sleep;
 use super::read::Read;
 use crate::dispatch::Answer;
 
-/// Share of a core's memory that a single answer may take.
+/// One response may use the core's budget divided by this.
 const ANSWER_SHARE: usize = 4;
 
-/// How often a fetch that finds no memory looks again.
+/// The polling interval of a fetch that waits for memory.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// Owned by one core. The count is atomic because it is lowered by whoever drops the bytes last.
+/// Owned by one core. The count is atomic because any thread may drop the last reference to the bytes.
 pub struct FetchMemory {
     total: usize,
     held: Arc<AtomicUsize>,
 }
 
-/// Bytes of one answer that is on its way; they go back when this is dropped.
+/// The reservation of one response in flight. Dropping it returns the bytes to the budget.
 #[derive(Debug)]
 pub struct Held {
     count: Arc<AtomicUsize>,
@@ -42,17 +42,17 @@ impl FetchMemory {
         self.held.load(Ordering::Relaxed)
     }
 
-    /// Whether answers are smaller than they could be, for want of it.
+    /// Whether a lack of memory currently reduces the size of responses.
     pub fn is_short(&self) -> bool {
         self.allowance() < self.total / ANSWER_SHARE
     }
 
-    /// How large an answer may be now; 0 when there is no memory.
+    /// The current size limit for a response; 0 if the budget is exhausted.
     fn allowance(&self) -> usize {
         self.total.saturating_sub(self.held_bytes()).min(self.total / ANSWER_SHARE)
     }
 
-    /// The same, waiting until the deadline for it to be more than nothing.
+    /// Returns the allowance once it is above 0, or at the deadline.
     pub async fn wait(&self, deadline: Instant) -> usize {
         while self.allowance() == 0 && Instant::now() < deadline {
             sleep(LOOK_AGAIN).await;
@@ -60,8 +60,8 @@ impl FetchMemory {
         self.allowance()
     }
 
-    /// Counts what was read, or drops it if there is no memory at all any more. The last answer may go beyond the total:
-    /// a batch larger than what was left must get through too.
+    /// Reserves memory for the records, or discards them if the budget is exhausted. The last reservation may exceed
+    /// the budget, so that a batch larger than the remainder is still delivered.
     pub fn hold(&self, reads: &mut [Option<Read>]) -> Option<Held> {
         let bytes: usize = reads.iter().flatten().map(|read| read.bytes).sum();
         if bytes == 0 {
@@ -77,7 +77,7 @@ impl FetchMemory {
         self.hold_bytes(bytes)
     }
 
-    /// Counts an answer that is on its way in any case.
+    /// Reserves memory unconditionally, for a response that must be sent.
     pub fn hold_bytes(&self, bytes: usize) -> Option<Held> {
         if bytes == 0 {
             return None;
@@ -93,7 +93,7 @@ impl Drop for Held {
     }
 }
 
-/// The answer's last piece, and with it what the whole answer holds.
+/// The last piece of a response. It owns the reservation of the whole response.
 struct LastPiece {
     bytes: Bytes,
     _held: Held,
@@ -105,7 +105,7 @@ impl AsRef<[u8]> for LastPiece {
     }
 }
 
-/// Gives the memory back when the last piece of the answer was sent, or is dropped unsent.
+/// Releases the memory when the response's last piece is sent or dropped.
 pub fn until_sent(answer: Answer, held: Option<Held>) -> Answer {
     match (answer, held) {
         (Answer::Send(mut pieces), Some(held)) => {

@@ -1,4 +1,4 @@
-//! Fetch, and the lookups of offsets.
+//! Read APIs: Fetch, ListOffsets and OffsetForLeaderEpoch.
 
 pub mod closest;
 pub(crate) mod k01_fetch;

@@ -1,4 +1,4 @@
-//! The owner's part of a fetch: read what is there, and wait for more while the client allows it.
+//! The owner's part of a fetch: reads the available records and waits for more until the client's deadline.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -24,27 +24,27 @@ use crate::partition::EpochCheck;
 /// One partition to read.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
-    /// Where in the answer it goes.
+    /// The partition's position in the response.
     pub slot: usize,
     pub group: GroupId,
     pub wanted: Wanted,
 }
 
-/// What one core is asked for.
+/// One owner's part of a fetch.
 #[derive(Clone, Debug)]
 pub struct Order {
-    /// Shared by who asks and who reads.
+    /// Shared between the connection's core and the owner.
     pub items: Arc<[Item]>,
     pub size_min_bytes: usize,
     pub size_max_bytes: usize,
     pub read_committed: bool,
     pub reader: Reader,
     pub deadline: Instant,
-    /// Under which the wait can be called off by the core that asked.
+    /// The key that the connection's core uses to cancel the wait.
     pub watch: (CoreId, u64),
 }
 
-/// What was read of a partition.
+/// The result for one partition.
 #[derive(Clone, Debug)]
 pub struct Read {
     pub slot: usize,
@@ -53,13 +53,13 @@ pub struct Read {
     pub last_stable_offset: i64,
     pub log_start_offset: i64,
     pub divergence: Option<(LeaderEpoch, KafkaOffset)>,
-    /// Another replica that the reader should ask from now on; then nothing was read.
+    /// The preferred read replica. If it is set, no records were read.
     pub closer: Option<NodeId>,
     pub records: Vec<Bytes>,
     pub bytes: usize,
-    /// There is more than what was given, as the reader or the answer has no room for it: nobody waits for that.
+    /// More records exist but exceed the partition's or the response's size limit, so the fetch does not wait.
     pub is_full: bool,
-    /// Whose records among these are to be left out, by a reader of committed records.
+    /// The transactions whose records a `read_committed` consumer must skip.
     pub aborted: Vec<AbortedTransaction>,
 }
 
@@ -70,7 +70,7 @@ impl Read {
     }
 }
 
-/// A wait that somebody else can end.
+/// A cancellable wait.
 #[derive(Default)]
 pub struct Watch {
     pub signal: Rc<Signal>,
@@ -88,14 +88,14 @@ impl Watch {
     }
 }
 
-/// Waits on other cores for one request. They end with this, so that a client that leaves leaves nothing behind.
+/// One request's waits on other cores. Dropping this cancels them, so a disconnected client leaks no waits.
 pub struct Waits {
     core: Rc<Core>,
     names: Vec<(CoreId, (CoreId, u64))>,
 }
 
 impl Waits {
-    /// Each by the core that waits and the name it was given.
+    /// `names` has the waiting core and the key of each wait.
     pub fn new(core: &Rc<Core>, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
         Self { core: Rc::clone(core), names }
     }
@@ -106,7 +106,7 @@ impl Waits {
         }
     }
 
-    /// All have answered.
+    /// Skips the cancellation after all owners have responded.
     pub fn are_over(mut self) {
         self.names.clear();
     }
@@ -118,8 +118,8 @@ impl Drop for Waits {
     }
 }
 
-/// Reads until there is enough, or an error, or no time left. The watch is there when this returns, before anything is
-/// read: calling it off may follow at once.
+/// Reads until there is enough data, an error occurs or the deadline passes. The watch is registered before this
+/// function returns, so a cancellation may follow at once.
 pub fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = Vec<Read>> {
     let may_wait = order.size_min_bytes > 0 && Instant::now() < order.deadline;
     let watch = may_wait.then(Rc::<Watch>::default);
@@ -136,7 +136,7 @@ pub fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = Vec<Read>> 
 
 async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch) -> Vec<Read> {
     loop {
-        // Watching begins before reading: what comes in between is not missed.
+        // Watch before reading, so that records that arrive in between are not missed.
         let seen = watch.signal.count();
         for item in order.items.iter() {
             core.with_partition(item.group, |partition| partition.watch(&watch.signal));
@@ -153,9 +153,9 @@ async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch) -> Vec<Rea
         {
             return reads;
         }
-        // It is read again, and may be long until then.
+        // The wait may be long, and the next round reads the records again.
         drop(reads);
-        // Time up is not an error: the next round reads once more and returns.
+        // A timeout is not an error: the next round reads once more and returns.
         let _ = within(left, watch.signal.wait(seen)).await;
     }
 }
@@ -173,7 +173,7 @@ async fn read_all(core: &Rc<Core>, order: &Order) -> Vec<Read> {
     reads
 }
 
-/// Reads one partition. The first that has anything gives at least one batch, however large (KIP-74).
+/// Reads one partition. The first partition with data returns at least one batch, however large (KIP-74).
 async fn read_one(core: &Rc<Core>, item: &Item, order: &Order, room: usize, first: bool) -> Read {
     let read_committed = order.read_committed;
     let (mut read, plan) = match prepare(core, item, order) {
@@ -193,7 +193,7 @@ async fn read_one(core: &Rc<Core>, item: &Item, order: &Order, room: usize, firs
             if read_committed && let Some(behind) = end_of(&result.batches) {
                 read.aborted = aborted_transactions(&log, from, behind.min(end)).await?;
             }
-            // Of interest only where it is not enough.
+            // The flag matters only below the minimum size.
             read.is_full = bytes < order.size_min_bytes && end_of(&result.batches).is_some_and(|behind| behind < end);
             (read.bytes, read.records) = (bytes, result.batches);
             core.with_partition(item.group, |partition| partition.note_traffic(bytes));
@@ -212,7 +212,7 @@ async fn read_one(core: &Rc<Core>, item: &Item, order: &Order, room: usize, firs
     }
 }
 
-/// The offset behind the last of these batches.
+/// The offset after the last of these batches.
 fn end_of(batches: &[Bytes]) -> Option<KafkaOffset> {
     let (mut rest, mut behind) = (batches.last()?.as_ref(), None);
     while let Ok(header) = BatchHeader::parse(rest) {
@@ -224,7 +224,7 @@ fn end_of(batches: &[Bytes]) -> Option<KafkaOffset> {
 
 type Plan = Option<(LogRef, KafkaOffset, KafkaOffset)>;
 
-/// Checks what the client believes, and says what to read, if anything.
+/// Validates the client's epochs and offset. Returns the range to read, if any.
 fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), ErrorCode> {
     let partition = core.partition_here(item.group)?;
     let partition = partition.borrow();
@@ -253,7 +253,7 @@ fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), Erro
     if partition.serves() {
         read.closer = closer_replica(core, &partition, &order.reader, from);
     } else {
-        // A follower that has less is not one whose log diverges.
+        // Check the range first, so that a lagging follower does not report a divergence.
         partition.check_offset(from)?;
     }
     if read.closer.is_some() {
@@ -285,20 +285,20 @@ fn failed(slot: usize, code: ErrorCode) -> Read {
     }
 }
 
-/// What an unknown topic or partition is answered with.
+/// The result for a rejected partition, such as an unknown one.
 pub fn refused(slot: usize, code: ErrorCode) -> Read {
     failed(slot, code)
 }
 
 impl Core {
-    /// Ends a wait that another core asked for.
+    /// Cancels a wait on behalf of the core that requested it.
     pub(super) fn call_off(&self, watch: (CoreId, u64)) {
         if let Some(watch) = self.clients.watches.borrow().get(&watch) {
             watch.call_off();
         }
     }
 
-    /// Ends all waits: the process is stopping.
+    /// Cancels all waits at shutdown.
     pub(crate) fn wake_all_watches(&self) {
         for watch in self.clients.watches.borrow().values() {
             watch.call_off();

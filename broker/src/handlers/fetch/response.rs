@@ -1,4 +1,4 @@
-//! Laying out a fetch's answer: records travel as they lie in memory, never copied into the response.
+//! Builds a fetch response. Records are sent from their existing buffers, without a copy.
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::fetch_response::{FetchBody, FetchLayout, FetchPartition, FetchTopic};
@@ -11,12 +11,12 @@ use super::session::{Given, Key, Mode, Told, Wanted};
 use crate::dispatch::{Answer, Context};
 use crate::handlers::topics;
 
-/// An answer that is nothing but an error.
+/// A response with only a top-level error.
 pub fn refuse(context: &Context, error: ErrorCode) -> Answer {
     send(context, &FetchBody { error, ..FetchBody::default() })
 }
 
-/// An answer that says nothing new.
+/// A response without partitions.
 pub fn nothing(context: &Context, session_id: i32) -> Answer {
     send(context, &FetchBody { session_id, ..FetchBody::default() })
 }
@@ -41,7 +41,7 @@ pub fn lay_out(
                 moved |= read.error == ErrorCode::NotLeaderOrFollower;
                 context.core.shared.metrics.fetched_bytes.add(read.bytes as u64);
                 let mut data = describe(context, &key, &read);
-                // Only those who read committed records are told which transactions to leave out.
+                // Only `read_committed` consumers receive the aborted transactions.
                 let tells = read_committed && read.error == ErrorCode::None;
                 data.aborted_transactions = tells.then(|| read.aborted.iter().map(tell).collect());
                 FetchPartition { data, records: read.records }
@@ -67,7 +67,7 @@ fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransactio
 fn send(context: &Context, body: &FetchBody) -> Answer {
     match FetchLayout::new(context.correlation_id, context.version, body) {
         Ok(layout) => Answer::Send(layout.into_pieces()),
-        Err(error) => Answer::Close(format!("a fetch response could not be laid out: {error}")),
+        Err(error) => Answer::Close(format!("a fetch response could not be encoded: {error}")),
     }
 }
 

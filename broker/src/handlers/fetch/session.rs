@@ -1,7 +1,7 @@
-//! Fetch sessions (KIP-227): a client names its partitions once, then only what changes, and is told only what changed.
+//! Fetch sessions (KIP-227). A client lists its partitions once, and later requests and responses carry only changes.
 //!
-//! A core keeps the sessions of its own connections. The session id says which core that is: a client that comes back
-//! on another core's connection is told FETCH_SESSION_ID_NOT_FOUND and starts anew, as after a broker's restart.
+//! Each core keeps the sessions of its own connections, and the session id encodes the core. A client that reconnects
+//! to another core gets FETCH_SESSION_ID_NOT_FOUND and opens a new session, as after a broker restart.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ use uuid::Uuid;
 /// A session that was used within this time is not evicted for a new one (`FetchSession.EVICTION_MS`).
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
 
-/// The epoch of a request without a session, or of its last.
+/// The epoch of a request that uses no session or closes its session.
 pub const FINAL_EPOCH: i32 = -1;
-/// The epoch of a request that wants a new session.
+/// The epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
 
-/// Names a partition in a session: by id where the client speaks ids, by name where not.
+/// Identifies a partition in a session: by topic id from v13 on, by topic name before.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Key {
     pub topic: TopicName,
@@ -30,7 +30,7 @@ pub struct Key {
     pub partition: i32,
 }
 
-/// What a client wants of a partition, as of its last word on it.
+/// The client's latest fetch parameters for a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wanted {
     pub fetch_offset: i64,
@@ -39,19 +39,19 @@ pub struct Wanted {
     pub last_fetched_epoch: i32,
 }
 
-/// What the client was last told, to tell it again only when it changes.
+/// The offsets last sent to the client, kept to detect changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Told {
     pub high_watermark: i64,
     pub log_start_offset: i64,
 }
 
-/// What an answer has of a partition.
+/// The content of a response for one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Given {
     Nothing,
     Records,
-    /// There are records, for which no room was left.
+    /// Records are available but did not fit.
     NoRoom,
     Error,
 }
@@ -59,8 +59,9 @@ pub enum Given {
 #[derive(Debug)]
 struct Session {
     partitions: IndexMap<Key, (Wanted, Option<Told>)>,
-    /// Where the next answer starts: at the first partition that this one had no room for, else behind the last that it had something
-    /// of. So a full partition does not starve those behind it, and a large batch comes first some time.
+    /// The first partition of the next response. It is the first one that did not fit in this response, or else the one
+    /// after the last that returned records. This rotation keeps a busy partition from starving others, and eventually
+    /// puts a large batch first.
     start: usize,
     had_no_room: bool,
     epoch: i32,
@@ -69,7 +70,7 @@ struct Session {
     held: Held,
 }
 
-/// What a session takes of the memory for state without any partitions, and for each of them, with its place in a table.
+/// State memory per session and per partition in it, including the table entries.
 const SESSION_BYTES: usize = size_of::<Session>() + 64;
 const PARTITION_BYTES: usize = size_of::<(Key, (Wanted, Option<Told>))>() + 32;
 
@@ -83,14 +84,14 @@ pub struct FetchSessions {
     memory: Arc<StateMemory>,
 }
 
-/// How the answer to a request is to be given.
+/// The kind of response that a request gets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
     /// All partitions, no session.
     Full,
     /// All partitions, and the session's id.
     Created(i32),
-    /// Only what changed.
+    /// Only the partitions that changed.
     Incremental(i32),
 }
 
@@ -98,8 +99,8 @@ impl FetchSessions {
     pub fn new(core: CoreId, cores: usize, slots: usize, memory: Arc<StateMemory>) -> Self {
         let step = i32::try_from(cores).unwrap_or(1);
         let first = i32::try_from(core.0).unwrap_or(0);
-        // Ids of this core are congruent to its number, and never 0, which means "none". They begin anywhere, so that those of before a
-        // restart are not somebody else's now.
+        // An id modulo the core count is the core's number. Id 0 means "no session" and is skipped. The random start
+        // makes a collision with an id from before a restart unlikely.
         let first_id = first + step;
         let random = i32::try_from(Uuid::new_v4().as_u128() % (1 << 30)).unwrap_or(0);
         Self { sessions: HashMap::new(), slots, next_id: first_id + random / step * step, first_id, step, memory }
@@ -109,12 +110,13 @@ impl FetchSessions {
         self.sessions.len()
     }
 
-    /// Ends a session, if it is there.
+    /// Closes a session, if it exists.
     pub fn close(&mut self, id: i32) {
         self.sessions.remove(&id);
     }
 
-    /// Makes a session of a full request; `None` where all slots are in recent use, or there is no memory for it: clients do without.
+    /// Creates a session from a full request. Returns `None` if all slots were used recently or memory is short. The
+    /// client then fetches without a session.
     pub fn create(&mut self, by_id: bool, wanted: &[(Key, Wanted)], now: Instant) -> Option<i32> {
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * wanted.len();
         if !self.make_room(now) || !self.memory.has_room(Kind::Sessions, size_bytes) {
@@ -145,7 +147,7 @@ impl FetchSessions {
         }
     }
 
-    /// Takes what a request changes, and gives all the partitions of the session in the order to serve them.
+    /// Applies a request's changes. Returns all of the session's partitions in serving order.
     pub fn update(
         &mut self,
         id: i32,
@@ -163,7 +165,7 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         if !self.memory.has_room(Kind::Sessions, PARTITION_BYTES * wanted.len()) && session.grows(&wanted) {
-            // The client begins anew, without a session.
+            // The client falls back to a full fetch.
             self.sessions.remove(&id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -188,12 +190,12 @@ impl FetchSessions {
         Ok(in_turn.map(|(key, (wanted, _))| (key.clone(), *wanted)).collect())
     }
 
-    /// Whether an answer for this partition says anything new; remembers that it was told.
+    /// Whether an incremental response must include this partition. Records the offsets as sent.
     pub fn is_news(&mut self, id: i32, key: &Key, told: Told, given: Given) -> bool {
         let Some(session) = self.sessions.get_mut(&id) else { return true };
         let Some((index, _, entry)) = session.partitions.get_full_mut(key) else { return true };
         let changed = entry.1 != Some(told);
-        // After an error the client is told all again, as Kafka does.
+        // After an error the next response includes the partition again, as in Kafka.
         entry.1 = if given == Given::Error { None } else { Some(told) };
         match given {
             Given::Records if !session.had_no_room => session.start = index + 1,

@@ -1,6 +1,7 @@
 //! OffsetCommit
 //!
-//! Behaviour: answered once the offsets are durable. Partitions that do not exist, or may not be read, are refused; the rest is stored.
+//! Behaviour: responds once the offsets are durable. Unknown partitions and those without READ permission are rejected,
+//! and the other offsets are stored.
 //!
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
@@ -42,7 +43,7 @@ async fn commit(context: &Context, mut request: OffsetCommitRequest) -> OffsetCo
     request.topics.retain(|topic| !topic.partitions.is_empty());
     let image = context.core.image();
     for topic in &mut request.topics {
-        // Kept with the offset, so that a topic made anew under the same name does not inherit it.
+        // The id is stored with the offset, so that a recreated topic of the same name does not inherit it.
         topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
     }
     let group = request.group_id.0.clone();
@@ -50,13 +51,13 @@ async fn commit(context: &Context, mut request: OffsetCommitRequest) -> OffsetCo
         groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
     let stored = match asking.await {
         Ok(Response::OffsetCommit(response)) => response,
-        Ok(_) => unreachable!("a commit is answered as a commit"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => return wire::commit_error(&asked, code),
     };
     merge(&asked, stored, &refused)
 }
 
-/// The shard's results and the refusals. As in Kafka, what is refused comes first.
+/// Merges the shard's results with the rejected partitions, which come first, as in Kafka.
 fn merge(asked: &OffsetCommitRequest, stored: OffsetCommitResponse, refused: &Refusals) -> OffsetCommitResponse {
     if refused.is_empty() {
         return stored;

@@ -1,6 +1,6 @@
 //! OffsetFetch
 //!
-//! Behaviour: each group is asked of its own shard. With `require_stable` an answer waits for commits under way (KIP-447).
+//! Behaviour: queries each group's shard. With `require_stable`, the response waits for commits in flight (KIP-447).
 //!
 //! Version notes:
 //! - v8 several groups (KIP-709)
@@ -40,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
             });
             match answer.await {
                 Ok(Response::OffsetFetch(answer)) => answer,
-                Ok(_) => unreachable!("a fetch is answered as a fetch"),
+                Ok(_) => unreachable!("the shard returned the wrong response type"),
                 Err(code) => OffsetFetchResponseGroup::default().with_group_id(id).with_error_code(code.code()),
             }
         }
@@ -48,7 +48,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
     let mut answers = future::join_all(answers).await;
     let image = context.core.image();
     for (answer, refused) in answers.iter_mut().zip(refused).filter(|(answer, _)| answer.error_code == 0) {
-        // Who asks for all hears nothing of what it may not see.
+        // A request for all topics omits those that the client may not describe.
         answer.topics.retain(|topic| context.is_allowed(Operation::Describe, ResourceType::Topic, &topic.name));
         if by_id {
             topic_ids::identify_fetched(&image, answer);
@@ -58,7 +58,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
     wire::fetch_response(&asked, answers, context.version)
 }
 
-/// Takes out the topics that the client may not see, or whose ids are unknown; their answers.
+/// Removes unauthorized topics and unknown topic ids from the request, and returns their error responses.
 fn take_refused(
     context: &Context,
     image: &ClusterImage,

@@ -1,7 +1,7 @@
 //! FindCoordinator
 //!
-//! Behaviour: the coordinator of a group, of a transactional id or of a share-partition is the leader of its partition of
-//! `__consumer_offsets`, `__transaction_state` or `__share_group_state`, which is created when somebody first asks.
+//! Behaviour: the coordinator of a group, transactional id or share-partition is the leader of its partition of
+//! `__consumer_offsets`, `__transaction_state` or `__share_group_state`. The first request creates the topic.
 //!
 //! Version notes:
 //! - v4 several keys at once (KIP-699)
@@ -27,14 +27,14 @@ const SHARE: i8 = 2;
 
 const KNOWS_SHARE_FROM: i16 = 6;
 
-/// Characters of a topic's id as Kafka writes it.
+/// Length of a topic id in Kafka's Base64 form.
 const TOPIC_ID_LENGTH: usize = 22;
 
 pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let keys = if context.version >= 4 { request.coordinator_keys.clone() } else { vec![request.key.clone()] };
     let checked: Vec<_> = keys.iter().map(|key| check(&context, request.key_type, key)).collect();
     let refused = match request.key_type {
-        // Nothing is made for those who may not have it.
+        // An unauthorized request must not create the topic.
         _ if checked.iter().all(Result::is_err) => None,
         GROUP => coordinators::ensure_topic(&context, OFFSETS_TOPIC).await.err(),
         TRANSACTION => coordinators::ensure_topic(&context, STATE_TOPIC).await.err(),
@@ -63,7 +63,7 @@ pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) ->
         .with_port(only.port)
 }
 
-/// Only other brokers look for the coordinators of share-partitions, which older versions do not know.
+/// Authorizes a key. Share keys need v6 and CLUSTER_ACTION, because only brokers look them up.
 fn check(context: &Context, key_type: i8, key: &str) -> Result<(), ErrorCode> {
     match key_type {
         GROUP => context.check_group(Operation::Describe, key),

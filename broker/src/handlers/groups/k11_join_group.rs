@@ -1,6 +1,7 @@
 //! JoinGroup
 //!
-//! Behaviour: the group's shard answers when the group has gathered; see `coordinator/group/join.rs`.
+//! Behaviour: the group's shard responds when the join phase completes. See
+//! `broker/coordinator/src/group/classic/join.rs`.
 
 use thalweg_coordinator::group::Response;
 use thalweg_coordinator::own;
@@ -20,7 +21,7 @@ pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> JoinG
     });
     match asked.await {
         Ok(Response::JoinGroup(response)) => response,
-        Ok(_) => unreachable!("a join is answered as a join"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => JoinGroupResponse::default().with_error_code(code.code()).with_generation_id(-1),
     }
 }

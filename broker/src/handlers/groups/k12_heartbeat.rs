@@ -18,7 +18,7 @@ pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Heart
     .await
     {
         Ok(Response::Heartbeat(response)) => response,
-        Ok(_) => unreachable!("a heartbeat is answered as a heartbeat"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => HeartbeatResponse::default().with_error_code(code.code()),
     }
 }

@@ -19,7 +19,7 @@ pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> Leav
         .await
     {
         Ok(Response::LeaveGroup(response)) => response,
-        Ok(_) => unreachable!("a leave is answered as a leave"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => LeaveGroupResponse::default().with_error_code(code.code()),
     }
 }

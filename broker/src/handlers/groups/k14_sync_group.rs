@@ -18,7 +18,7 @@ pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> SyncG
     });
     match asked.await {
         Ok(Response::SyncGroup(response)) => response,
-        Ok(_) => unreachable!("a sync is answered as a sync"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
     }
 }

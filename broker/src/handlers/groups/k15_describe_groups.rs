@@ -38,7 +38,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     let shard = match groups::shard_of(&context.core, &id.0) {
         Ok(shard) => shard,
         Err(_) => {
-            // No group was ever here.
+            // No group can exist before `__consumer_offsets` does.
             let dead = failed(if version >= 6 { ErrorCode::GroupIdNotFound } else { ErrorCode::None });
             return dead.with_group_state(StrBytes::from_static_str("Dead"));
         }

@@ -22,7 +22,7 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
     if let Err(code) = context.check_group(Operation::Delete, &id) {
         return vec![DeletableGroupResult::default().with_group_id(id).with_error_code(code.code())];
     }
-    // What a share group has done goes first: a group that is there can be deleted again.
+    // Delete a share group's state first. If that fails, the group still exists and the client can retry.
     if let Ok(false) = context.core.share_group_has_members(&id.0).await
         && let Err(code) = share::forget(context, &id.0, None).await
     {
@@ -32,8 +32,8 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
     let asked = groups::tell(context, &id.0, move |shard, caller, now| shard.delete_groups(&[wanted], caller, now));
     let code = match asked.await {
         Ok(Response::DeleteGroups(results)) => return results,
-        Ok(_) => unreachable!("a deletion is answered as a deletion"),
-        // Without the topic there never was a group.
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
+        // No group can exist before `__consumer_offsets` does.
         Err(ErrorCode::CoordinatorNotAvailable) => ErrorCode::GroupIdNotFound,
         Err(code) => code,
     };

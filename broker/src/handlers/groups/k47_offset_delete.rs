@@ -35,12 +35,12 @@ pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -
             }
             response
         }
-        Ok(_) => unreachable!("a deletion is answered as a deletion"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => OffsetDeleteResponse::default().with_error_code(code.code()),
     }
 }
 
-/// Takes out the topics that the client may not read; their answers.
+/// Removes the topics without READ permission from the request, and returns their error responses.
 fn take_refused(context: &Context, request: &mut OffsetDeleteRequest) -> Vec<OffsetDeleteResponseTopic> {
     let mut refused = Vec::new();
     request.topics.retain(|topic| {

@@ -1,6 +1,7 @@
 //! ConsumerGroupHeartbeat (KIP-848)
 //!
-//! Behaviour: see `coordinator/group/consumer/heartbeat.rs`. UNSUPPORTED_VERSION while `group.version` is 0.
+//! Behaviour: see `broker/coordinator/src/group/consumer/heartbeat.rs`. Returns UNSUPPORTED_VERSION while
+//! `group.version` is 0.
 //!
 //! Version notes:
 //! - v1 regular expressions; members choose their ids themselves (KIP-1082)
@@ -31,7 +32,7 @@ pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequ
         groups::tell(&context, &group, move |shard, caller, now| shard.consumer_heartbeat(&request, caller, now));
     match asked.await {
         Ok(Response::ConsumerHeartbeat(response)) => response,
-        Ok(_) => unreachable!("a consumer's heartbeat is answered as one"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

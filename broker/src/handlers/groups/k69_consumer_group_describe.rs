@@ -1,9 +1,9 @@
 //! ConsumerGroupDescribe (KIP-848)
 //!
-//! Behaviour: UNSUPPORTED_VERSION for each group while `group.version` is 0.
+//! Behaviour: returns UNSUPPORTED_VERSION for each group while `group.version` is 0.
 //!
 //! Version notes:
-//! - v1 tells members of the classic protocol from those of the consumer protocol (KIP-1099)
+//! - v1 reports whether a member uses the classic or the consumer protocol (KIP-1099)
 
 use std::rc::Rc;
 
@@ -44,7 +44,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     if let Err(code) = checked {
         return failed(code);
     }
-    // Without the topic there never was a group.
+    // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
     let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {

@@ -1,4 +1,12 @@
-//! What the group APIs share: finding the shard that a group belongs to, and asking it.
+//! Consumer group APIs:
+//!
+//! - discovery: FindCoordinator, for all coordinator types
+//! - the classic protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups
+//! - the consumer protocol: ConsumerGroupHeartbeat, ConsumerGroupDescribe
+//! - offsets: OffsetCommit, OffsetFetch, OffsetDelete
+//! - administration: ListGroups, DeleteGroups
+//!
+//! The shared code here routes a request to its group's shard.
 
 pub(crate) mod k08_offset_commit;
 pub(crate) mod k09_offset_fetch;
@@ -34,27 +42,27 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::security::acl::OPERATIONS_NOT_ASKED;
 
-/// What a member holds that waits for the others, on the core of its connection and on that of its group.
+/// Memory of a request that waits for other members, on the connection's core and the shard's core together.
 const WAITING_MEMBER_BYTES: usize = 8 * 1024;
 
-/// Each group once, in the order in which they were named: an answer for each time would be as large as the client likes.
+/// Removes duplicate groups and keeps the order. Duplicates would let a client inflate the response without limit.
 pub fn once<T>(mut groups: Vec<T>, id: impl Fn(&T) -> &StrBytes) -> Vec<T> {
     let mut seen = HashSet::new();
     groups.retain(|group| seen.insert(id(group).clone()));
     groups
 }
 
-/// What the client may do with a group; not said unless asked for.
+/// The client's authorized operations on a group, if requested.
 pub fn operations(context: &Context, asked: bool, group: &str) -> i32 {
     if asked { context.authorized_operations(ResourceType::Group, group) } else { OPERATIONS_NOT_ASKED }
 }
 
-/// Whether the client may see all these topics: that of a group which it asks about, or is a member of.
+/// Checks that the client may describe all of a group's topics.
 pub fn check_seen<'a>(context: &Context, topics: impl IntoIterator<Item = &'a str>) -> Result<(), ErrorCode> {
     topics.into_iter().try_for_each(|topic| context.check_topic(Operation::Describe, topic))
 }
 
-/// What is told instead, where it may not.
+/// The error message for a described group that fails [`check_seen`].
 pub const DESCRIBES_HIDDEN_TOPICS: &str =
     "The group has described topic(s) that the client is not authorized to describe.";
 
@@ -69,7 +77,7 @@ pub fn shard_of(core: &Core, group: &str) -> Result<GroupId, ErrorCode> {
     found.map(|(_, group)| group).ok_or(ErrorCode::CoordinatorNotAvailable)
 }
 
-/// Has a group's shard handle an event, if the client may do with the group what is `needed`.
+/// Authorizes the operation `needed` on the group, then runs `handle` on the group's shard.
 pub async fn ask<F>(context: &Context, needed: Operation, group: &str, handle: F) -> Result<Response, ErrorCode>
 where
     F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
@@ -78,8 +86,8 @@ where
     tell(context, group, handle).await
 }
 
-/// The same for what may be answered only once other members of the group have done something. Until then nothing is held of the request:
-/// what the group keeps of it counts as state.
+/// Like [`ask`], for a request that may wait for other members. The request's memory is released during the wait. Data
+/// that the group keeps counts as state memory.
 pub async fn ask_and_wait<F>(
     context: &Context,
     needed: Operation,
@@ -107,7 +115,7 @@ where
     }
 }
 
-/// The same for what the broker does of its own accord.
+/// Like [`ask`], without authorization: for requests that are already authorized, and for the broker's own events.
 pub async fn tell<F>(context: &Context, group: &str, handle: F) -> Result<Response, ErrorCode>
 where
     F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
@@ -126,12 +134,12 @@ where
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// Partitions whose offsets are not taken, and why.
+/// The error for each partition whose offset is rejected.
 pub type Refusals = HashMap<(TopicName, i32), ErrorCode>;
 
-/// Why offsets of a partition are not kept: the client may not read its topic, or there is none.
+/// Checks that the partition exists and that the client may read its topic.
 pub fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Result<(), ErrorCode> {
-    // A topic by an unknown id.
+    // An empty name stands for an unknown topic id.
     if topic.is_empty() {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }

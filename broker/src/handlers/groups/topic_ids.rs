@@ -1,4 +1,4 @@
-//! Topics by id instead of by name, in the group APIs from version 10 on (KIP-848): names on the way in, ids on the way out.
+//! Topic ids in OffsetCommit and OffsetFetch v10 (KIP-848). Converts ids to names in requests, and back in responses.
 
 use std::collections::HashMap;
 
@@ -12,25 +12,25 @@ use uuid::Uuid;
 /// From this version on OffsetCommit and OffsetFetch name topics by id.
 pub const TOPIC_IDS_VERSION: i16 = 10;
 
-/// The topic's name. One whose id is unknown has none: no topic is called that.
+/// The topic's name. An unknown id yields the empty name, which no topic can have.
 pub fn name_of(image: &ClusterImage, id: Uuid) -> TopicName {
     image.topic_by_id(id).map(|found| crate::handlers::topics::wire(&found.name)).unwrap_or_default()
 }
 
-/// Gives the topics of a commit their names.
+/// Fills in the topic names of a commit request.
 pub fn name_committed(image: &ClusterImage, request: &mut OffsetCommitRequest) {
     for topic in &mut request.topics {
         topic.name = name_of(image, topic.topic_id);
     }
 }
 
-/// The answer to a commit of topics by id. `asked` has their names.
+/// Fills in the topic ids of a commit response. `asked` must already have its names filled in.
 pub fn identify_committed(asked: &OffsetCommitRequest, response: &mut OffsetCommitResponse) {
     let ids: HashMap<_, _> = asked.topics.iter().map(|topic| (&topic.name, topic.topic_id)).collect();
     let mut nameless = asked.topics.iter().filter(|topic| topic.name.is_empty());
     for topic in &mut response.topics {
         if topic.name.is_empty() {
-            // They are answered in the order in which they were asked for.
+            // Unknown topics appear in the response in request order.
             topic.topic_id = nameless.next().map(|asked| asked.topic_id).unwrap_or_default();
             for partition in &mut topic.partitions {
                 if partition.error_code == ErrorCode::UnknownTopicOrPartition.code() {
@@ -43,12 +43,12 @@ pub fn identify_committed(asked: &OffsetCommitRequest, response: &mut OffsetComm
     }
 }
 
-/// Gives a topic that a group is asked about its name, if its id is known.
+/// Fills in the name of a requested topic, if its id is known.
 pub fn name_fetched(image: &ClusterImage, topic: &mut OffsetFetchRequestTopics) {
     topic.name = name_of(image, topic.topic_id);
 }
 
-/// The answer of a group whose topics are known by id. A topic without one is left out: there is nothing to call it by.
+/// Fills in the topic ids of a group's response. Omits topics whose id is unknown.
 pub fn identify_fetched(image: &ClusterImage, answer: &mut OffsetFetchResponseGroup) {
     for topic in &mut answer.topics {
         topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Records that the broker itself writes into a client's topic, whichever node leads the partition.
+//! Writes the broker's own records to a user topic. The partition's leader may be on any node.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,20 +19,20 @@ use super::k00_produce;
 use crate::cores::Core;
 use crate::peer::{AskError, PeerRequest, PeerResponse};
 
-/// Of Produce, between nodes.
+/// The Produce version used between nodes.
 const VERSION: i16 = 13;
-/// Length of a frame, which nodes send in their own way.
+/// Size of Kafka's length prefix. The peer protocol has its own framing and omits it.
 const SIZE_BYTES: usize = 4;
 
-/// How long a leader may take to have a batch committed, and how much longer its answer.
+/// Timeouts for the leader's commit and for its response.
 const COMMIT_TIME_MAX: Duration = Duration::from_secs(30);
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(35);
 
 /// Appends a batch; resolves once it is committed.
 ///
 /// # Errors
-/// After `REQUEST_TIMED_OUT` the leader has the batch and may yet commit it; after `NETWORK_EXCEPTION` nothing is known of it. Others that
-/// are retriable are worth another try.
+/// After `REQUEST_TIMED_OUT` the leader has the batch and may still commit it. After `NETWORK_EXCEPTION` the outcome is
+/// unknown. The caller can retry after any other retriable error.
 pub async fn append(core: &Rc<Core>, topic: &Topic, index: PartitionIndex, records: Bytes) -> Result<(), ErrorCode> {
     let info = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let leader = core.leader_of(info).node.ok_or(ErrorCode::LeaderNotAvailable)?;
@@ -53,11 +53,11 @@ async fn append_here(core: &Rc<Core>, group: GroupId, records: Bytes) -> Result<
     appended.map(drop).map_err(|rejection| rejection.code)
 }
 
-/// Answers another node that does so.
+/// Handles the request that [`append`] sends from a peer.
 pub async fn answer(core: &Rc<Core>, mut request: Bytes) -> PeerResponse {
     let head = parse_head(&mut request).ok().filter(|head| head.known_api() == Some(ApiKey::Produce));
     let Some(body) = head.and_then(|head| ProduceBody::read(&request, head.api_version).ok()) else {
-        return PeerResponse::Refused("only records are taken in this way".to_owned());
+        return PeerResponse::Refused("expected a valid Produce request".to_owned());
     };
     let mut response = ProduceResponse::default();
     for topic in body.topics {
@@ -81,7 +81,7 @@ pub async fn answer(core: &Rc<Core>, mut request: Bytes) -> PeerResponse {
     }
 }
 
-/// A whole request, without its length.
+/// Encodes a Produce request without the length prefix.
 fn encode(topic: Uuid, index: PartitionIndex, records: Bytes) -> Option<Bytes> {
     let header =
         RequestHeader::default().with_request_api_key(ApiKey::Produce as i16).with_request_api_version(VERSION);
@@ -95,10 +95,10 @@ fn encode(topic: Uuid, index: PartitionIndex, records: Bytes) -> Option<Bytes> {
     Some(frame.freeze())
 }
 
-/// What became of the one partition.
+/// Decodes the result of the response's only partition.
 fn decode(mut answer: Bytes) -> Result<(), ErrorCode> {
     let malformed = ErrorCode::UnknownServerError;
-    // The correlation id, and no tags.
+    // Skip the header: the correlation id and an empty tag list.
     let head = answer.len().min(5);
     let response = ProduceResponse::decode(&mut answer.split_off(head), VERSION).map_err(|_| malformed)?;
     let result = response.responses.first().and_then(|topic| topic.partition_responses.first()).ok_or(malformed)?;

@@ -1,19 +1,20 @@
 //! Produce
 //!
 //! Behaviour:
-//! - `plan` decides the order: batches go to their owners before the connection's next request is started, so that one
-//!   connection pipelines and each partition still sees its batches in order. The answer comes when all are committed.
-//! - What belongs to a transaction is first vouched for by its coordinator (`produce_transactional`); the connection's next
-//!   request starts when that is done and the batches are with their owners.
-//! - Batches that their topic compresses anew wait for another thread in the same way (`produce_recompress`).
-//! - The broker's own topics are refused: what stands in them is the coordinators' (`ReplicaManager.appendRecords`).
-//! - acks=0 has no answer; acks=1 is answered when the leader has the batch on its device, acks=all when it is committed.
+//! - Batches go to their owners before the connection's next request starts. A connection can therefore pipeline
+//!   requests, and each partition still receives its batches in order.
+//! - The coordinator verifies transactional batches first ([`super::transactional`]). The connection's next request
+//!   starts after the verified batches have gone to their owners.
+//! - Recompression on another thread delays the next request in the same way ([`super::recompress`]).
+//! - Writes to internal topics are rejected, because only coordinators write there (`ReplicaManager.appendRecords`).
+//! - acks=0 has no response. acks=1 waits until the batches are durable on the leader, and acks=all until they are
+//!   committed.
 //!
 //! Version notes:
 //! - v8 adds record errors and messages (KIP-467)
 //! - v9 is flexible
 //! - v10 adds the current leader to errors (KIP-951)
-//! - v11 TRANSACTION_ABORTABLE; v12 partitions are added to the transaction in passing (KIP-890)
+//! - v11 TRANSACTION_ABORTABLE; v12 adds partitions to the transaction implicitly (KIP-890)
 //! - v13 names topics by id (KIP-516)
 
 use std::rc::Rc;
@@ -44,37 +45,38 @@ use crate::partition::{Appended, Beginning, Checked, Produced, Sent};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 
-/// Answered when it is committed.
+/// The response waits for the commit.
 const ACKS_ALL: i16 = -1;
 
 /// One partition's records, on their way to the owner.
 pub struct Item {
-    /// Where in the response the result goes: topic, partition within it.
+    /// The result's position in the response: topic, then partition.
     pub(super) slot: (usize, usize),
     pub(super) group: GroupId,
     records: Bytes,
-    /// The producer and its transaction, if the batch is of one.
+    /// The producer's fields, if the batch is transactional.
     pub(super) transactional: Option<Beginning>,
-    /// Under which the coordinator vouched for it.
+    /// The guard under which the coordinator verified the batch, if it did.
     pub(super) guard: Option<Guard>,
     pub(super) checked: Option<Box<Checked>>,
 }
 
-/// Items by the core that owns their partitions. There are few cores, and mostly one.
+/// Items by owner. A `Vec` suffices, because a request has few owners, usually one.
 pub(crate) type Items = Vec<(CoreId, Vec<Item>)>;
 
-/// Those of one core.
+/// The items of one owner.
 pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
     items.iter_mut().find(|(core, _)| *core == owner).map(|(_, items)| items)
 }
 
-/// What the owner says of an item.
+/// The owner's result for an item.
 struct Outcome {
     slot: (usize, usize),
     result: Result<Appended, ProduceRejection>,
 }
 
-/// Splits the request by owner and hands each part over before returning.
+/// Splits the request by owner. Returns [`Starting::Ordering`] if a migration, verification or recompression delays
+/// sending the parts.
 pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     let request = match ProduceBody::read(&body, context.version) {
         Ok(request) => request,
@@ -107,7 +109,7 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     if transaction.is_none() && recompression.is_empty() {
         return Starting::Ordered(append(context, acks, timeout, response, items));
     }
-    // The answer is not waited for here: only until the batches are with their owners.
+    // The ordering phase ends when the batches have gone to their owners. It does not wait for the response.
     let prepared = async move {
         if let Some(transaction) = transaction {
             transaction.vouch(&context, &mut response, &mut items).await;
@@ -119,7 +121,7 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     Starting::Ordering(ordering.boxed_local())
 }
 
-/// A partition of the request is on its way to another core.
+/// Restarts the request after one of its partitions has migrated to another core.
 async fn start_after_migration(context: Context, body: Bytes) -> Pending {
     context.core.replicas.migrations.await_end().await;
     match start(context, body) {
@@ -138,10 +140,10 @@ fn append(context: Context, acks: i16, timeout: Duration, response: ProduceRespo
 }
 
 struct Plan {
-    /// With what can be said already.
+    /// The response, with the errors found so far.
     response: ProduceResponse,
     items: Items,
-    /// Whether any batch is of a transaction, also of those that are refused.
+    /// Whether any batch is transactional, including rejected batches.
     is_transactional: bool,
     recompression: Recompression,
 }
@@ -198,7 +200,7 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
     Plan { response: ProduceResponse::default().with_responses(responses), items, is_transactional, recompression }
 }
 
-/// Refuses zstd from clients whose version of Produce cannot know it; says whether it did.
+/// Rejects zstd in a Produce version that predates it. Returns true if the batch was rejected.
 fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResponse) -> bool {
     let refused = check_produce_version(version, records).err();
     if let Some(rejection) = &refused {
@@ -208,7 +210,7 @@ fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResp
     refused.is_some()
 }
 
-/// On the owning core: appends now, answers when all is committed.
+/// Runs on the owner. Appends before returning; the future resolves once `acks` is satisfied for all batches.
 fn execute(
     core: &Rc<Core>,
     items: Vec<Item>,
@@ -225,7 +227,7 @@ fn execute(
         let produced = produced.ok_or_else(|| core.why_missing(group));
         pending.push((slot, produced));
     }
-    // The device begins while Raft hears of it, and while the answer is prepared.
+    // Start the write now, so that it overlaps with Raft's turn and with building the response.
     if pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))) {
         core.store.wal().flush();
     }
@@ -246,7 +248,7 @@ fn execute(
     }
 }
 
-/// Appends a batch that no client sent, on whichever core owns the partition; resolves once it is committed.
+/// Appends one of the broker's own batches on the partition's owner; resolves once it is committed.
 pub(super) async fn append_own(
     core: &Rc<Core>,
     group: GroupId,
@@ -259,12 +261,12 @@ pub(super) async fn append_own(
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
 }
 
-/// Waits for a commit, as long as the client said it would.
+/// Waits for a commit until the request's timeout.
 async fn committed(
     mut commit: futures::channel::oneshot::Receiver<Result<(), ErrorCode>>,
     deadline: std::time::Instant,
 ) -> Result<(), ErrorCode> {
-    // Batches of one request mostly share a write: after the first, none needs a clock.
+    // The batches of a request usually share a write, so only the first needs a timer.
     if let Ok(Some(result)) = commit.try_recv() {
         return result;
     }
@@ -301,7 +303,7 @@ async fn finish(
     encode_small(context.correlation_id, context.version, &response)
 }
 
-/// With acks=0 an error cannot be told; as Kafka does, closing the connection makes the client look at its metadata.
+/// acks=0 has no response to carry an error. Closing the connection makes the client refresh its metadata, as in Kafka.
 fn finish_unacknowledged(response: &ProduceResponse, done: &[Result<Vec<Outcome>, Stopping>]) -> Answer {
     let planned = response.responses.iter().flat_map(|topic| &topic.partition_responses).map(|slot| slot.error_code);
     let refused = planned.into_iter().find(|code| *code != 0);
@@ -340,7 +342,7 @@ fn fill(slot: &mut PartitionProduceResponse, result: Result<Appended, ProduceRej
     }
 }
 
-/// Where a partition answered that it does not lead, who does and the brokers' addresses travel along (KIP-951).
+/// Adds the current leader and the brokers' addresses to NOT_LEADER_OR_FOLLOWER errors (KIP-951).
 fn name_leader(context: &Context, response: &mut ProduceResponse) {
     if context.version < 10 {
         return;

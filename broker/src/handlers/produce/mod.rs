@@ -1,4 +1,4 @@
-//! Produce, and the writes that the broker makes itself.
+//! The Produce API, and the broker's own writes to user topics.
 
 pub mod internal;
 pub(crate) mod k00_produce;

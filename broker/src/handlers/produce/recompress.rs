@@ -1,5 +1,5 @@
-//! Batches that a topic's `compression.type` changes are checked and compressed on another thread: gzip takes tens of milliseconds
-//! for a megabyte. The connection's next request waits for that, which keeps the order.
+//! Recompresses batches to the topic's `compression.type`. Validation and compression run on another thread, because
+//! gzip takes tens of milliseconds per megabyte. The connection's next request waits, which preserves the order.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ pub(super) struct Recompression {
 
 type Slot = (usize, usize);
 
-/// The rules of a topic that names a codec.
+/// The topic's batch rules, or `None` if it keeps the producer's codec.
 pub(super) fn rules_of(core: &Core, topic: &Topic) -> Option<BatchRules> {
     let config = core.view.config.borrow();
     // Resolving all settings costs more than the rest of a small request.
@@ -53,14 +53,14 @@ impl Recompression {
         request_bytes >= RECOMPRESSION_APART_MIN_BYTES
     }
 
-    /// Gives the items their checked batches.
+    /// Validates and recompresses the batches, and stores the results in `items`.
     pub(super) async fn run(self, core: &Rc<Core>, items: &mut Items) {
         if self.is_empty() {
             return;
         }
         let (turn, now) = (core.budgets.recompressions.take(1).await, core.wall_clock());
         let (done, checked) = futures::channel::oneshot::channel();
-        // A client that leaves does not stop the thread, so it must not end the turn.
+        // The thread keeps running after a client disconnects, so a detached task holds the permit.
         spawn(async move {
             let _ = done.send(unblock(move || self.check(now)).await);
             drop(turn);

@@ -1,10 +1,10 @@
-//! The part of Produce that is about transactions: before the first batch of a transaction is appended to a partition, its
-//! coordinator says that the partition is in it (KIP-890).
+//! The transactional part of Produce. Before a transaction's first batch is appended to a partition, the coordinator
+//! confirms that the partition is in the transaction (KIP-890).
 //!
-//! - Up to v11 the client has added the partition before; the coordinator is asked whether that is so. From v12 on the
-//!   partition is added in passing.
-//! - The owner of the partition gives a guard before the coordinator is asked: its answer counts only for what it was asked
-//!   about. Where the transaction is open already, nobody is asked.
+//! - Up to v11, the client adds the partition beforehand and the coordinator verifies it. From v12 on, the partition is
+//!   added implicitly.
+//! - The partition's owner first issues a guard, which ties the coordinator's response to this verification.
+//! - A transaction that is already open on the partition needs no verification.
 
 use std::rc::Rc;
 
@@ -26,12 +26,13 @@ use crate::handlers::transactions::verification;
 use crate::handlers::transactions::verification::{Abilities, Named, Patience};
 use crate::partition::Beginning;
 
-/// From this version on partitions are added to the transaction in passing.
+/// From this version on, partitions are added to the transaction implicitly.
 const ADDS_PARTITIONS_FROM: i16 = 12;
 /// From this version on the client knows TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE_FROM: i16 = 11;
 
-/// What a produced batch says of its transaction; `None` if it is of none, or cannot be read: then it is refused later.
+/// The producer's fields of a transactional batch. `None` for other batches and for malformed ones, which are rejected
+/// later.
 pub fn beginning(version: i16, records: &Bytes) -> Option<Beginning> {
     let header = BatchHeader::parse(records).ok()?;
     header.attributes.is_transactional().then_some(Beginning {
@@ -42,12 +43,12 @@ pub fn beginning(version: i16, records: &Bytes) -> Option<Beginning> {
     })
 }
 
-/// Without a producer id there is no transaction to ask about.
+/// A batch without a producer id has no transaction to verify.
 fn of_producer(item: &Item) -> Option<Beginning> {
     item.transactional.filter(|beginning| beginning.producer != ProducerId::NONE)
 }
 
-/// What Kafka refuses a whole request for.
+/// The checks for which Kafka rejects the whole request.
 pub fn check(
     context: &Context,
     id: Option<&TransactionalId>,
@@ -69,7 +70,7 @@ pub struct Transaction {
     named: Named,
 }
 
-/// An item that the coordinator is to be asked about.
+/// An item that needs verification.
 struct Asked {
     owner: CoreId,
     slot: (usize, usize),
@@ -83,8 +84,8 @@ impl Transaction {
         Some(Self { named: Named { id: id?, producer, epoch } })
     }
 
-    /// Has the coordinator vouch for the items that need it. Those it does not vouch for are answered with its error, and
-    /// taken out.
+    /// Verifies items with the coordinator where needed. A failed item is removed, and its error goes into the
+    /// response.
     pub async fn vouch(self, context: &Context, response: &mut ProduceResponse, items: &mut Items) {
         let abilities = Abilities {
             knows_abortable: context.version >= KNOWS_ABORTABLE_FROM,
@@ -100,7 +101,7 @@ impl Transaction {
                 return;
             }
             let patience = patience.get_or_insert_with(|| Patience::new(context));
-            // A topic that was deleted meanwhile has no name to ask by: its owner refuses the item anyway.
+            // Skip a topic that was deleted meanwhile: its name is unknown, and the owner rejects the item anyway.
             let named = |asked: Asked| Some((partition_of(context, response, asked.slot)?, asked));
             let (partitions, asked): (Vec<_>, Vec<_>) = asked.into_iter().filter_map(named).unzip();
             let answers = verification::ask(context, &self.named, &partitions, abilities).await;
@@ -120,7 +121,7 @@ impl Transaction {
     }
 }
 
-/// Has the owners look which of the items begin a transaction on their partitions.
+/// Gets guards from the owners for the items that begin a transaction on their partition.
 async fn begin(context: &Context, response: &mut ProduceResponse, items: &mut Items) -> Vec<Asked> {
     let parts = items.iter().map(|&(owner, ref items)| {
         let wanted: Vec<_> =
@@ -152,7 +153,7 @@ fn begin_here(core: &Rc<Core>, wanted: Vec<((usize, usize), GroupId, Beginning)>
     wanted.into_iter().map(begin).collect()
 }
 
-/// The name of the partition that a slot of the response is about; the request may have named its topic by id only.
+/// The topic name and partition index of a response slot. The request may carry only the topic id.
 fn partition_of(context: &Context, response: &ProduceResponse, slot: (usize, usize)) -> Option<(TopicName, i32)> {
     let topic = response.responses.get(slot.0)?;
     let index = topic.partition_responses.get(slot.1)?.index;
@@ -164,7 +165,7 @@ fn partition_of(context: &Context, response: &ProduceResponse, slot: (usize, usi
     Some((TopicName(StrBytes::from_string(name)), index))
 }
 
-/// Answers an item, and takes it out.
+/// Removes an item and puts its error into the response.
 fn refuse(response: &mut ProduceResponse, items: &mut Items, (owner, slot): (CoreId, (usize, usize)), code: ErrorCode) {
     if let Some(items) = items_of(items, owner) {
         items.retain(|item: &Item| item.slot != slot);
@@ -178,17 +179,17 @@ fn refuse(response: &mut ProduceResponse, items: &mut Items, (owner, slot): (Cor
     place.log_start_offset = -1;
 }
 
-/// The coordinator's errors as Produce tells them (`ReplicaManager.handleProduceAppend`).
+/// Maps the coordinator's errors to those of Produce (`ReplicaManager.handleProduceAppend`).
 fn told(code: ErrorCode) -> (ErrorCode, Option<String>) {
     match code {
         ErrorCode::InvalidTxnState => (code, Some("the partition was not added to the transaction".to_owned())),
-        // What old clients retry, and without looking for another leader first.
+        // Old clients retry NOT_ENOUGH_REPLICAS, and do so without a metadata refresh.
         ErrorCode::ConcurrentTransactions
         | ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::NotCoordinator => {
-            let message = format!("the coordinator could not say whether the partition is in the transaction: {code}");
+            let message = format!("the coordinator could not verify that the partition is in the transaction: {code}");
             (ErrorCode::NotEnoughReplicas, Some(message))
         }
         other => (other, None),

@@ -1,4 +1,4 @@
-//! What the APIs of delegation tokens (KIP-48) share: who may ask, and which token a client means.
+//! Code shared by the delegation token APIs (KIP-48): access checks and token lookup.
 
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use thalweg_protocol::error::ErrorCode;
 use crate::dispatch::Context;
 use crate::handlers::changes::change_security;
 
-/// In place of a time, where there is none.
+/// The wire value for a missing timestamp.
 pub(super) const NO_TIME: i64 = -1;
 
-/// A client that may have to do with tokens, and what holds for them.
+/// A client that may use the token APIs, with the current configuration.
 pub(super) struct Asking {
     pub(super) principal: Arc<Principal>,
     config: Arc<Config>,
 }
 
-/// Kafka's `allowTokenRequests`: only who proved to be somebody, and not by a token.
+/// Kafka's `allowTokenRequests`: the client must have authenticated, and by other means than a token.
 pub(super) fn is_client_known(context: &Context) -> bool {
     let client = &context.client;
     let protocol = context.core.shared.config.listeners.get(client.listener).map(|listener| listener.protocol);
@@ -54,14 +54,14 @@ impl Asking {
         found.map(|token| DelegationToken::clone(token)).ok_or(ErrorCode::DelegationTokenNotFound)
     }
 
-    /// The same, if the client may renew and expire it.
+    /// Like [`Self::find`], and checks that the client may renew and expire the token.
     pub(super) fn find_own(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
         let token = self.find(context, hmac)?;
         if token.may_be_renewed_by(&self.principal) { Ok(token) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
     }
 }
 
-/// Has the controller carry out a change of a token.
+/// Submits a token change to the controller.
 pub(super) async fn change(context: &Context, change: SecurityChange) -> Result<(), ErrorCode> {
     change_security(&context.core, [change]).await.map_err(|refused| refused.code)
 }

@@ -1,11 +1,11 @@
 //! SaslHandshake
 //!
-//! Behaviour: the client names its mechanism. One that its listener does not offer ends the connection, after an answer that says which
-//! are offered. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
+//! Behaviour: the client selects a mechanism. If the listener does not offer it, the response lists the enabled
+//! mechanisms and the connection is closed. A connection that expects no authentication gets ILLEGAL_SASL_STATE.
 //!
 //! Version notes:
-//! - v0: the mechanism's messages follow as they are, without SaslAuthenticate around them
-//! - v1: they come in SaslAuthenticate requests (KIP-152)
+//! - v0: the mechanism's messages follow as raw frames
+//! - v1: they are wrapped in SaslAuthenticate requests (KIP-152)
 
 use bytes::Bytes;
 use futures::FutureExt as _;

@@ -1,9 +1,10 @@
 //! DescribeAcls
 //!
-//! Behaviour: the access rules that a filter matches, by what they are about. SECURITY_DISABLED without an authorizer.
+//! Behaviour: returns the ACLs that match the filter, grouped by resource pattern. Returns SECURITY_DISABLED without an
+//! authorizer.
 //!
 //! Version notes:
-//! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
+//! - v1 pattern types (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
 use thalweg_model::security::acl::{Acl, AclFilter, Operation};
 use thalweg_protocol::error::ErrorCode;
@@ -24,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: DescribeAclsRequest) -> De
     let filter = AclFilter::from(&request);
     let image = context.core.image();
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    // The rules of a pattern stand together.
+    // The ACLs of one resource pattern are adjacent.
     for acl in image.security.acls.iter().filter(|acl| filter.matches(acl)) {
         match resources.last_mut().filter(|last| is_about(last, acl)) {
             Some(last) => last.acls.push(describe(acl)),

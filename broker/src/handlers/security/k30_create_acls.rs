@@ -1,10 +1,11 @@
 //! CreateAcls
 //!
-//! Behaviour: access rules that are sound are made, others are refused one by one; one that is there already is none more. Answered when
-//! this node goes by them; others follow at once. SECURITY_DISABLED without an authorizer.
+//! Behaviour: creates the valid ACLs and rejects each invalid one separately. Creating an existing ACL has no effect.
+//! The response is sent once this node enforces the ACLs, and other nodes follow shortly. Returns SECURITY_DISABLED
+//! without an authorizer.
 //!
 //! Version notes:
-//! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
+//! - v1 pattern types (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
 use thalweg_model::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
 use thalweg_model::metadata::{SecurityChange, SecurityImage};
@@ -33,9 +34,9 @@ pub(crate) async fn handle(context: Context, request: CreateAclsRequest) -> Crea
     CreateAclsResponse::default().with_results(results.into_iter().map(told).collect())
 }
 
-/// What is said of each rule, and those that can be made.
+/// Returns the validation result for each entry, and the valid ACLs.
 fn read_all(security: &SecurityImage, creations: &[AclCreation]) -> (Vec<Result<(), Refused>>, Vec<Acl>) {
-    let mut room = Room::new("access rules", security.acls.len(), ACLS_MAX);
+    let mut room = Room::new("ACLs", security.acls.len(), ACLS_MAX);
     let mut acls = Vec::new();
     let mut take = |creation: &AclCreation| -> Result<(), Refused> {
         let acl = read(creation)?;
@@ -49,14 +50,14 @@ fn read_all(security: &SecurityImage, creations: &[AclCreation]) -> (Vec<Result<
     (results, acls)
 }
 
-/// What both APIs that change rules need.
+/// The checks shared by CreateAcls and DeleteAcls.
 pub(super) fn check_right(context: &Context, count: usize) -> Result<(), Refused> {
     context.check_cluster(Operation::Alter)?;
     if context.core.shared.config.authorizer.is_none() {
         return Err(Refused::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
     }
     if count > ACLS_PER_REQUEST_MAX {
-        let message = format!("The request is about more than {ACLS_PER_REQUEST_MAX} access rules.");
+        let message = format!("The request has more than {ACLS_PER_REQUEST_MAX} ACLs or filters: split it.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }
     Ok(())
@@ -66,7 +67,7 @@ async fn create(context: &Context, acls: Vec<Acl>) -> Result<(), Refused> {
     carry_out(context, acls, |acls| SecurityChange::CreateAcls { acls }).await
 }
 
-/// Has the controller make or delete rules; a part of them at a time, so that no entry of its log grows large.
+/// Submits ACL changes to the controller in chunks, to keep its log entries small.
 pub(super) async fn carry_out(
     context: &Context,
     acls: Vec<Acl>,
@@ -75,7 +76,7 @@ pub(super) async fn carry_out(
     change_security(&context.core, acls.chunks(ACLS_PER_COMMAND_MAX).map(|part| change(part.to_vec()))).await
 }
 
-/// The rule, if it can be one. The checks and their words are those of Kafka's `AclApis` and `AclControlManager`.
+/// Validates one ACL. The checks and messages are those of Kafka's `AclApis` and `AclControlManager`.
 fn read(creation: &AclCreation) -> Result<Acl, Refused> {
     let invalid = |message: String| Err(Refused::new(ErrorCode::InvalidRequest, message));
     let name = creation.resource_name.as_str();
@@ -108,7 +109,7 @@ fn read(creation: &AclCreation) -> Result<Acl, Refused> {
         ));
     }
     if [name, principal, creation.host.as_str()].iter().any(|text| text.len() > ACL_TEXT_LENGTH_MAX) {
-        return invalid(format!("A name in an access rule is longer than {ACL_TEXT_LENGTH_MAX} bytes."));
+        return invalid(format!("A name in an ACL is longer than {ACL_TEXT_LENGTH_MAX} bytes."));
     }
     Ok(Acl {
         resource_type: creation.resource_type,

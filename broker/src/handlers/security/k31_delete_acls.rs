@@ -1,9 +1,9 @@
 //! DeleteAcls
 //!
-//! Behaviour: every access rule that a filter matches goes, and is told. SECURITY_DISABLED without an authorizer.
+//! Behaviour: deletes and returns every ACL that matches a filter. Returns SECURITY_DISABLED without an authorizer.
 //!
 //! Version notes:
-//! - v1 kinds of patterns (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
+//! - v1 pattern types (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::handlers::topics::creation::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 
-/// The rules that a filter matches.
+/// The ACLs that match a filter.
 type Found = Result<Vec<Arc<Acl>>, Refused>;
 
 pub(crate) async fn handle(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {

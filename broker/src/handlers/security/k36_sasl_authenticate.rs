@@ -1,10 +1,10 @@
 //! SaslAuthenticate (KIP-152)
 //!
-//! Behaviour: a message of the mechanism that SaslHandshake named, and the answer to it. A refusal ends the connection, after
-//! `connection.failed.authentication.delay.ms`. Where there is nothing to authenticate, the answer is ILLEGAL_SASL_STATE.
+//! Behaviour: exchanges one message of the mechanism that SaslHandshake selected. A failure closes the connection after
+//! `connection.failed.authentication.delay.ms`. A connection that expects no authentication gets ILLEGAL_SASL_STATE.
 //!
 //! Version notes:
-//! - v1 says how long the session lasts; the client authenticates again before that, on the same connection (KIP-368)
+//! - v1 returns the session lifetime; the client re-authenticates on the same connection before it ends (KIP-368)
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! CreateDelegationToken (KIP-48)
 //!
-//! Behaviour: a new token for the client, or for another user where it may create tokens for that one (KIP-373, v3). Its secret is told
-//! here, and follows from its id and `delegation.token.secret.key`.
+//! Behaviour: creates a token for the client, or for another user if the client is authorized to (KIP-373, v3). The
+//! response contains the token's secret, which is derived from the token id and `delegation.token.secret.key`.
 
 use bytes::Bytes;
 use thalweg_model::limits::{
@@ -95,7 +95,7 @@ async fn create(
     Ok((token, hmac))
 }
 
-/// Every node has all tokens in memory, and nobody may take the room of others.
+/// Every node holds all tokens in memory. The per-user limit keeps one user from exhausting the cluster's limit.
 fn has_room(security: &SecurityImage, token: &DelegationToken) -> bool {
     let names_bytes: usize = token.renewers.iter().chain([&token.owner]).map(String::len).sum();
     let of_owner = || security.tokens.values().filter(|other| other.owner == token.owner).count();

@@ -1,6 +1,7 @@
 //! RenewDelegationToken (KIP-48)
 //!
-//! Behaviour: a token goes on for as long as asked, at most for `delegation.token.expiry.time.ms`, and never beyond its largest lifetime.
+//! Behaviour: renews a token for the requested period, capped by `delegation.token.expiry.time.ms` and by the token's
+//! maximum lifetime.
 
 use thalweg_model::metadata::SecurityChange;
 use thalweg_protocol::VersionRange;

@@ -1,6 +1,6 @@
 //! ExpireDelegationToken (KIP-48)
 //!
-//! Behaviour: a token ends after the time given, or at once where that is negative: then it is gone.
+//! Behaviour: makes a token expire after the given period. A negative period deletes the token at once.
 
 use thalweg_model::metadata::SecurityChange;
 use thalweg_protocol::VersionRange;

@@ -1,7 +1,7 @@
 //! DescribeDelegationToken (KIP-48)
 //!
-//! Behaviour: the tokens that the client owns, asked for or may renew, and others that it may describe; of these owners, if any are named.
-//! The answer has their secrets, as in Kafka.
+//! Behaviour: returns the tokens that the client owns, requested, may renew or may describe, optionally filtered by
+//! owner. The response includes the secrets, as in Kafka.
 
 use std::collections::HashSet;
 

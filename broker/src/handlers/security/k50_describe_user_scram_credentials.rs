@@ -1,7 +1,7 @@
 //! DescribeUserScramCredentials (KIP-554)
 //!
-//! Behaviour: which mechanisms users have credentials for, and with how many iterations; without names, of all users. Never the
-//! credentials themselves.
+//! Behaviour: returns the mechanisms and iteration counts of the named users, or of all users if none is named. The
+//! credentials themselves are never returned.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(crate) async fn handle(
         return response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code());
     }
     let image = context.core.image();
-    // How often each is asked for.
+    // Count each user's occurrences, to report duplicates.
     let mut users: BTreeMap<StrBytes, usize> = BTreeMap::new();
     match request.users.filter(|users| !users.is_empty()) {
         Some(named) => named.into_iter().for_each(|user| *users.entry(user.name).or_default() += 1),

@@ -1,7 +1,8 @@
 //! AlterUserScramCredentials (KIP-554)
 //!
-//! Behaviour: sets and deletes credentials, each user once in a request; as Kafka's `ScramControlManager`. The client sends the salted
-//! password, of which only what follows from it is kept. Every node takes the new credential once it knows of it, a moment later.
+//! Behaviour: sets and deletes credentials, as Kafka's `ScramControlManager` does. A user may appear once per request.
+//! The client sends the salted password, and only the keys derived from it are stored. Each node accepts a credential
+//! as soon as the change reaches its image.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +62,7 @@ fn refuse_all(request: &AlterUserScramCredentialsRequest, code: ErrorCode, why: 
     users.map(|user| (user.clone(), Err(Refused::new(code, why)))).collect()
 }
 
-/// What happens to each user.
+/// The change or the error for each user.
 fn plan(security: &SecurityImage, request: AlterUserScramCredentialsRequest) -> Planned {
     let mut planned = Planned::new();
     let mut add = |user: StrBytes, change: Result<SecurityChange, Refused>| {

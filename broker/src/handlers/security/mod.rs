@@ -1,4 +1,9 @@
-//! SASL, credentials, delegation tokens and ACLs.
+//! Security APIs:
+//!
+//! - SASL: SaslHandshake, SaslAuthenticate
+//! - SCRAM: DescribeUserScramCredentials, AlterUserScramCredentials
+//! - tokens: CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken, DescribeDelegationToken
+//! - ACLs: DescribeAcls, CreateAcls, DeleteAcls
 
 pub mod delegation_tokens;
 pub(crate) mod k17_sasl_handshake;

@@ -1,4 +1,4 @@
-//! What SaslHandshake and SaslAuthenticate share: a client's messages, and the credentials that they are held against.
+//! Code shared by SaslHandshake and SaslAuthenticate: the message exchange and the credential lookup.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,25 +19,25 @@ use crate::dispatch::Answer;
 use crate::net::Client;
 use crate::security::sasl::{Identity, Now, Step};
 
-/// What a client that made no mistake is told.
+/// The response to a valid SASL message.
 pub(super) struct Accepted {
     pub(super) message: Bytes,
-    /// Zero while it goes on, and where its session does not end.
+    /// The session lifetime. Zero during the exchange, and for a session that never expires.
     pub(super) lifetime: Duration,
 }
 
-/// Why a connection ends.
+/// An authentication failure, which closes the connection.
 pub(super) struct Refused {
     pub(super) why: String,
-    /// Whether the client gets to read it, and then gives up.
+    /// Whether the reason is sent to the client, which then stops retrying.
     pub(super) is_told: bool,
 }
 
-/// Takes a client's next message.
+/// Processes a client's next SASL message.
 pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Result<Accepted, Refused> {
     let config = core.config();
     let (Some(session), Some(listener)) = (client.sasl(), config.sasl.of(client.listener)) else {
-        return Err(Refused { why: "the listener has no SASL".to_owned(), is_told: true });
+        return Err(Refused { why: "SASL is not enabled on this listener".to_owned(), is_told: true });
     };
     let now = || Now { instant: Instant::now(), wall_clock_ms: core.wall_clock().0 };
     let what = session.borrow().description();
@@ -65,7 +65,7 @@ pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Re
     })
 }
 
-/// A bare message of the mechanism, as clients send them after SaslHandshake v0. A refusal has no answer but the end.
+/// Processes a raw SASL message, as sent after SaslHandshake v0. A failure closes the connection without a response.
 pub fn take_bare(core: Rc<Core>, client: Rc<Client>, message: Bytes) -> LocalBoxFuture<'static, Answer> {
     let answer = async move {
         match take(&core, &client, &message).await {
@@ -81,7 +81,7 @@ pub fn take_bare(core: Rc<Core>, client: Rc<Client>, message: Bytes) -> LocalBox
     answer.boxed_local()
 }
 
-/// Ends a connection whose client could not say who it is, with this answer, and not at once: guessing is to be slow.
+/// Sends `answer` and closes the connection after a failed authentication. The delay slows down password guessing.
 pub(super) async fn refuse(core: &Rc<Core>, answer: Answer, why: String) -> Answer {
     core.shared.metrics.authentications_failed.add(1);
     sleep(core.shared.config.sasl.failure_delay).await;
@@ -91,7 +91,7 @@ pub(super) async fn refuse(core: &Rc<Core>, answer: Answer, why: String) -> Answ
     }
 }
 
-/// What a user or a token has to prove, and who it then is. Without an identity the credential is one that nobody knows.
+/// The credential and identity of a user or token. An unknown name gets a decoy credential and no identity.
 async fn look_up(core: &Rc<Core>, mechanism: scram::Mechanism, first: &ClientFirst) -> (Credential, Option<Identity>) {
     if first.is_token
         && let Some(found) = look_up_token(core, mechanism, &first.user).await
@@ -110,8 +110,10 @@ async fn look_up(core: &Rc<Core>, mechanism: scram::Mechanism, first: &ClientFir
     }
 }
 
-/// Tokens' credentials follow from the broker's key, which takes a moment to compute: not on this core, and for nobody who made up an
-/// id. That this is quicker tells no more: nobody finds an id by trying. `None` without a key or such a token.
+/// Derives a token's credential from the broker's key. Returns `None` without a key or a valid token.
+///
+/// The derivation is slow, so it runs on another thread and only for existing tokens. The timing difference is
+/// harmless, because token ids cannot be guessed.
 async fn look_up_token(
     core: &Rc<Core>,
     mechanism: scram::Mechanism,
@@ -129,8 +131,8 @@ async fn look_up_token(
     Some((credential, Some(identity)))
 }
 
-/// For a user who is not known: the same salt whenever and wherever somebody asks, as a real user has. It follows from the cluster's
-/// id, which nobody learns before authenticating.
+/// A credential for an unknown user. Like a real user's, its salt is the same on every node and at every attempt. It is
+/// derived from the cluster id, which unauthenticated clients cannot read.
 fn decoy(cluster_id: &str, mechanism: scram::Mechanism, user: &str) -> Credential {
     let key = |what: &str| mechanism.hmac(cluster_id.as_bytes(), format!("{what} {user}").as_bytes());
     let mut salt = key("salt");
@@ -143,7 +145,7 @@ fn decoy(cluster_id: &str, mechanism: scram::Mechanism, user: &str) -> Credentia
     }
 }
 
-/// Length of the salts that Kafka's tools make.
+/// Length of the salts that Kafka's tools generate.
 const SALT_BYTES: usize = 26;
 
 /// 244 random bits, printable.
@@ -151,7 +153,7 @@ fn random_text() -> String {
     format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple())
 }
 
-/// The mechanisms of a listener as clients are told.
+/// The wire names of a listener's mechanisms.
 pub(super) fn names(mechanisms: &[(Mechanism, Option<Duration>)]) -> Vec<thalweg_protocol::StrBytes> {
     mechanisms.iter().map(|(mechanism, _)| thalweg_protocol::StrBytes::from_static_str(mechanism.name())).collect()
 }

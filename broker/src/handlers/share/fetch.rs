@@ -1,4 +1,4 @@
-//! The owner's part of a ShareFetch: giving records out, and waiting until there are some.
+//! The owner's part of a ShareFetch: acquiring records and waiting for them.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -19,19 +19,19 @@ use crate::errors;
 use crate::handlers::fetch::read::Watch;
 use crate::shards::share_partitions::Hosted;
 
-/// How often a partition is read again when somebody else took what was read.
+/// Maximum reads of a partition when other members acquire the records first.
 const ATTEMPTS_MAX: usize = 3;
 
 /// One partition to read.
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// Where in the answer it goes.
+    /// The partition's position in the response.
     pub slot: usize,
     pub group: GroupId,
     pub key: StateKey,
 }
 
-/// What one core is asked for.
+/// One owner's part of a fetch.
 #[derive(Clone, Debug)]
 pub struct Order {
     pub items: Vec<Item>,
@@ -40,7 +40,7 @@ pub struct Order {
     pub size_max_bytes: usize,
 }
 
-/// What a partition gave.
+/// The result for one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Got {
     pub slot: usize,
@@ -63,7 +63,7 @@ impl Got {
     }
 }
 
-/// Gives out what there is, until that is enough. Does not wait.
+/// Acquires available records up to the limits in `order`. Does not wait for more.
 pub async fn acquire(core: Rc<Core>, order: Order) -> Vec<Got> {
     let (mut records_left, mut bytes_left) = (order.wanted.records_max, order.size_max_bytes);
     let mut all = Vec::with_capacity(order.items.len());
@@ -124,7 +124,7 @@ async fn acquire_one(
     Ok(got)
 }
 
-/// What to read, if there may be something.
+/// The range to read, if records may be available.
 fn next_read(
     core: &Rc<Core>,
     item: &Item,
@@ -156,14 +156,14 @@ fn headers(chunks: &[Bytes]) -> Vec<BatchHeader> {
     headers
 }
 
-/// First and last offsets of the batches that hold records for the group: not of markers, nor of aborted transactions.
+/// The first and last offset of each deliverable batch. Skips markers and aborted transactions.
 fn visible(batches: &[BatchHeader], aborted: &[AbortedTransaction]) -> Vec<(i64, i64)> {
     let mut open: Vec<&AbortedTransaction> = aborted.iter().collect();
     let mut visible = Vec::with_capacity(batches.len());
     for batch in batches {
         let (first, last) = (batch.base_offset.0, batch.next_offset().0 - 1);
         if batch.attributes.is_control() {
-            // The first of this producer's aborted transactions that is open ends here.
+            // The marker ends this producer's earliest open aborted transaction.
             let ended = open.iter().position(|it| it.producer == batch.producer_id && it.first_offset.0 <= first);
             ended.map(|index| open.remove(index));
             continue;
@@ -196,14 +196,14 @@ fn up_to(chunks: Vec<Bytes>, last: KafkaOffset) -> Vec<Bytes> {
     kept
 }
 
-/// Waits until one of the partitions may have something to give out, or it is time. The watch is there when this returns:
-/// calling it off may follow at once.
+/// Waits until a partition may have available records, or until the deadline. The watch is registered before this
+/// function returns, so a cancellation may follow at once.
 pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)) -> impl Future<Output = ()> {
     let watch = Rc::<Watch>::default();
     core.clients.watches.borrow_mut().insert(name, Rc::clone(&watch));
     async move {
         loop {
-            // Watching begins before looking: what comes in between is not missed.
+            // Watch before checking, so that records that arrive in between are not missed.
             let seen = watch.signal.count();
             let left = deadline.saturating_duration_since(Instant::now());
             let some = items.iter().any(|item| may_give(&core, item, &watch));
@@ -222,7 +222,7 @@ fn may_give(core: &Rc<Core>, item: &Item, watch: &Watch) -> bool {
         partition.watch(&watch.signal);
         if read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     });
-    // What is not here is looked for again, and what is wrong is told then.
+    // A missing partition or share-partition ends the wait. The next read looks it up again and reports any error.
     let (Some(end), Some(hosted)) = (end, core.coordination.shares.get(item.group, &item.key.group)) else {
         return true;
     };

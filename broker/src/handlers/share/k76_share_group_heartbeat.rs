@@ -1,7 +1,8 @@
 //! ShareGroupHeartbeat (KIP-932)
 //!
-//! Behaviour: see `coordinator/group/share/heartbeat.rs`. Answered once the share coordinator was asked to begin with partitions
-//! that are new to the group. UNSUPPORTED_VERSION while `share.version` is 0.
+//! Behaviour: see `broker/coordinator/src/group/share/heartbeat.rs`. The response waits up to 5 s for the share
+//! coordinator to initialize partitions that are new to the group. Returns UNSUPPORTED_VERSION while `share.version` is
+//! 0.
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
@@ -35,7 +36,7 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
             share::begin(&context, &group, beat.begins).await;
             beat.response
         }
-        Ok(_) => unreachable!("a share member's heartbeat is answered as one"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

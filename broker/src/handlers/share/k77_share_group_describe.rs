@@ -39,7 +39,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     if let Err(code) = checked {
         return failed(code);
     }
-    // Without the topic there never was a group.
+    // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
     let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {

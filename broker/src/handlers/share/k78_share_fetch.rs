@@ -1,11 +1,12 @@
 //! ShareFetch (KIP-932)
 //!
 //! Behaviour:
-//! - What the request says of records that the member has is carried out first, and answered once it is durable.
-//! - Owners are asked one after the other, until there are records enough; if none has any, all wait, until the first has some.
-//! - A member must be in a session ([`super::session`]), which begins only for groups that there are.
+//! - The request's acknowledgements are applied first, and are durable before the response is sent.
+//! - Owners are read in turn until there are enough records. If none has records, all wait until one does.
+//! - A member needs a session ([`super::session`]). A session can be opened only for an existing group.
 //!
-//! v2: no more records than asked for, if so wanted (KIP-1206); a request that renews holds reads nothing (KIP-1222).
+//! Version notes:
+//! - v2 an optional strict record limit (KIP-1206); a request that renews acquisition locks reads nothing (KIP-1222)
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -40,8 +41,8 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 
-/// What a fetch holds while it waits: its tasks, and for each partition what it is known by, on the core of the connection and twice on that
-/// of the partition.
+/// Memory of a waiting fetch: a fixed amount for its tasks, plus each partition's key, once on the connection's core
+/// and twice on the owner.
 const WAITING_FETCH_BYTES: usize = 8 * 1024;
 const WAITING_PARTITION_BYTES: usize = size_of::<TopicIndex>() + 3 * size_of::<Item>() + 64;
 
@@ -92,7 +93,7 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
         let held_bytes = WAITING_FETCH_BYTES + WAITING_PARTITION_BYTES * wanted.len();
         let may_wait = !wants_to_wait || context.memory.may_wait(&context.core.budgets.waiting, held_bytes);
         let deadline = if may_wait { deadline } else { Instant::now() };
-        // What it said is carried out.
+        // The acknowledgements are applied, so the request's memory can be released.
         context.memory.let_go();
         let memory = context.core.budgets.fetches.wait(deadline).await;
         let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
@@ -107,7 +108,7 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
             context.pause(wait.min(PAUSE_INSTEAD_OF_WAIT));
         }
     }
-    // The member has these records now: it is given them and throttled afterwards.
+    // The records are already acquired, so they are delivered and the member is throttled afterwards.
     if let Some(meter) = &context.meter {
         meter.has_fetched(bytes);
     }
@@ -121,14 +122,14 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
     Ok((response, bytes))
 }
 
-/// Whether a request wants records: one that renews must not, in any of these.
+/// Whether a request asks for records. A request that renews locks must set all four fields to 0.
 fn reads(request: &ShareFetchRequest) -> bool {
     [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms].iter().any(|wanted| *wanted != 0)
 }
 
 type Answers = IndexMap<TopicIndex, PartitionData>;
 
-/// What a request says of partitions.
+/// The partition lists of a request.
 struct Asked {
     named: Vec<TopicIndex>,
     forgotten: Vec<TopicIndex>,
@@ -160,7 +161,7 @@ impl Asked {
     }
 }
 
-/// Finds or makes the session that the request speaks of; the partitions to read, or to release.
+/// Finds or creates the request's session. Returns the partitions to read, or those to release if the session closes.
 async fn open(context: &Context, member: &Member, epoch: i32, asked: &Asked) -> Result<Vec<TopicIndex>, ErrorCode> {
     if epoch == INITIAL_EPOCH {
         if !asked.acknowledged.is_empty() {
@@ -183,7 +184,7 @@ async fn open(context: &Context, member: &Member, epoch: i32, asked: &Asked) -> 
     opened.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
 }
 
-/// Reads until somebody has something, or it is time.
+/// Reads until a partition returns records or an error, or until the deadline.
 async fn gather(
     context: &Context,
     member: &Member,
@@ -212,7 +213,7 @@ async fn gather(
             found.extend(got);
         }
         let settled = !refused.is_empty() || found.iter().any(Got::is_news);
-        // Without room for an answer there is nothing to wait for.
+        // Waiting is useless if the response cannot hold any records.
         let none_asked = by_owner.is_empty() || limit.records_max <= 0 || size_max_bytes == 0;
         if settled || none_asked || Instant::now() >= deadline || context.core.shared.is_stopping() {
             found.append(&mut refused);
@@ -220,7 +221,7 @@ async fn gather(
             return named.collect();
         }
         wait_for_any(context, &by_owner, deadline).await;
-        // Somebody else may have been quicker; others on this core get a turn in any case.
+        // Another member may acquire the records first. Yield, so that this loop cannot starve the core's other tasks.
         yield_now().await;
     }
 }
@@ -241,7 +242,7 @@ fn plan(context: &Context, member: &Member, wanted: &[TopicIndex]) -> (ByOwner, 
     (by_owner, refused)
 }
 
-/// The first owner that may have something ends the wait of all.
+/// Waits until any owner may have records, then cancels the other waits.
 async fn wait_for_any(context: &Context, by_owner: &ByOwner, deadline: Instant) {
     let mut names = Vec::with_capacity(by_owner.len());
     let mut waiting = FuturesUnordered::new();
@@ -253,7 +254,7 @@ async fn wait_for_any(context: &Context, by_owner: &ByOwner, deadline: Instant) 
     let mut waits = Waits::new(&context.core, names);
     waiting.next().await;
     waits.call_off();
-    // They end now; what they watched is let go before this returns.
+    // Let the cancelled waits finish, so that their watches are removed before this returns.
     while waiting.next().await.is_some() {}
 }
 

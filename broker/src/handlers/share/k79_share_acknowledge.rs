@@ -1,8 +1,9 @@
 //! ShareAcknowledge (KIP-932)
 //!
-//! Behaviour: as the acknowledgements of a ShareFetch, without reading; answered once they are durable.
+//! Behaviour: applies acknowledgements as ShareFetch does, without reading. Responds once they are durable.
 //!
-//! v2: holds can be renewed, and how long they last is told (KIP-1222).
+//! Version notes:
+//! - v2 renews acquisition locks and returns the lock timeout (KIP-1222)
 
 use std::time::Instant;
 
@@ -71,7 +72,7 @@ fn asked(request: &ShareAcknowledgeRequest) -> Vec<Acknowledged> {
     partitions.collect()
 }
 
-/// The session goes on, or ends. None begins with this API.
+/// Advances or closes the session. This API cannot open one.
 async fn use_session(context: &Context, member: &Member, epoch: i32) -> Result<Vec<TopicIndex>, ErrorCode> {
     if epoch == INITIAL_EPOCH {
         return Err(ErrorCode::InvalidShareSessionEpoch);

@@ -1,6 +1,6 @@
 //! InitializeShareGroupState (KIP-932)
 //!
-//! Behaviour: begins share-partitions, or begins them anew. Of those that are known already, an older state epoch is refused.
+//! Behaviour: initializes or resets share-partitions. An existing share-partition rejects an older state epoch.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
@@ -17,7 +17,7 @@ pub(crate) async fn handle(
     context: Context,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
-    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {

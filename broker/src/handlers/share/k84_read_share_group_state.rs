@@ -1,6 +1,7 @@
 //! ReadShareGroupState (KIP-932)
 //!
-//! Behaviour: what is kept of share-partitions. Leaders of older epochs than the asker's write nothing more.
+//! Behaviour: returns the stored state of share-partitions, and fences writes from leader epochs older than the
+//! request's.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
@@ -16,13 +17,13 @@ use crate::dispatch::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
-    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {
             let ask = Ask::Read { leader_epoch: partition.leader_epoch };
             let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
-            // What was never begun cannot be read.
+            // An uninitialized share-partition cannot be read.
             let kept = kept.and_then(|kept| kept.ok_or(ErrorCode::InvalidRequest));
             result(partition.partition, kept)
         });

@@ -1,8 +1,9 @@
 //! WriteShareGroupState (KIP-932)
 //!
-//! Behaviour: what changed of share-partitions; answered once it is durable.
+//! Behaviour: stores changes to share-partitions, and responds once they are durable.
 //!
-//! v1: how many records behind the start are done with (KIP-1226).
+//! Version notes:
+//! - v1 the count of records after the start offset whose delivery is complete (KIP-1226)
 
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::StateChange;
@@ -18,7 +19,7 @@ use crate::dispatch::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: WriteShareGroupStateRequest) -> WriteShareGroupStateResponse {
-    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {

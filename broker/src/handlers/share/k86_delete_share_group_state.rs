@@ -1,6 +1,6 @@
 //! DeleteShareGroupState (KIP-932)
 //!
-//! Behaviour: share-partitions are forgotten; those that are not known are gone already.
+//! Behaviour: deletes the state of share-partitions. A share-partition without state counts as deleted.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
@@ -14,7 +14,7 @@ use crate::dispatch::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: DeleteShareGroupStateRequest) -> DeleteShareGroupStateResponse {
-    // Without a group nothing is said. All at once, so that what is written of them goes to the device together.
+    // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {

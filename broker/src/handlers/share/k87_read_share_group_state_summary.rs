@@ -1,8 +1,9 @@
 //! ReadShareGroupStateSummary (KIP-932)
 //!
-//! Behaviour: where groups are in partitions; -1 where they have not begun.
+//! Behaviour: returns the start offset of each share-partition, or -1 if it is uninitialized.
 //!
-//! v1: how many records behind the start are done with (KIP-1226).
+//! Version notes:
+//! - v1 the count of records after the start offset whose delivery is complete (KIP-1226)
 
 use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
@@ -16,7 +17,7 @@ use crate::dispatch::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
-/// Where a group has not begun.
+/// The start offset of an uninitialized share-partition.
 const UNKNOWN: i64 = -1;
 const UNKNOWN_COUNT: i32 = -1;
 
@@ -24,7 +25,7 @@ pub(crate) async fn handle(
     context: Context,
     request: ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {
-    // Without a group nothing is said.
+    // An empty group id gets an empty response.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {

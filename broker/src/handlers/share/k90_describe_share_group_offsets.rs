@@ -1,8 +1,10 @@
 //! DescribeShareGroupOffsets (KIP-932)
 //!
-//! Behaviour: where a group begins in each partition; -1 where it has not begun.
+//! Behaviour: returns a group's start offset in each partition, or -1 if it is uninitialized.
 //!
-//! v1: the lag (KIP-1226): records from there up to the high watermark that the group is not done with; -1 where it is not known.
+//! Version notes:
+//! - v1 the lag (KIP-1226): the records between the start offset and the high watermark whose delivery is incomplete,
+//!   or -1 if unknown
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +27,10 @@ use crate::handlers::{share, topics};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
-/// Where a group has not begun.
+/// The start offset of an uninitialized share-partition.
 const UNKNOWN: i64 = -1;
 
-/// What is told of a partition.
+/// The response fields for one partition.
 #[derive(Clone, Copy)]
 struct Start {
     offset: i64,
@@ -93,7 +95,7 @@ fn told(
     };
     let Some(asked) = &group.topics else {
         let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).collect();
-        // Of topics that are gone there is nothing left to tell.
+        // Deleted topics are omitted.
         let seen = |name: &str| context.is_allowed(Operation::Describe, ResourceType::Topic, name);
         let topics = all.into_iter().filter_map(|id| image.topic_by_id(id)).filter(|topic| seen(&topic.name));
         let topic = topics.map(|topic| {
@@ -109,7 +111,7 @@ fn told(
         let described = DescribeShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
         let checked = context.check_topic(Operation::Describe, &topic.topic_name);
         let Some(found) = image.topic(topic.topic_name.0.as_str()).filter(|_| checked.is_ok()) else {
-            // Kafka says nothing more of topics that there are not.
+            // An unknown topic gets offset -1 and no error, as in Kafka.
             let code = checked.err();
             let partitions = topic.partitions.iter().map(|index| {
                 DescribeShareGroupOffsetsResponsePartition::default()

@@ -1,7 +1,7 @@
 //! AlterShareGroupOffsets (KIP-932)
 //!
-//! Behaviour: lets a group without members begin elsewhere. What it has done with records from there on is forgotten. A group that does not exist
-//! is made, so that its first member begins where it is to.
+//! Behaviour: sets the start offsets of an empty group and discards the delivery state of those partitions. An unknown
+//! group is created, so that its first member starts at the given offsets.
 
 use futures::future::join_all;
 use thalweg_coordinator::share::{Ask, StateKey};
@@ -25,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
-    // All at once, so that what is written of them goes to the device together.
+    // Topics run concurrently, so that they share a write to the drive.
     let altered = request.topics.iter().map(async |topic| {
         let found = topics::find(&context, Some(Operation::Read), false, &topic.topic_name, Uuid::nil());
         let results = topic.partitions.iter().map(async |partition| {
@@ -55,7 +55,7 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
     response.with_responses(responses)
 }
 
-/// As [`check`], but the group may be one that there is not yet.
+/// Like [`check`], but accepts a group that does not exist yet.
 async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
     match check(context, Operation::Read, group).await {
         Err(ErrorCode::GroupIdNotFound) if share::is_id_free_here(&context.core, group).await? => Ok(()),
@@ -63,7 +63,7 @@ async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCo
     }
 }
 
-/// The group must be there, and nobody in it.
+/// The group must exist and be empty.
 pub(crate) async fn check(context: &Context, needed: Operation, group: &StrBytes) -> Result<(), ErrorCode> {
     share::check_enabled(&context.core)?;
     context.check_group(needed, group)?;

@@ -1,6 +1,6 @@
 //! DeleteShareGroupOffsets (KIP-932)
 //!
-//! Behaviour: a group without members forgets topics: it begins anew if it reads them again.
+//! Behaviour: deletes an empty group's state for the given topics. The group starts over if it reads them again.
 
 use futures::future::join_all;
 use thalweg_model::security::acl::Operation;
@@ -25,7 +25,7 @@ pub(crate) async fn handle(
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
-    // All at once, so that what is written of them goes to the device together.
+    // Topics run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().map(async |topic| {
         if let Err(code) = context.check_topic(Operation::Read, &topic.topic_name) {
             let answer = DeleteShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
@@ -48,7 +48,7 @@ pub(crate) async fn handle(
     response.with_responses(join_all(topics).await)
 }
 
-/// The topic, if the group has done anything with it.
+/// The topic's id, if the group has state for the topic.
 async fn read_by(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Option<uuid::Uuid> {
     let states = context.core.share_states(group).await.unwrap_or_default();
     topic.filter(|id| states.iter().any(|(name, ..)| name.topic == *id))

@@ -1,4 +1,12 @@
-//! What the APIs of share groups have in common: acknowledging, releasing, and finding what is kept.
+//! Share group APIs (KIP-932):
+//!
+//! - membership: ShareGroupHeartbeat, ShareGroupDescribe
+//! - records: ShareFetch, ShareAcknowledge
+//! - offsets: DescribeShareGroupOffsets, AlterShareGroupOffsets, DeleteShareGroupOffsets
+//! - the share coordinator: InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState,
+//!   DeleteShareGroupState, ReadShareGroupStateSummary
+//!
+//! The shared code here acknowledges and releases records, and looks up stored state.
 
 pub mod fetch;
 pub(crate) mod k76_share_group_heartbeat;
@@ -39,10 +47,11 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::partition::Partition;
 
-/// Members choose their ids, which Kafka's limit suffices for: a UUID's text.
+/// Members choose their own ids. The limit is Kafka's: the length of a UUID as text.
 pub const MEMBER_ID_LENGTH_MAX: usize = 36;
 
-/// Much less than a session: a member must not lose its place over it.
+/// Maximum time that a heartbeat waits for initialization. It is far below the session timeout, so the member stays in
+/// the group.
 const BEGIN_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Whether share groups are served: `share.version`.
@@ -50,12 +59,12 @@ pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
     if core.image().feature(features::SHARE_VERSION) > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
-/// Who asks, if it may be in the group; names that are missing are none.
+/// Identifies the member and authorizes it for the group. A missing group id or member id is INVALID_REQUEST.
 pub fn member(context: &Context, group: Option<GroupName>, member: Option<StrBytes>) -> Result<Member, ErrorCode> {
     let group = group.map(|group| group.0).ok_or(ErrorCode::InvalidRequest)?;
     context.check_group(Operation::Read, &group)?;
     let id = member.filter(|id| (1..=MEMBER_ID_LENGTH_MAX).contains(&id.len())).ok_or(ErrorCode::InvalidRequest)?;
-    // What is kept of them must not pin the frame that they came in.
+    // Copy the ids, so that stored state does not pin the request's frame.
     let own = |text: &StrBytes| StrBytes::from_string(text.to_string());
     Ok(Member { group: own(&group), id: own(&id) })
 }
@@ -66,23 +75,23 @@ pub fn locate(image: &ClusterImage, (topic, index): TopicIndex) -> Result<GroupI
     topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// The same for a client, which must be allowed to read it.
+/// Like [`locate`], and checks that the client may read the topic.
 pub fn find(context: &Context, (topic, index): TopicIndex) -> Result<GroupId, ErrorCode> {
     let topic = topics::find(context, Some(Operation::Read), true, &TopicName::default(), topic)?;
     topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// What a member says of the records of one partition.
+/// A member's acknowledgements for one partition.
 #[derive(Clone, Debug)]
 pub struct Acknowledged {
     pub partition: TopicIndex,
     pub batches: Vec<Acknowledgement>,
-    /// Holds may be renewed by it (KIP-1222).
+    /// Whether the acknowledgements may renew acquisition locks (KIP-1222).
     pub renews: bool,
 }
 
-/// Carries it out; answered once it is durable, partition by partition. Of partitions that nothing is said of something is
-/// told only beside others, as in Kafka.
+/// Applies acknowledgements, and returns each partition's result once they are durable. If no partition has any
+/// acknowledgements, the result is empty, as in Kafka.
 pub async fn acknowledge(
     context: &Context,
     member: &Member,
@@ -123,7 +132,7 @@ async fn acknowledge_here(
     if !Acknowledgement::are_valid(&batches, renews) {
         return Err(ErrorCode::InvalidRequest);
     }
-    // Nobody has records of a share-partition that nobody has read since it is led here.
+    // A share-partition that this leader has not loaded has no acquired records.
     core.coordination.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let hosted = core.share_partition(group, &key).await?;
     let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now()));
@@ -133,12 +142,12 @@ async fn acknowledge_here(
     })??;
     let Some(change) = change else { return Ok(()) };
     let written = core.keep_share(&hosted, change);
-    // What was released may go to others.
+    // Other members can now acquire the released records.
     hosted.wake();
     written.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
 }
 
-/// A member's session is over: what it still has may go to others.
+/// Releases a member's acquired records after its session ends.
 pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicIndex>) {
     let image = core.image();
     let found = partitions.into_iter().filter_map(|partition| Some((partition, locate(&image, partition).ok()?)));
@@ -159,17 +168,17 @@ async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
     if let Ok(Some(change)) = released {
         let written = core.keep_share(&hosted, change);
         hosted.wake();
-        // It is free in any case: a new start gives it out again.
+        // A failed write is harmless: the records are also available after a reload.
         let _ = written.await;
     }
 }
 
-/// Whether there is a share group of this id, and it has members, as this node's coordinator knows.
+/// Whether the share group has members, according to this node's coordinator. Fails for an unknown group.
 pub async fn has_members_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
     ask_here(core, group, GroupShard::share_group_has_members).await
 }
 
-/// Whether a share group may be made under this id, as this node's coordinator knows.
+/// Whether a share group can be created with this id, according to this node's coordinator.
 pub async fn is_id_free_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
     ask_here(core, group, GroupShard::is_id_free).await
 }
@@ -188,7 +197,7 @@ async fn ask_here(
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// What is kept of a group in the partitions of the state topic that this node leads.
+/// A group's stored state in the partitions of the state topic that this node leads.
 pub async fn states_here(core: &Rc<Core>, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
     let parts = coordinators::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
         let group = group.clone();
@@ -213,8 +222,8 @@ async fn states_of(core: Rc<Core>, shards: Vec<GroupId>, group: StrBytes) -> Res
     Ok(found)
 }
 
-/// Has the share coordinator begin with partitions that are new to a group. What fails, or takes too long for the heartbeat that
-/// waits for it, is left to the first who reads there, and to a later heartbeat.
+/// Initializes share-partitions that are new to a group. After a failure or a timeout, the first fetch or a later
+/// heartbeat initializes them.
 pub async fn begin(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>) {
     if partitions.is_empty() || coordinators::ensure_topic(context, STATE_TOPIC).await.is_err() {
         return;
@@ -227,7 +236,7 @@ pub async fn begin(context: &Context, group: &StrBytes, partitions: Vec<TopicInd
     note_begun(context, group, begun.into_iter().flatten().flatten().collect(), false).await;
 }
 
-/// The group learns what is kept of it now. With `create` it is made where it does not exist.
+/// Records the initialized partitions in the group. With `create`, a missing group is created.
 pub async fn note_begun(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>, create: bool) {
     if !partitions.is_empty() {
         let id = group.clone();
@@ -242,13 +251,13 @@ where
     let code = match groups::tell(context, group, change).await {
         Ok(GroupResponse::ShareKept(0)) => return,
         Ok(GroupResponse::ShareKept(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-        Ok(_) => unreachable!("a change of what is kept is answered as one"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => code,
     };
-    tracing::debug!(group = &**group, %code, "a share group was not told what is kept of it");
+    tracing::debug!(group = &**group, %code, "cannot update a share group's initialized partitions");
 }
 
-/// Forgets what a group has done, wherever it is kept: all of it, or with one topic.
+/// Deletes a group's share state on all nodes, for one topic or for all.
 pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
     context.core.forget_share_states(group, topic).await?;
     context.core.reload_share_group(group, topic).await;
@@ -259,7 +268,7 @@ pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uui
     Ok(())
 }
 
-/// The same in the partitions that this node leads.
+/// The part of [`forget`] for the state partitions that this node leads.
 pub async fn forget_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
     let parts = coordinators::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
         let group = group.clone();
@@ -290,7 +299,7 @@ async fn forget_in(
     Ok(())
 }
 
-/// What this node's cores have in memory of a group is not so any more.
+/// Invalidates a group's in-memory share state on all cores of this node.
 pub fn reload_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) {
     for owner in core.cores() {
         let group = group.clone();
@@ -298,7 +307,7 @@ pub fn reload_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>)
     }
 }
 
-/// Where partitions end; those whose leader does not say so are missing.
+/// The high watermarks of partitions. A partition is omitted if its leader does not report one.
 pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i64> {
     let image = core.image();
     let mut by_node = BTreeMap::<NodeId, Vec<TopicIndex>>::new();
@@ -319,7 +328,7 @@ pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i
     future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// -1 where this node does not lead.
+/// The high watermarks on this node; -1 for a partition that it does not lead.
 pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
     let image = core.image();
     let ends = of.iter().map(|partition| {

@@ -1,5 +1,5 @@
-//! Share sessions (KIP-932): which partitions a member reads from, told once, and the order of its requests. A session lives on
-//! the core that its member's name falls to, wherever its connection is.
+//! Share sessions (KIP-932). A session stores a member's partitions and orders its requests. A hash of the group id and
+//! member id selects the session's core, regardless of the connection's core.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -16,12 +16,12 @@ use uuid::Uuid;
 
 use crate::net::ConnectionName;
 
-/// Opens a session.
+/// The epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
-/// Closes it.
+/// The epoch of a request that closes its session.
 pub const FINAL_EPOCH: i32 = -1;
 
-/// A session that was not used for this long gives its place to another: its member is gone.
+/// A session that is idle for this long counts as abandoned and can be evicted.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// A partition by its topic's id.
@@ -35,7 +35,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// The core that has its session.
+    /// The core that holds the member's session.
     pub fn home(&self, cores: usize) -> CoreId {
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);
@@ -44,16 +44,16 @@ impl Member {
 }
 
 struct Session {
-    /// What the next request must say.
+    /// The expected epoch of the next request.
     epoch: i32,
     partitions: IndexSet<TopicIndex>,
-    /// It began on this connection, and ends with it.
+    /// The connection that opened the session. The session ends when it closes.
     connection: ConnectionName,
     used: Instant,
     held: Held,
 }
 
-/// What a session takes of the memory for state without any partitions, and for each of them, with its place in a table.
+/// State memory per session and per partition in it, including the table entries.
 const SESSION_BYTES: usize = size_of::<(Member, Session)>() + 512;
 const PARTITION_BYTES: usize = size_of::<TopicIndex>() + 32;
 
@@ -69,7 +69,7 @@ impl ShareSessions {
         Self { sessions_max, sessions: HashMap::new(), memory }
     }
 
-    /// Opens a session, in place of one that the member may have.
+    /// Opens a session, replacing the member's previous one.
     pub fn open(
         &mut self,
         member: &Member,
@@ -90,7 +90,7 @@ impl ShareSessions {
         Ok(())
     }
 
-    /// The partitions of a session, after what a request with this epoch changes. Each time it begins with another one.
+    /// Applies a request's changes and returns the session's partitions. The first partition rotates with the epoch.
     pub fn advance(
         &mut self,
         member: &Member,
@@ -117,14 +117,13 @@ impl ShareSessions {
         Ok(all)
     }
 
-    /// Ends a session; what was in it.
+    /// Closes a session and returns its partitions.
     pub fn close(&mut self, member: &Member) -> Result<Vec<TopicIndex>, ErrorCode> {
         let session = self.sessions.remove(member).ok_or(ErrorCode::ShareSessionNotFound)?;
         Ok(session.partitions.into_iter().collect())
     }
 
-    /// A connection is gone, and with it the session that began on it, unless the member has begun another since; what was
-    /// in it.
+    /// Closes the member's session if `connection` opened it, and returns its partitions.
     pub fn disconnected(&mut self, member: &Member, connection: ConnectionName) -> Vec<TopicIndex> {
         if self.sessions.get(member).is_none_or(|session| session.connection != connection) {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! What the APIs of the share coordinator have in common, which only brokers call. They are answered by whoever leads the
-//! partition of `__share_group_state`.
+//! Code shared by the share coordinator's APIs. Only brokers call them, and the leader of the `__share_group_state`
+//! partition serves them.
 
 use thalweg_coordinator::share::partition::{KeptState, StateBatch};
 use thalweg_coordinator::share::{Ask, StateKey};
@@ -11,13 +11,13 @@ use super::session::TopicIndex;
 use crate::dispatch::Context;
 use crate::handlers::share;
 
-/// Where a group has not begun.
+/// The start offset of an uninitialized share-partition.
 const UNKNOWN: i64 = -1;
 
 /// Available, acknowledged, archiving, archived.
 const KEPT_STATES: [i8; 4] = [0, 2, 3, 4];
 
-/// Has a share-partition's state read or changed; what was read of it.
+/// Reads or changes a share-partition's state. A read returns the state.
 pub async fn ask(
     context: &Context,
     group: &StrBytes,
@@ -33,7 +33,7 @@ pub async fn ask(
     if let (Err(code), Ask::Initialize { .. } | Ask::Delete) = (is_there, &ask) {
         return Err(code);
     }
-    // Kafka looks at what it keeps first, and then whether there still is such a partition.
+    // Kafka checks the stored state first, and then whether the partition still exists.
     let kept = context.core.share_state_here(&key, Ask::Read { leader_epoch: -1 }).await?;
     if kept.is_none() && !matches!(ask, Ask::Initialize { .. } | Ask::Delete) {
         return Err(ErrorCode::InvalidRequest);
@@ -42,7 +42,7 @@ pub async fn ask(
     context.core.share_state_here(&key, ask).await
 }
 
-/// Whether what is to be kept can be: offsets that there may be, one batch behind the other, in states that are kept.
+/// Validates a change: offsets must be in range, and batches must be ascending, disjoint and in a storable state.
 fn is_sound(ask: &Ask) -> bool {
     match ask {
         Ask::Initialize { start_offset, .. } => *start_offset >= UNKNOWN,
@@ -62,7 +62,7 @@ fn is_sound(ask: &Ask) -> bool {
     }
 }
 
-/// What is kept of a share-partition, and the epoch of the leader that said so.
+/// A share-partition's stored state, and the epoch of the leader that wrote it.
 pub async fn summary(
     context: &Context,
     group: &StrBytes,
@@ -83,7 +83,7 @@ fn key(group: &StrBytes, (topic, partition): TopicIndex) -> Result<StateKey, Err
     if partition < 0 {
         return Err(ErrorCode::InvalidRequest);
     }
-    // What is kept must not pin the frame that it came in.
+    // Copy the group id, so that stored state does not pin the request's frame.
     Ok(StateKey { group: StrBytes::from_string(group.to_string()), topic, partition })
 }
 
@@ -93,7 +93,7 @@ fn check(context: &Context, (topic, partition): TopicIndex) -> Result<(), ErrorC
     found.map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// An error's code and its words; 0 and none where there is none.
+/// The error code and message for a response; 0 and `None` on success.
 pub fn told(code: Option<ErrorCode>) -> (i16, Option<StrBytes>) {
     let message = code.map(|code| StrBytes::from_static_str(code.name()));
     (code.unwrap_or(ErrorCode::None).code(), message)

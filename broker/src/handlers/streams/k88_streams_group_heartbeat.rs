@@ -1,7 +1,10 @@
-//! StreamsGroupHeartbeat: v0 (KIP-1071), v1 (asks for a description of the topology, KIP-1331; tells of missing client tags, KIP-1357)
+//! StreamsGroupHeartbeat (KIP-1071)
 //!
-//! Behaviour: see `coordinator/group/streams/heartbeat.rs`. Internal topics that the application lacks are made before its
-//! member is answered, and where that fails the answer says why. UNSUPPORTED_VERSION while `streams.version` is 0.
+//! Behaviour: see `broker/coordinator/src/group/streams/heartbeat.rs`. The application's missing internal topics are
+//! created before the response, which reports any failure. Returns UNSUPPORTED_VERSION while `streams.version` is 0.
+//!
+//! Version notes:
+//! - v1 requests a topology description (KIP-1331) and reports missing client tags (KIP-1357)
 
 use std::collections::BTreeSet;
 
@@ -38,7 +41,7 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatReque
         groups::tell(&context, &group, move |shard, caller, now| shard.streams_heartbeat(&request, caller, now));
     match asked.await {
         Ok(Response::StreamsHeartbeat(beat)) => with_topics(&context, *beat).await,
-        Ok(_) => unreachable!("a streams member's heartbeat is answered as one"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }
@@ -52,7 +55,7 @@ fn names(topology: &Topology) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Names that cannot be those of an application's topics.
+/// Rejects a topology that uses Kafka's internal topics or invalid topic names.
 fn check_names(topology: &Topology) -> Result<(), Refused> {
     let mut seen = BTreeSet::new();
     let names: Vec<&str> = names(topology).filter(|name| seen.insert(*name)).collect();
@@ -69,10 +72,10 @@ fn check_names(topology: &Topology) -> Result<(), Refused> {
     refused(format!("Topic names {} are not valid topic names.", invalid.join(",")))
 }
 
-/// Failures that are told at most; the others are counted.
+/// Maximum number of failures listed in a response. Further failures are only counted.
 const FAILURES_TOLD_MAX: usize = 3;
 
-/// The answer once the missing topics are made. The next heartbeat finds them.
+/// Creates the missing topics and returns the response. The next heartbeat sees the topics.
 async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartbeatResponse {
     let StreamsBeat { mut response, missing } = beat;
     let denied = may_not_create(context, &missing);
@@ -93,7 +96,7 @@ async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartb
     response
 }
 
-/// If there are any, none of the topics is made.
+/// The topics that the client may not create. One such topic prevents the creation of all.
 fn may_not_create(context: &Context, missing: &[MissingTopic]) -> Vec<String> {
     if missing.is_empty() || context.is_allowed_to_cluster(Operation::Create) {
         return Vec::new();
@@ -102,7 +105,7 @@ fn may_not_create(context: &Context, missing: &[MissingTopic]) -> Vec<String> {
     denied.map(|topic| topic.name.to_string()).collect()
 }
 
-/// Says more of why internal topics are missing.
+/// Appends a reason to the MISSING_INTERNAL_TOPICS status.
 fn tell_missing(response: &mut StreamsGroupHeartbeatResponse, why: &str) {
     let code = StatusCode::MissingInternalTopics as i8;
     for status in response.status.iter_mut().flatten().filter(|status| status.status_code == code) {

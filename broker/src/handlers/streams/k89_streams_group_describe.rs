@@ -1,4 +1,7 @@
-//! StreamsGroupDescribe: v0 (KIP-1071), v1 (the assignor, KIP-1357, and what the application is made of, KIP-1331)
+//! StreamsGroupDescribe (KIP-1071)
+//!
+//! Version notes:
+//! - v1 the assignor (KIP-1357) and the topology description (KIP-1331)
 
 use std::rc::Rc;
 
@@ -44,7 +47,7 @@ async fn describe(context: &Context, id: GroupId, with_description: bool) -> Des
     if let Err(code) = checked {
         return failed(code);
     }
-    // Without the topic there never was a group.
+    // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
     let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {

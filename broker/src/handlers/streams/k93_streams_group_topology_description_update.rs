@@ -1,6 +1,7 @@
 //! StreamsGroupTopologyDescriptionUpdate (KIP-1331)
 //!
-//! Behaviour: see `coordinator/group/streams/description.rs`. UNSUPPORTED_VERSION while `streams.version` is 0.
+//! Behaviour: see `broker/coordinator/src/group/streams/topology/description.rs`. Returns UNSUPPORTED_VERSION while
+//! `streams.version` is 0.
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
@@ -30,7 +31,7 @@ pub(crate) async fn handle(
     });
     match told.await {
         Ok(Response::StreamsDescription(response)) => response,
-        Ok(_) => unreachable!("a description is answered as one"),
+        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

@@ -1,4 +1,6 @@
-//! What the APIs of streams groups have in common: whether they are served, and making an application's internal topics.
+//! Streams group APIs: StreamsGroupHeartbeat, StreamsGroupDescribe and StreamsGroupTopologyDescriptionUpdate.
+//!
+//! The shared code here checks `streams.version` and creates an application's internal topics.
 
 pub(crate) mod k88_streams_group_heartbeat;
 pub(crate) mod k89_streams_group_describe;
@@ -23,7 +25,7 @@ pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
     if core.image().feature(features::STREAMS_VERSION) > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
-/// Makes topics; what failed, by name and with the reason. One that somebody else made meanwhile is there.
+/// Creates topics, and returns the name and reason of each failure. A topic that already exists counts as created.
 pub async fn create_topics(core: &Rc<Core>, missing: Vec<MissingTopic>) -> Vec<(String, String)> {
     let (mut new, mut failures) = (Vec::new(), Vec::new());
     let mut room = PARTITIONS_PER_REQUEST_MAX;
@@ -43,7 +45,7 @@ pub async fn create_topics(core: &Rc<Core>, missing: Vec<MissingTopic>) -> Vec<(
         }
     }
     for (name, why) in &failures {
-        tracing::warn!(topic = name, why, "a topic of a Streams application cannot be made");
+        tracing::warn!(topic = name, why, "cannot create an internal topic of a Streams application");
     }
     failures
 }
@@ -53,7 +55,7 @@ fn prepare(core: &Core, topic: &MissingTopic, room: &mut usize, placer: &mut Pla
     creation::check_free(&image, &topic.name)?;
     let partitions = usize::try_from(topic.partitions).unwrap_or(0);
     *room = room.checked_sub(partitions).ok_or_else(|| {
-        let message = format!("More than {PARTITIONS_PER_REQUEST_MAX} partitions would be made at once.");
+        let message = format!("One request can create at most {PARTITIONS_PER_REQUEST_MAX} partitions.");
         Refused::new(ErrorCode::PolicyViolation, message)
     })?;
     let factor = match topic.replication_factor {

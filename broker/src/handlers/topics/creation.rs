@@ -1,4 +1,4 @@
-//! Making topics: what CreateTopics, CreatePartitions, auto-creation and the coordinators share.
+//! Topic creation, shared by CreateTopics, CreatePartitions, auto-creation and the coordinators.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use crate::controller::{ControllerError, LOG_TOPIC};
 use crate::cores::Core;
 use crate::handlers::topics;
 
-/// A topic that may be created.
+/// A validated topic, ready to be created.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
     pub name: String,
@@ -22,7 +22,7 @@ pub struct NewTopic {
     pub configs: BTreeMap<String, String>,
 }
 
-/// Why not, in Kafka's code and words.
+/// A rejection: a Kafka error code and its message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
     pub code: ErrorCode,
@@ -36,7 +36,7 @@ impl Refused {
 }
 
 impl From<ErrorCode> for Refused {
-    /// In Kafka's words, where it has some for clients that may not do what they ask for.
+    /// Uses Kafka's message for an authorization failure, and the code's name otherwise.
     fn from(code: ErrorCode) -> Self {
         let message = match code {
             ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
@@ -71,11 +71,11 @@ impl From<ControllerError> for Refused {
     }
 }
 
-/// A name that is legal, free and not confusable with another.
+/// Checks that a topic name is legal and unused, and collides with no other.
 pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     topics::check_name(name)
         .map_err(|why| Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}")))?;
-    // Its directory stands beside those of the topics.
+    // The directory of the controller's log is next to the topics' directories, so the names would clash.
     if name == LOG_TOPIC {
         let message = format!("Creation of internal topic {name} is prohibited.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
@@ -90,7 +90,7 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Replicas for `count` more partitions of a topic, which may be new: `factor` brokers each.
+/// Assigns `factor` brokers to each of `count` additional partitions. `topic` is `None` for a new topic.
 pub fn assign(
     placer: &mut Placer,
     topic: Option<&Topic>,
@@ -108,7 +108,7 @@ pub fn assign(
     Ok(placer.place(topic, count, factor))
 }
 
-/// A client's own assignment: every partition once, the same number of replicas each, known brokers, none twice.
+/// Validates a manual assignment. Every partition needs the same, non-zero number of distinct, registered brokers.
 pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Result<(), Refused> {
     let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
     let factor = assignments.first().map_or(0, Vec::len);
@@ -158,8 +158,7 @@ pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Ref
     }
 }
 
-/// A topic as the broker makes it of its own accord: its coordinators' with the settings that the broker's own keys give
-/// them.
+/// A topic with the broker's defaults. A coordinator's topic uses its own broker settings, such as `offsets.topic.*`.
 pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
     let config = &core.shared.config;
     let brokers = placer.nodes();
@@ -182,7 +181,7 @@ pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTop
     Ok(NewTopic { internal: crate::handlers::internal(name), name: name.to_owned(), assignments, configs })
 }
 
-/// Creates a topic that share groups may have as a dead-letter queue.
+/// Creates a topic that share groups can use as a dead-letter queue.
 pub async fn create_dead_letter_queue(core: &Rc<Core>, name: &str) -> Result<(), Refused> {
     let image = core.image();
     check_free(&image, name)?;
@@ -192,7 +191,7 @@ pub async fn create_dead_letter_queue(core: &Rc<Core>, name: &str) -> Result<(),
     create(core, vec![topic]).await.pop().map_or(Ok(()), |created| created.map(drop))
 }
 
-/// Creates topics that a Metadata request named and that do not exist; what failed, by name.
+/// Creates the unknown topics of a Metadata request. Returns the errors by topic name.
 pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let mut failed = BTreeMap::new();
     let mut new = Vec::new();
@@ -205,9 +204,9 @@ pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String
                 room -= topic.assignments.len();
                 new.push(topic);
             }
-            // Clients ask again for what is not there yet.
+            // The topic exceeds this request's partition limit. Clients retry after this error.
             Ok(_) => drop(failed.insert(name, ErrorCode::UnknownTopicOrPartition)),
-            // Somebody else was faster.
+            // Another request created the topic first.
             Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
             Err(refused) => {
                 failed.insert(name, refused.code);
@@ -220,7 +219,7 @@ pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String
     let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
     for (name, result) in names.into_iter().zip(create(core, new).await) {
         match result {
-            // Likewise.
+            // A concurrent creation also counts as success.
             Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}
             Err(refused) => {
                 failed.insert(name, refused.code);

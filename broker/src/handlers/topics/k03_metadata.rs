@@ -1,10 +1,13 @@
 //! Metadata
 //!
-//! Behaviour: answered from the connection core's image, whoever owns the partitions. Brokers that are down are left out, as Kafka
-//! leaves out fenced ones; what is on them is offline. Where the client and `auto.create.topics.enable` both allow it, an unknown
-//! topic is created before the answer, which says that it is unknown, as Kafka's does: clients ask again, and programs that look whether a topic
-//! is gone are told so. Topics that the client may not describe are left out where it asks
-//! for all, and refused by name without a word of whether they are there.
+//! Behaviour:
+//! - The response comes from the image on the connection's core, without a hop to the owners.
+//! - Brokers that are down are omitted, like fenced brokers in Kafka. Their replicas are listed as offline.
+//! - An unknown topic is created before the response if both the client and `auto.create.topics.enable` allow it. The
+//!   response still reports the topic as unknown, as in Kafka. Clients retry, and a program that checks for a deletion
+//!   sees it.
+//! - A request for all topics omits those that the client may not describe. A request that names such a topic gets an
+//!   authorization error, whether or not the topic exists.
 //!
 //! Version notes:
 //! - v0 takes an empty list for "all topics", later ones null
@@ -66,7 +69,7 @@ pub(crate) async fn handle(context: Context, request: MetadataRequest) -> Metada
     response
 }
 
-/// What the client may do with the cluster; not said unless asked for, and nothing to those who may not look at it.
+/// The client's authorized operations on the cluster, if requested. Empty without DESCRIBE permission.
 pub(crate) fn cluster_operations(context: &Context, asked: bool) -> i32 {
     if !asked {
         return OPERATIONS_NOT_ASKED;
@@ -107,10 +110,11 @@ async fn find_all(context: &Context, wanted: &[MetadataRequestTopic], may_create
     once.map(|topic| find(context, &image, topic, &failed)).collect()
 }
 
-/// Why topics could not be made, by name.
+/// Creation errors by topic name.
 type Failures = BTreeMap<String, ErrorCode>;
 
-/// Creates those that the client may, now: what is beyond its quota is not there yet, so that it asks again.
+/// Creates the topics that the client is authorized to create. A topic over the client's quota stays unknown, so the
+/// client retries.
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
     let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
@@ -124,7 +128,7 @@ async fn create(context: &Context, names: Vec<String>) -> Failures {
     failed
 }
 
-/// The name that is asked for, if a topic is asked for by name: with an id, clients leave the name null or empty.
+/// The requested name, or `None` for a lookup by id. With an id, clients leave the name null or empty.
 fn asked_name(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
     wanted.name.as_ref().filter(|_| wanted.topic_id.is_nil())
 }
@@ -137,7 +141,7 @@ fn find(
 ) -> MetadataResponseTopic {
     let Some(name) = asked_name(wanted) else {
         return match image.topic_by_id(wanted.topic_id) {
-            // An id is no secret, a name may be.
+            // Omit the name, which may be confidential. The id is not.
             Some(topic) if context.check_topic(Operation::Describe, &topic.name).is_err() => {
                 unknown(None, wanted.topic_id, ErrorCode::TopicAuthorizationFailed)
             }

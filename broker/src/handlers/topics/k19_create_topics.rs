@@ -1,13 +1,13 @@
 //! CreateTopics
 //!
-//! Behaviour: all topics of a request share one way to the disk; the answer comes when every core has them, so that a
-//! client may produce at once. Errors are per topic.
+//! Behaviour: all topics of a request share a write to the drive. The response is sent once every core has the topics,
+//! so a client can produce at once. Errors are per topic.
 //!
 //! Version notes:
-//! - v4 takes -1 for the broker's default number of partitions and replication factor (KIP-464)
-//! - v5 answers with the topic's configuration (KIP-525)
-//! - v6 refuses what is beyond the client's quota (KIP-599)
-//! - v7 answers with the topic id (KIP-516)
+//! - v4 accepts -1 for the broker's default partition count and replication factor (KIP-464)
+//! - v5 returns the topic's configuration (KIP-525)
+//! - v6 rejects topics over the client's quota (KIP-599)
+//! - v7 returns the topic id (KIP-516)
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -40,7 +40,8 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
         asks_for_strangers(&context, topic, &image) && check_right(&context, &topic.name, may_create_all).is_ok()
     };
     if request.topics.iter().any(wants_strangers) {
-        // A broker that joined a moment ago may not be known here yet. Where this fails, the answer says what is missing.
+        // The image may lack a broker that just joined. An empty command brings it up to date. If the command fails,
+        // the validation below reports the missing brokers.
         let _ = context.core.change(Command::nothing()).await;
     }
     let mut room = PARTITIONS_PER_REQUEST_MAX;
@@ -48,7 +49,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
     let mut results: Vec<CreatableTopicResult> = Vec::with_capacity(request.topics.len());
     let mut accepted: Vec<(usize, NewTopic)> = Vec::new();
     for topic in &request.topics {
-        // A name given twice is refused once.
+        // A duplicate name gets a single error.
         match seen.get_mut(&topic.name) {
             Some(0) => continue,
             Some(count) if *count > 1 => {
@@ -74,7 +75,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
     CreateTopicsResponse::default().with_topics(results)
 }
 
-/// Whether a topic is to have more replicas than there are brokers here, or replicas on others.
+/// Whether a topic needs brokers that are missing from this node's image.
 fn asks_for_strangers(context: &Context, topic: &CreatableTopic, image: &ClusterImage) -> bool {
     let factor = match topic.replication_factor {
         -1 => usize::from(context.core.shared.config.default_replication_factor),
@@ -148,13 +149,13 @@ fn check(
 
 fn within(room: &mut usize, count: usize) -> Result<(), Refused> {
     *room = room.checked_sub(count).ok_or_else(|| {
-        let message = format!("The request asks for more than {PARTITIONS_PER_REQUEST_MAX} partitions in all.");
+        let message = format!("One request can create at most {PARTITIONS_PER_REQUEST_MAX} partitions.");
         Refused::new(ErrorCode::PolicyViolation, message)
     })?;
     Ok(())
 }
 
-/// The client's own assignment, whose partitions must be 0, 1, 2, …
+/// A manual assignment, whose partitions must be numbered 0, 1, 2, …
 fn manual(topic: &CreatableTopic, room: &mut usize) -> Result<Vec<Vec<i32>>, Refused> {
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         let message = "A manual partition assignment was specified, but numPartitions or replicationFactor was not -1.";

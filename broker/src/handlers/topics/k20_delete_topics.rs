@@ -1,10 +1,10 @@
 //! DeleteTopics
 //!
-//! Behaviour: answered when every core has let go of the topic; its files are removed in the background.
+//! Behaviour: responds once every core has released the topic. Its files are removed in the background.
 //!
 //! Version notes:
-//! - v5 adds messages, and refuses what is beyond the client's quota (KIP-599)
-//! - v6 takes names or ids (KIP-516)
+//! - v5 adds error messages, and rejects deletions over the client's quota (KIP-599)
+//! - v6 accepts names or ids (KIP-516)
 
 use std::collections::HashMap;
 
@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
     };
     let mut results = Vec::with_capacity(wanted.len());
     let mut doomed = Vec::new();
-    // What is named twice is a mistake, and nothing of it is deleted: which of the two was meant?
+    // A topic that appears twice in the request gets an error and is not deleted.
     let mut found: Vec<Found> = Vec::with_capacity(wanted.len());
     let mut times: HashMap<(Option<TopicName>, Uuid), usize> = HashMap::new();
     for (name, id) in wanted {
@@ -41,7 +41,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
     }
     for one in found {
         match (times.remove(&one.subject()), one) {
-            // Answered already, where it was named first.
+            // The topic's first occurrence already has a result.
             (None, _) => {}
             (Some(1), Ok((name, id))) => match count(&context, id) {
                 Ok(()) => {
@@ -63,7 +63,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
     DeleteTopicsResponse::default().with_responses(results)
 }
 
-/// A topic that is there, or what was asked for and why it cannot be deleted.
+/// An existing topic, or the requested name and id with the error.
 type Found = Result<(TopicName, Uuid), (Option<TopicName>, Uuid, Refused)>;
 
 trait Subject {
@@ -79,14 +79,14 @@ impl Subject for Found {
     }
 }
 
-/// What a topic is called that was asked for by its id, for those who may know.
+/// The name for a topic id, if the client may describe the topic.
 fn name_of(context: &Context, id: Uuid) -> Option<TopicName> {
     let image = context.core.image();
     let topic = image.topic_by_id(id)?;
     context.is_allowed(Operation::Describe, ResourceType::Topic, &topic.name).then(|| topics::wire(&topic.name))
 }
 
-/// Its partitions count against the client's quota.
+/// Charges the topic's partitions to the client's quota.
 fn count(context: &Context, id: Uuid) -> Result<(), Refused> {
     let partitions = context.core.image().topic_by_id(id).map_or(0, |topic| topic.partitions.len());
     context.change_partitions(partitions, 5)
@@ -115,7 +115,7 @@ fn find(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<(TopicN
     let image = context.core.image();
     let may_delete_all = context.is_allowed_to_cluster(Operation::Delete);
     if let Some(name) = name.filter(|_| id.is_nil() && !may_delete_all) {
-        // Whether there is such a topic is nothing for those who may not see it.
+        // Authorize first, so that an unauthorized client cannot learn whether the topic exists.
         context.check_topic(Operation::Describe, name)?;
     }
     let found = match name {

@@ -1,7 +1,8 @@
 //! DeleteRecords
 //!
-//! Behaviour: moves the log's start up to an offset (-1: the high watermark). Answered once that is durable; the space is
-//! freed when whole segments lie below it. The broker's own topics are refused: what their coordinators need is theirs to say.
+//! Behaviour: advances the log start offset to the given offset, or to the high watermark for -1. Responds once the
+//! change is durable. Space is freed when whole segments are below the log start offset. Internal topics are rejected,
+//! because their coordinators decide which records are needed.
 
 use std::rc::Rc;
 
@@ -19,7 +20,7 @@ use crate::handlers::split::{Asked, ask_owners};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
-/// "Up to the high watermark."
+/// The offset that stands for the high watermark.
 const ALL: i64 = -1;
 
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
@@ -52,7 +53,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     DeleteRecordsResponse::default().with_topics(topics)
 }
 
-/// Moves the start of a partition of this core.
+/// Advances a partition's log start offset. Runs on the owner.
 pub(crate) async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Result<KafkaOffset, ErrorCode> {
     let partition = core.partition_here(group)?;
     let (log, target) = {
@@ -60,7 +61,7 @@ pub(crate) async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Resul
         if !partition.serves() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        // Kafka's rule: a compacted topic's records go by key, unless it also deletes.
+        // As in Kafka, `cleanup.policy` must include `delete`.
         if !partition.config.cleanup_policy.delete {
             return Err(ErrorCode::PolicyViolation);
         }
@@ -79,7 +80,7 @@ pub(crate) async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Resul
         core.store.wal().flush();
         let durable = core.store.wal().wait_durable(sequence.previous()).await;
         durable.map_err(|error| errors::of_storage(&error))?;
-        // Followers delete it too.
+        // Propagate the log start offset to the followers.
         core.leader_changed(group);
     }
     Ok(start)

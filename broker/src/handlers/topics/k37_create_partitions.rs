@@ -1,7 +1,7 @@
 //! CreatePartitions
 //!
-//! Behaviour: the count is the new total; partitions are only ever added. Answered when every core has them.
-//! From v3 on, what is beyond the client's quota is refused (KIP-599).
+//! Behaviour: the count is the new total and must exceed the current count. Responds once every core has the
+//! partitions. From v3 on, additions over the client's quota are rejected (KIP-599).
 
 use std::collections::HashSet;
 
@@ -64,7 +64,7 @@ async fn add(
     }
     let added = count - existing;
     let Some(left) = room.checked_sub(added) else {
-        let message = format!("More than {PARTITIONS_PER_REQUEST_MAX} partitions cannot be added at a time.");
+        let message = format!("One request can add at most {PARTITIONS_PER_REQUEST_MAX} partitions.");
         return Err(Refused::new(ErrorCode::PolicyViolation, message));
     };
     *room = left;

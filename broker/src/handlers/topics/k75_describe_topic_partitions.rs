@@ -1,9 +1,8 @@
 //! DescribeTopicPartitions (KIP-966)
 //!
-//! Behaviour: topics in order of their names, as many partitions as the request and
-//! `max.request.partition.size.limit` allow; what did not fit begins at
-//! the cursor of the answer. With no topics named, all of them. A cursor must be at one of the topics asked for; where all are, the one
-//! that it is at may be gone by now.
+//! Behaviour: returns topics in name order, up to the request's partition limit and `max.request.partition.size.limit`.
+//! The response's cursor points to the first partition that did not fit. An empty topic list selects all topics. A
+//! request's cursor must name a requested topic; in a request for all topics it may name a deleted one.
 
 use std::collections::BTreeSet;
 

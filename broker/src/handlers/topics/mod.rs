@@ -1,4 +1,6 @@
-//! What several handlers need to know of topics and brokers.
+//! Topic APIs: Metadata, DescribeTopicPartitions, CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords.
+//!
+//! The shared code here looks up topics, leaders and broker addresses, also for the handlers in other folders.
 
 pub mod creation;
 pub(crate) mod k03_metadata;
@@ -22,8 +24,8 @@ use uuid::Uuid;
 use crate::cluster::Seen;
 use crate::dispatch::Context;
 
-/// A topic by name, or by id where the API's version names it so; `needed` is what the client must be allowed to do with it. Who
-/// may not hears nothing of whether there is a topic of that name.
+/// Looks up a topic by name or id, and authorizes the operation `needed`. An unauthorized client cannot learn whether a
+/// name exists.
 pub fn find(
     context: &Context,
     needed: Option<Operation>,
@@ -34,7 +36,7 @@ pub fn find(
     find_in(&context.core.view.image.borrow(), context, needed, by_id, name, id).cloned()
 }
 
-/// The same without counting a reference, which is a write to memory that all cores share.
+/// Like [`find`], without cloning the `Arc`. A clone writes to memory that all cores share.
 pub fn find_in<'a>(
     image: &'a ClusterImage,
     context: &Context,
@@ -52,12 +54,12 @@ pub fn find_in<'a>(
     image.topic(name.0.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// A name as the wire's type.
+/// Converts a name to the wire type.
 pub fn wire(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }
 
-/// Who leads a partition as far as this node knows: for clients that asked the wrong one (KIP-951).
+/// A partition's leader as known to this node, for redirecting a client (KIP-951).
 pub fn leader(context: &Context, topic: &TopicName, id: Uuid, partition: i32) -> Leader {
     let image = context.core.image();
     let topic = if id.is_nil() { image.topic(topic.0.as_str()) } else { image.topic_by_id(id) };
@@ -65,23 +67,23 @@ pub fn leader(context: &Context, topic: &TopicName, id: Uuid, partition: i32) ->
     info.map_or(Leader { node: None, epoch: LeaderEpoch::NONE }, |info| context.core.leader_of(info))
 }
 
-/// Node ids as the wire's type.
+/// Converts node ids to the wire type.
 pub fn broker_ids(nodes: &[i32]) -> Vec<BrokerId> {
     nodes.iter().map(|node| BrokerId(*node)).collect()
 }
 
-/// Where a broker is reached, in the wire's types.
+/// A broker's address, in wire types.
 pub struct BrokerAddress {
     pub node: i32,
     pub host: StrBytes,
     pub port: i32,
     pub rack: Option<StrBytes>,
-    /// It is down: clients are told of it only where they ask for such.
+    /// The broker is down. It is listed only if the client requests fenced brokers.
     pub is_fenced: bool,
 }
 
-/// The leader of a partition, if the client can reach it: over the listener that it came in by. `knows_listeners` says whether it knows the error
-/// that a leader has no such listener.
+/// A partition's leader, if it is reachable over the client's listener. `knows_listeners` is true if the client
+/// understands LISTENER_NOT_FOUND.
 pub(crate) fn leader_for(
     context: &Context,
     image: &ClusterImage,
@@ -98,12 +100,12 @@ pub(crate) fn leader_for(
     }
 }
 
-/// Every broker that is not down, as seen by the listener that the client came in by. Brokers without a listener of that name are left out.
+/// The addresses of all live brokers for the client's listener. Brokers without a listener of that name are omitted.
 pub fn endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use<> {
     all_endpoints(context).filter(|broker| !broker.is_fenced)
 }
 
-/// The same with those that are down.
+/// Like [`endpoints`], including brokers that are down.
 pub fn all_endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use<> {
     let core = Rc::clone(&context.core);
     let listener = context.client.listener;
@@ -122,7 +124,7 @@ pub fn all_endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> +
     })
 }
 
-/// Why a topic may not have this name, in Kafka's terms (`Topic.validate`).
+/// Validates a topic name, with Kafka's messages (`Topic.validate`).
 pub fn check_name(name: &str) -> Result<(), String> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     if name.is_empty() {

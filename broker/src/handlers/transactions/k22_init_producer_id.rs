@@ -1,8 +1,8 @@
 //! InitProducerId
 //!
-//! Behaviour: ids for producers, from blocks that the controller hands out, so that no id is ever given twice. With a
-//! transactional id its coordinator answers: the epoch is raised, which fences whoever had the id before, and a transaction
-//! that is ongoing is aborted first (CONCURRENT_TRANSACTIONS: ask again).
+//! Behaviour: assigns producer ids from blocks that the controller allocates, so every id is unique. A request with a
+//! transactional id goes to its coordinator, which bumps the epoch and so fences the previous producer. An ongoing
+//! transaction is aborted first, and the client retries on CONCURRENT_TRANSACTIONS.
 //!
 //! v6 (two-phase commit, KIP-939) is unstable in Kafka 4.3 and not served.
 //!
@@ -32,7 +32,7 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
     }
 }
 
-/// Who may write to some topic may do it idempotently (KIP-679).
+/// WRITE permission on any topic also allows idempotent writes (KIP-679).
 fn check(context: &Context, request: &InitProducerIdRequest) -> Result<(), ErrorCode> {
     match &request.transactional_id {
         Some(id) => context.check_transactional_id(Operation::Write, id),
@@ -49,10 +49,10 @@ async fn produce_id(context: &Context, request: &InitProducerIdRequest) -> Resul
         return Err(ErrorCode::InvalidRequest);
     }
     let Some(transactional_id) = &request.transactional_id else {
-        // There is nobody to fence: as Kafka, a fresh id is given in any case.
+        // Without a transactional id there is no producer to fence. The client always gets a fresh id, as in Kafka.
         let id = context.core.next_producer_id().await.map_err(|error| {
-            tracing::info!(%error, "no producer id");
-            // Clients ask again for this one; most others end a producer.
+            tracing::info!(%error, "cannot allocate a producer id");
+            // Clients retry this error. Most other errors are fatal to a producer.
             ErrorCode::CoordinatorLoadInProgress
         })?;
         return Ok(Producer { id, epoch: ProducerEpoch(0) });

@@ -1,12 +1,11 @@
 //! AddPartitionsToTxn
 //!
-//! Behaviour: all partitions of a transaction are added, or none. If one does not exist, the others are answered with
+//! Behaviour: adds all of a transaction's partitions or none. If one does not exist, the others get
 //! OPERATION_NOT_ATTEMPTED.
 //!
 //! Version notes:
 //! - v2 PRODUCER_FENCED (KIP-588)
-//! - v4 is for brokers: several transactions at once, and asking whether partitions are in them (KIP-890); what is added by
-//!   it is a transaction of V2
+//! - v4 is for brokers: several transactions per request, and verify-only mode (KIP-890); additions use transactions V2
 //! - v5 TRANSACTION_ABORTABLE (KIP-890)
 
 use futures::future;
@@ -69,8 +68,8 @@ fn partitions(topics: &[AddPartitionsToTxnTopic]) -> impl Iterator<Item = (&Topi
     topics.iter().flat_map(|topic| topic.partitions.iter().map(move |index| (&topic.name, *index)))
 }
 
-/// If a partition does not exist, or the client may not write to it, what each of them is answered with. Brokers ask for clients that
-/// they have checked.
+/// Fails with a code for every partition if any is unknown or unauthorized. From v4 on, the sender is a broker that has
+/// already authorized the client.
 fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Result<(), Vec<ErrorCode>> {
     let topics = &transaction.topics;
     let needed = (context.version < 4).then_some(Operation::Write);
@@ -80,7 +79,7 @@ fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Resu
         return Err(vec![code; partitions(topics).count()]);
     }
     let find = |(topic, index): (&TopicName, i32)| {
-        // Clients add groups by AddOffsetsToTxn, which asks for a right to the group.
+        // Clients must add groups with AddOffsetsToTxn, which checks the permission on the group.
         if needed.is_some() && crate::handlers::internal(&topic.0) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }

@@ -1,7 +1,8 @@
 //! AddOffsetsToTxn
 //!
-//! Behaviour: adds the partition of `__consumer_offsets` that a group belongs to, so that the transaction's end reaches the
-//! offsets that TxnOffsetCommit writes there. Clients of transactions V2 do not send it: TxnOffsetCommit adds it.
+//! Behaviour: adds the group's partition of `__consumer_offsets` to the transaction, so that the marker reaches the
+//! offsets that TxnOffsetCommit writes there. With transactions V2, TxnOffsetCommit adds the partition and clients skip
+//! this request.
 //!
 //! Version notes:
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE (KIP-890)
@@ -29,7 +30,7 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
     if let Err(code) = checked.and_then(|()| context.check_group(Operation::Read, &request.group_id)) {
         return code;
     }
-    // The group's coordinator is looked for only after this: its topic may be still to be made.
+    // The client looks up the group's coordinator only after this request, so the topic may not exist yet.
     if let Err(code) = coordinators::ensure_topic(context, OFFSETS_TOPIC).await {
         return code;
     }

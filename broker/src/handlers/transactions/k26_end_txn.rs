@@ -1,10 +1,10 @@
 //! EndTxn
 //!
-//! Behaviour: answered as soon as the decision is durable; the markers follow.
+//! Behaviour: responds as soon as the decision is durable. The markers are written afterwards.
 //!
 //! Version notes:
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE
-//! - v5 transactions V2: the answer names the producer id and epoch to go on with (KIP-890)
+//! - v5 transactions V2: the response has the producer id and epoch for the next transaction (KIP-890)
 
 use thalweg_coordinator::transaction::{Producer, Response, TransactionVersion};
 use thalweg_model::security::acl::Operation;

@@ -1,11 +1,11 @@
 //! WriteTxnMarkers
 //!
-//! Behaviour: each marker is appended to each of its partitions and answered once it is committed there; in partitions of
-//! `__consumer_offsets` the offsets of the transaction become visible with it, or are dropped. Transaction coordinators of
-//! other nodes send this, and tools that end a transaction which hangs (KIP-664).
+//! Behaviour: appends each marker to its partitions, and responds once the markers are committed. In
+//! `__consumer_offsets`, a marker makes the transaction's offsets visible or discards them. Tools send this request to
+//! abort a hanging transaction (KIP-664). Thalweg's own coordinators send their markers over the peer protocol.
 //!
 //! Version notes:
-//! - v2 says whether each transaction has an epoch of its own, and a marker then another one than the records (KIP-1228)
+//! - v2 carries the transaction version; with V2, a marker has a higher epoch than the records (KIP-1228)
 
 use std::rc::Rc;
 
@@ -32,7 +32,7 @@ struct Question {
     transaction_version: i8,
 }
 
-/// The results of one producer id: all its markers of a request are answered together.
+/// The combined results of all of a request's markers for one producer id.
 type Results = IndexMap<TopicName, IndexMap<i32, ErrorCode>>;
 
 pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
@@ -66,7 +66,7 @@ pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) ->
     WriteTxnMarkersResponse::default().with_markers(results.into_iter().map(of_producer).collect())
 }
 
-/// For other nodes, and for those who end transactions that hang.
+/// Brokers need CLUSTER_ACTION. Operators who abort a hanging transaction need ALTER.
 fn check(context: &Context) -> Result<(), ErrorCode> {
     if context.is_allowed_to_cluster(Operation::Alter) {
         return Ok(());

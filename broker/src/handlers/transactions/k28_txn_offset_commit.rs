@@ -1,12 +1,12 @@
 //! TxnOffsetCommit
 //!
-//! Behaviour: offsets committed within a transaction; answered once they are durable, and seen once the transaction was
-//! committed. The transaction's coordinator says first that it knows of them, as it does for Produce.
+//! Behaviour: commits offsets within a transaction, and responds once they are durable. The offsets become visible when
+//! the transaction commits. The transaction coordinator verifies the partition first, as for Produce.
 //!
 //! Version notes:
 //! - v2 leader epochs; v3 member, instance and generation are checked (KIP-447)
-//! - v4 TRANSACTION_ABORTABLE; v5 the group is added to the transaction in passing (KIP-890)
-//! - v6 topics by id, and errors as OffsetCommit has them (KIP-1319)
+//! - v4 TRANSACTION_ABORTABLE; v5 adds the group to the transaction implicitly (KIP-890)
+//! - v6 topics by id, and the same errors as OffsetCommit (KIP-1319)
 
 use std::rc::Rc;
 
@@ -32,13 +32,13 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
 /// From this version on the client knows TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE_FROM: i16 = 4;
-/// From this version on the group is added to the transaction in passing.
+/// From this version on, the group is added to the transaction implicitly.
 const ADDS_GROUP_FROM: i16 = 5;
 /// Before this version clients do not know COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
 const KNOWS_LOADING_FROM: i16 = 2;
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 6;
-/// The group coordinator's records have no sequence numbers of their producer.
+/// The group coordinator's records carry no producer sequence numbers.
 const NO_SEQUENCE: i32 = -1;
 
 pub(crate) async fn handle(context: Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
@@ -73,7 +73,7 @@ fn check(context: &Context, request: &TxnOffsetCommitRequest) -> Result<(), Erro
     context.check_group(Operation::Read, &request.group_id)
 }
 
-/// Takes out what names no partition that exists, or one that the client may not read.
+/// Removes unknown and unauthorized partitions from the request, and returns their errors.
 fn take_refused(context: &Context, request: &mut TxnOffsetCommitRequest) -> Refusals {
     let mut refused = Refusals::new();
     for topic in &mut request.topics {
@@ -105,11 +105,11 @@ async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<Txn
     });
     match asked.await? {
         Response::TxnOffsetCommit(response) => Ok(response),
-        _ => unreachable!("a commit is answered as a commit"),
+        _ => unreachable!("the shard returned the wrong response type"),
     }
 }
 
-/// The guard under which the coordinator vouches for the commit, if it has to.
+/// Verifies the commit with the transaction coordinator. Returns the guard, or `None` if no verification is needed.
 async fn vouch(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Option<Guard>, ErrorCode> {
     let found = coordinators::partition_of(&context.core, thalweg_coordinator::group::OFFSETS_TOPIC, &request.group_id);
     let (index, shard) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
@@ -139,7 +139,7 @@ async fn vouch(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Op
         }
         return match answers.first().copied().unwrap_or(ErrorCode::CoordinatorNotAvailable) {
             ErrorCode::None => Ok(Some(guard)),
-            // What the client asks again for.
+            // Use an error that the client retries.
             ErrorCode::NetworkException => Err(ErrorCode::CoordinatorLoadInProgress),
             code => Err(code),
         };
@@ -154,7 +154,7 @@ fn hide_loading(response: &mut TxnOffsetCommitResponse) {
     }
 }
 
-/// The shard's results and the refusals, in the request's order.
+/// Merges the shard's results with the rejected partitions, in request order.
 fn merge(
     asked: &TxnOffsetCommitRequest,
     stored: TxnOffsetCommitResponse,

@@ -1,7 +1,7 @@
 //! DescribeProducers (KIP-664)
 //!
-//! Behaviour: the producers that a partition's leader remembers, with their open transactions: what tools look at to find
-//! transactions that hang.
+//! Behaviour: returns the producer state on a partition's leader, including open transactions. Tools use it to find
+//! hanging transactions.
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ use crate::handlers::topics;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
-/// What the wire says where nothing is known.
+/// The wire value for an unknown field.
 const NONE: i64 = -1;
 
 pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {

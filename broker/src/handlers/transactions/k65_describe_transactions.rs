@@ -1,6 +1,6 @@
 //! DescribeTransactions (KIP-664)
 //!
-//! Behaviour: the partitions of a transaction that is being ended are those without a marker yet.
+//! Behaviour: a transaction that is completing lists only the partitions that still lack a marker.
 
 use std::rc::Rc;
 
@@ -57,7 +57,7 @@ async fn describe(context: &Context, id: TransactionalId) -> Result<Described, E
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// By topic; the partitions are in order.
+/// Groups sorted partitions by topic.
 fn topics(partitions: Vec<TopicPartition>) -> Vec<TopicData> {
     let mut topics: Vec<TopicData> = Vec::new();
     for TopicPartition { topic, index } in partitions {

@@ -51,9 +51,9 @@ pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -
     }
 }
 
-/// A pattern that must match everything.
+/// Compiles a pattern that must match the whole transactional id.
 fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
-    // By itself first: what is put around it must not make something valid of it.
+    // Compile the bare pattern first, because the wrapping group could make an invalid pattern valid.
     let built = |text: &str| RegexBuilder::new(text).size_limit(PATTERN_SIZE_MAX_BYTES).build();
     built(pattern).and_then(|_| built(&format!(r"\A(?:{pattern})\z"))).map_err(|_| ErrorCode::InvalidRegularExpression)
 }

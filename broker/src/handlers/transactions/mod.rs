@@ -1,4 +1,9 @@
-//! What the transaction APIs share: finding the shard that a transactional id belongs to, and asking it.
+//! Transaction APIs:
+//!
+//! - for producers: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn
+//! - for brokers and tools: WriteTxnMarkers, DescribeProducers, DescribeTransactions, ListTransactions
+//!
+//! The shared code here routes a request to its transactional id's shard.
 
 pub(crate) mod k22_init_producer_id;
 pub(crate) mod k24_add_partitions_to_txn;
@@ -28,13 +33,13 @@ use crate::cluster::transactions::Vouching;
 use crate::cores::Core;
 use crate::dispatch::Context;
 
-/// The Raft group of the partition that a transactional id belongs to. Without the topic, clients that hear of it look
-/// for their coordinator again, and that makes it.
+/// The Raft group of a transactional id's partition. If the topic is missing, NOT_COORDINATOR makes the client send
+/// FindCoordinator, which creates it.
 pub fn shard_of(core: &Core, id: &str) -> Result<GroupId, ErrorCode> {
     coordinators::partition_of(core, STATE_TOPIC, id).map(|(_, group)| group).ok_or(ErrorCode::NotCoordinator)
 }
 
-/// Has a transactional id's shard handle an event.
+/// Runs `handle` on a transactional id's shard.
 pub async fn ask<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
 where
     F: FnOnce(&mut TransactionShard, ReplyToken, TimestampMs) -> Vec<Effect> + Send + 'static,
@@ -42,7 +47,7 @@ where
     on_owner(core, id, move |core, shard| core.ask_shard(shard, handle)).await
 }
 
-/// The same for an event that takes a producer id, which the controller may have to be asked for first.
+/// Like [`ask`], for an event that needs a producer id. It may first request ids from the controller.
 pub async fn ask_with_ids<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
 where
     F: FnOnce(&mut TransactionShard, ReplyToken, TimestampMs) -> Vec<Effect> + Send + 'static,
@@ -50,7 +55,7 @@ where
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
 
-/// Asks on the core that has a transactional id's shard.
+/// Runs `ask` on the core that owns a transactional id's shard.
 async fn on_owner<F, A>(core: &Rc<Core>, id: &str, ask: F) -> Result<Response, ErrorCode>
 where
     F: FnOnce(Rc<Core>, GroupId) -> A + Send + 'static,
@@ -81,7 +86,7 @@ pub async fn add_partitions(
     }
 }
 
-/// Whether each partition is in the transaction, in the order asked.
+/// Whether each partition is in the transaction, in the order of `partitions`.
 pub async fn verify_partitions(
     core: &Rc<Core>,
     id: &str,
@@ -97,8 +102,8 @@ pub async fn verify_partitions(
     }
 }
 
-/// What Produce asks before it writes the first batch of a transaction into partitions: whether they are in it, or, from
-/// clients of transactions V2, that they be added. One answer for each, as the coordinator gives it.
+/// Verifies that partitions are in a transaction, or adds them with transactions V2. Runs before the transaction's
+/// first write to a partition. Returns the coordinator's code for each partition.
 pub async fn verify_or_add(
     context: &Context,
     transactional_id: &str,
@@ -133,12 +138,12 @@ pub fn partition(topic: &TopicName, index: i32) -> TopicPartition {
     TopicPartition { topic: topic.0.clone(), index }
 }
 
-/// PRODUCER_FENCED, or what clients of before KIP-588 know for it.
+/// Maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate KIP-588.
 pub fn fenced_as_known(code: ErrorCode, known: bool) -> ErrorCode {
     if code == ErrorCode::ProducerFenced && !known { ErrorCode::InvalidProducerEpoch } else { code }
 }
 
-/// Reads something of every shard there is.
+/// Runs `read` on every shard that this node leads.
 pub async fn read_all<R, F>(context: &Context, read: F) -> Result<Vec<R>, ErrorCode>
 where
     R: Send + 'static,

@@ -1,4 +1,4 @@
-//! Asking the coordinator of a transaction whether partitions are in it, or to take them in (KIP-890).
+//! Requests to the transaction coordinator that verify or add partitions (KIP-890).
 
 use std::time::Instant;
 
@@ -10,12 +10,12 @@ use thalweg_reactor::sleep;
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
-/// What the client's version of an API can do.
+/// The capabilities of the client's API version.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Abilities {
-    /// It knows TRANSACTION_ABORTABLE.
+    /// The client understands TRANSACTION_ABORTABLE.
     pub knows_abortable: bool,
-    /// Its partitions are added in passing.
+    /// Partitions are added to the transaction implicitly.
     pub adds: bool,
 }
 
@@ -27,7 +27,7 @@ pub struct Named {
     pub epoch: ProducerEpoch,
 }
 
-/// What the coordinator says of each partition, in the words that the client knows.
+/// The coordinator's result for each partition, mapped to codes that the client understands.
 pub async fn ask(
     context: &Context,
     named: &Named,
@@ -40,8 +40,8 @@ pub async fn ask(
     answers.into_iter().map(|code| told(code, abilities)).collect()
 }
 
-/// While the transaction before this one is being completed, the coordinator is asked again for a moment. Guards are to be
-/// had anew each time: the marker of the transaction before takes away those that were given while it was missing.
+/// Retries briefly while the previous transaction is completing. Each attempt needs fresh guards, because the previous
+/// transaction's marker invalidates the guards issued before it.
 pub struct Patience {
     deadline: Instant,
 }
@@ -51,7 +51,7 @@ impl Patience {
         Self { deadline: Instant::now() + context.core.config().add_partitions_retry_backoff_max }
     }
 
-    /// Whether to ask again after these answers; if so, waits first.
+    /// Whether to retry after these results. Sleeps for the backoff before it returns true.
     pub async fn again(&self, context: &Context, answers: &[ErrorCode], abilities: Abilities) -> bool {
         let is_busy = abilities.adds && answers.contains(&ErrorCode::ConcurrentTransactions);
         if !is_busy || Instant::now() >= self.deadline || context.core.shared.is_stopping() {
@@ -62,7 +62,7 @@ impl Patience {
     }
 }
 
-/// `AddPartitionsToTxnManager`: what the coordinator tells brokers, and clients do not know.
+/// Maps inter-broker errors to codes that the client understands (`AddPartitionsToTxnManager`).
 fn told(code: ErrorCode, abilities: Abilities) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
@@ -71,7 +71,7 @@ fn told(code: ErrorCode, abilities: Abilities) -> ErrorCode {
     }
 }
 
-/// Whether the coordinator is to be asked at all.
+/// Whether a request to the coordinator is needed.
 pub fn is_asked(context: &Context, abilities: Abilities) -> bool {
     abilities.adds || context.core.config().transaction_partition_verification_enable
 }
