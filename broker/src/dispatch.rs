@@ -1,4 +1,4 @@
-//! The one table of APIs: key, versions, handler. ApiVersions is derived from it and cannot lie.
+//! Request dispatch. One table lists each API's key, versions and handler, and ApiVersions is derived from it.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -17,46 +17,45 @@ use crate::handlers;
 use crate::net::{Client, RequestMemory};
 use crate::quota::Meter;
 
-/// What a request becomes.
+/// The outcome of a request.
 pub enum Answer {
     /// The response, in pieces to be sent back to back.
     Send(Vec<Bytes>),
     /// Produce with acks=0 has no response.
     Nothing,
-    /// The same as `Send`, and then the connection ends, with one line in the log.
+    /// Sends the response, then closes the connection and logs the reason.
     Last(Vec<Bytes>, String),
-    /// This node does not serve clients yet; the connection ends, as if it had not been taken.
+    /// This node does not serve clients yet. The connection is closed as if it had never been accepted.
     NotYet,
-    /// Nothing sensible can be said; the connection ends, with one line in the log.
+    /// No valid response is possible. Closes the connection and logs the reason.
     Close(String),
 }
 
-/// An answer on its way.
+/// The future outcome of a request in flight.
 pub type Pending = LocalBoxFuture<'static, Answer>;
 
-/// How far a request is, once it was started.
+/// Whether a started request is already ordered before the later requests of its connection.
 pub enum Starting {
-    /// What it does comes before what later requests do.
+    /// The request takes effect before any later request.
     Ordered(Pending),
-    /// That is so only when this is through: no later request of the connection may start before.
+    /// The order is fixed once this future resolves. Later requests of the connection must wait for it.
     Ordering(LocalBoxFuture<'static, Pending>),
 }
 
-/// A request that was started.
 pub struct Started {
     pub starting: Starting,
-    /// The connection's next request must not start before this one is answered (all but Produce).
+    /// The connection's next request must wait for this one's response. True for all APIs except Produce.
     pub in_order: bool,
 }
 
 impl Started {
-    /// Answered in its turn, without waiting for anything to happen.
+    /// A request that is ordered at once and holds back the next request until its response is ready.
     fn in_turn(answer: LocalBoxFuture<'static, Answer>) -> Self {
         Self { starting: Starting::Ordered(answer), in_order: true }
     }
 }
 
-/// Who asks, and how.
+/// The client, header fields and resources of one request.
 #[derive(Clone)]
 pub struct Context {
     pub core: Rc<Core>,
@@ -64,9 +63,9 @@ pub struct Context {
     pub version: i16,
     pub correlation_id: i32,
     pub client_id: Option<StrBytes>,
-    /// Of a client that has quotas.
+    /// Present if a quota applies to the client.
     pub meter: Option<Rc<Meter>>,
-    /// What the request holds until it is answered.
+    /// The memory that the request holds until its response.
     pub memory: Rc<RequestMemory>,
 }
 
@@ -84,7 +83,7 @@ pub struct Api {
 const TWO_PHASE_COMMIT_VERSION: i16 = 6;
 
 impl Api {
-    /// Runs at compile time: a schema with another version does not build until its handler serves that version.
+    /// Runs at compile time, so a version added to the schema fails the build until the handler serves it.
     const fn new<R: Request>(key: ApiKey, versions: VersionRange, start: Start) -> Self {
         let newest = if matches!(key, ApiKey::InitProducerId) { TWO_PHASE_COMMIT_VERSION - 1 } else { R::VERSIONS.max };
         assert!(R::KEY == key as i16, "the request type belongs to another API");
@@ -117,7 +116,7 @@ macro_rules! raw_api {
     };
 }
 
-/// Every API served, by key. The versions reach down to the oldest that Kafka 4 accepts (KIP-896).
+/// All served APIs, by key. Each range starts at the oldest version that Kafka 4 accepts (KIP-896).
 pub static APIS: &[Api] = &[
     Api {
         in_order: false,
@@ -216,7 +215,7 @@ pub fn find(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key as i16 == key)
 }
 
-/// Starts one request: its header decides who handles it. An error ends the connection.
+/// Parses a request's header and starts its handler. An error closes the connection.
 pub fn start(
     core: &Rc<Core>,
     client: &Rc<Client>,
@@ -230,7 +229,7 @@ pub fn start(
     let size_bytes = frame.len();
     let head = parse_head(&mut frame).map_err(|error| format!("unreadable request header: {error}"))?;
     let RequestHead { api_key, api_version, correlation_id, client_id } = head;
-    // While the request waits, a name must not hold the whole of it.
+    // Copy the client id, so that it does not pin a large frame while the request waits.
     let client_id = if size_bytes > IDLE_READ_BYTES { client_id.as_deref().map(own) } else { client_id };
     if let Some(session) = client.sasl() {
         session.borrow_mut().admit(api_key, Instant::now())?;
@@ -256,13 +255,13 @@ pub fn start(
         find(api_key).ok_or_else(|| format!("request with API key {api_key}, which this broker does not serve"))?;
     core.shared.metrics.requests.add(1);
     if !(api.versions.min..=api.versions.max).contains(&api_version) {
-        // KIP-511: a client that asks for our versions in one we do not know is told in v0 which we do.
+        // KIP-511: an ApiVersions request of an unknown version gets a v0 response with the supported versions.
         if api.key == ApiKey::ApiVersions {
             let answer = handlers::clients::k18_api_versions::unsupported(context).boxed_local();
             return Ok(Started::in_turn(answer));
         }
         let (key, range) = (api.key, api.versions);
-        return Err(format!("{key:?} request of version {api_version}; served are {}..={}", range.min, range.max));
+        return Err(format!("{key:?} request of version {api_version}; supported: {}..={}", range.min, range.max));
     }
     if core.clients.quotas.in_use() {
         context.meter = Meter::start(&context, api.key, size_bytes);
@@ -276,7 +275,7 @@ pub fn start(
     Ok(Started { starting, in_order: api.in_order })
 }
 
-/// Decodes, handles, encodes.
+/// Decodes the request, runs its handler and encodes the response.
 async fn answer<Request, Response, Handle, Running>(context: Context, mut body: Bytes, handle: Handle) -> Answer
 where
     Request: thalweg_protocol::Request,
@@ -297,7 +296,7 @@ where
     encode(correlation_id, version, &response)
 }
 
-/// Decodes a body, or says why the connection ends.
+/// Decodes a request body. The error is an [`Answer::Close`] with the reason.
 pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
     thalweg_protocol::request::decode_request(body, context.version).map_err(|error| {
         let name = std::any::type_name::<Request>().rsplit("::").next().unwrap_or_default();
@@ -310,7 +309,7 @@ pub fn encode<Response: Encodable + HeaderVersion>(correlation_id: i32, version:
     answer_with::<Response>(version, thalweg_protocol::encode_response(correlation_id, version, response))
 }
 
-/// The same for a response that is small and often given.
+/// Like [`encode`], for small and frequent responses.
 pub fn encode_small<Response: Encodable + HeaderVersion>(
     correlation_id: i32,
     version: i16,

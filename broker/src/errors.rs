@@ -1,4 +1,4 @@
-//! The one place where our errors become Kafka's codes.
+//! Maps storage errors to Kafka's error codes, and exits the process on fatal errors.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_storage::StorageError;
 
-/// How often the same error is logged: clients ask again at once.
+/// Minimum interval between log lines for the same error. Clients retry at once and would flood the log.
 const SAME_AGAIN_AFTER: Duration = Duration::from_secs(10);
 const REMEMBERED_MAX: usize = 100;
 
 thread_local! {
-    /// What was logged lately.
+    /// Recently logged lines, with the time of each.
     static TOLD: RefCell<HashMap<String, Instant>> = RefCell::default();
 }
 
-/// A storage error, as a client is told of it. Whatever it was, it is the broker's trouble and worth a retry.
+/// The error code that a client receives for a storage error. The fault is the broker's, so the code is retriable.
 pub fn of_storage(error: &StorageError) -> ErrorCode {
     if matches!(error, StorageError::LogReplaced { .. }) {
-        // The replica began anew, or migrated to another core.
+        // The replica was rebuilt, or migrated to another core.
         return ErrorCode::NotLeaderOrFollower;
     }
     let text = error.to_string();
@@ -29,7 +29,8 @@ pub fn of_storage(error: &StorageError) -> ErrorCode {
     ErrorCode::KafkaStorageError
 }
 
-/// The same for records that were to be read, and of which there is no other replica: where they are damaged, asking again does not help.
+/// Like [`of_storage`], for a read from a partition's only replica. A damaged segment is CORRUPT_MESSAGE, because a
+/// retry cannot succeed.
 pub fn of_last_copy(error: &StorageError) -> ErrorCode {
     match (of_storage(error), error) {
         (_, StorageError::SegmentDamaged { .. }) => ErrorCode::CorruptMessage,
@@ -37,7 +38,7 @@ pub fn of_last_copy(error: &StorageError) -> ErrorCode {
     }
 }
 
-/// Whether a line was not logged lately on this core.
+/// Whether to log this line. False if this core logged it within [`SAME_AGAIN_AFTER`].
 pub fn is_news(text: &str, now: Instant) -> bool {
     TOLD.with_borrow_mut(|told| {
         told.retain(|_, at| now.duration_since(*at) < SAME_AGAIN_AFTER);
@@ -49,7 +50,7 @@ pub fn is_news(text: &str, now: Instant) -> bool {
     })
 }
 
-/// Ends the process at once: going on could lose or corrupt what was acknowledged. What is durable stays so.
+/// Exits the process at once, because continuing could lose or corrupt acknowledged data. Durable data is unaffected.
 pub fn fatal(why: &str) -> ! {
     tracing::error!("fatal: {why}");
     // The log line may go through a buffer that a hard exit would lose.

@@ -1,4 +1,4 @@
-//! What the crates below are told of the configuration: their settings from ours.
+//! Derives the settings of the storage and Raft crates from the broker's configuration.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ const ELECTION_TICKS: usize = 10;
 /// Ticks between a leader's heartbeats.
 const HEARTBEAT_TICKS: usize = 2;
 
-/// Share of the memory budget that keeps written records for readers.
+/// The tail cache, which keeps written records for readers, gets the memory budget divided by this.
 const TAIL_CACHE_SHARE: usize = 4;
 
-/// Files of segments that a core keeps open.
+/// Bounds on the limit of open segment files per core.
 const SEGMENT_FILES_LEAST: usize = 16;
 const SEGMENT_FILES_MOST: usize = 4096;
 
@@ -56,13 +56,13 @@ pub fn store_config(config: &Config, core: usize, cores: usize) -> StoreConfig {
     }
 }
 
-/// One core's share of what reading everything again may take.
+/// One core's share of the scrubber's read rate.
 pub fn scrub_budget(config: &Config, cores: usize) -> ScrubBudget {
     let bytes_per_second_max = config.scrub_bytes_per_second_max / cores.max(1) as f64;
     ScrubBudget { interval: config.scrub_interval, bytes_per_second_max }
 }
 
-/// One core's share of what Kafka gives its cleaner threads.
+/// One core's share of the `log.cleaner.*` budgets.
 pub fn compaction_budget(config: &Config, cores: usize) -> CompactionBudget {
     let (cleaner, cores) = (&config.log_cleaner, cores.max(1));
     CompactionBudget {
@@ -75,13 +75,13 @@ pub fn compaction_budget(config: &Config, cores: usize) -> CompactionBudget {
     }
 }
 
-/// What a log obeys until its topic is known: nothing is deleted or compacted. The controller's own log stays like that for good:
-/// it is cut where its snapshots are.
+/// The settings of a log whose topic is not known yet: no deletion and no compaction. The controller's log keeps these
+/// settings, because it is truncated at its snapshots.
 pub fn log_config_unattached(config: &Config) -> LogConfig {
     LogConfig { delete_enabled: false, compact_enabled: false, ..log_config(&config.topic_config_default()) }
 }
 
-/// What a Raft message of another node may hold.
+/// Limits on a Raft message from a peer.
 pub fn message_limits(config: &Config) -> MessageLimits {
     MessageLimits {
         entries_max: PEER_MESSAGE_ENTRIES_MAX,
@@ -91,7 +91,7 @@ pub fn message_limits(config: &Config) -> MessageLimits {
 }
 
 pub fn raft_config(config: &Config, core: usize) -> RaftConfig {
-    // A seed of its own for each start: two nodes that start together must not always stand for election together.
+    // A random seed per start keeps nodes that start together from always calling elections at the same time.
     let seed = uuid::Uuid::new_v4().as_u64_pair().1 ^ core as u64;
     RaftConfig {
         election_ticks: ELECTION_TICKS,
@@ -100,7 +100,7 @@ pub fn raft_config(config: &Config, core: usize) -> RaftConfig {
     }
 }
 
-/// What this broker registers with: for each of its listeners, what clients of that listener are told.
+/// The endpoints that this broker registers: the advertised address of each listener.
 pub fn endpoints(config: &Config) -> Vec<Endpoint> {
     let told = |listener: &Listener| {
         let advertised = config.advertised_listeners.iter().find(|told| told.name == listener.name);

@@ -1,4 +1,4 @@
-//! Producing: check the batch, check its producer's sequence, give it offsets, propose it.
+//! The produce path: validates a batch and its producer's sequence, assigns offsets and proposes the batch to Raft.
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
@@ -12,7 +12,7 @@ use thalweg_storage::types::WalSequence;
 
 use super::{Ack, Host, Partition, Role, WrittenAck};
 
-/// acks=all, as a request says it.
+/// The wire value of acks=all.
 pub(super) const ALL: i16 = -1;
 /// acks=1: the leader alone.
 const LEADER: i16 = 1;
@@ -21,15 +21,15 @@ const LEADER: i16 = 1;
 pub struct Sent<'a> {
     pub records: &'a Bytes,
     pub acks: i16,
-    /// Under which the coordinator vouched for the batch, if it was asked.
+    /// The guard under which the coordinator verified the batch, if it did.
     pub guard: Option<Guard>,
-    /// Where another thread has checked the records already.
+    /// The validation result, if another thread has already validated the records.
     pub checked: Option<Box<Checked>>,
 }
 
 pub type Checked = Result<ValidBatch, ProduceRejection>;
 
-/// Where a batch came to lie.
+/// The position of an appended batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Appended {
     pub base_offset: KafkaOffset,
@@ -38,9 +38,9 @@ pub struct Appended {
     pub log_start_offset: KafkaOffset,
 }
 
-/// What became of a produced batch.
+/// The outcome of producing a batch.
 pub enum Produced {
-    /// Appended; the receiver resolves once it is committed, or with acks=1 on this replica's device.
+    /// The batch was appended. The receiver resolves once it is committed, or with acks=1 once it is durable here.
     Pending(Appended, oneshot::Receiver<Result<(), ErrorCode>>),
     Rejected(ProduceRejection),
 }
@@ -55,14 +55,14 @@ pub enum AppendError {
 }
 
 impl Partition {
-    /// Takes one partition's records of a produce request.
+    /// Validates and appends this partition's records from a Produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: TimestampMs) -> Produced {
         let Sent { records, acks, guard, checked } = sent;
         if let Err(rejection) = self.check_writable(core, acks) {
             return self.turn_away(records, now, rejection);
         }
         if self.verifications.is_forgotten(guard) {
-            let why = "leadership changed while the coordinator was asked";
+            let why = "leadership changed during transaction verification";
             return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, why));
         }
         let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now)));
@@ -74,7 +74,7 @@ impl Partition {
         if !self.knows_producer(&valid.header) {
             if !core.has_room_for_producer() {
                 let why =
-                    "the node remembers as many idempotent producers as it has memory for (thalweg.state.memory.bytes)";
+                    "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
                 return self.turn_away(records, now, rejection(ErrorCode::ThrottlingQuotaExceeded, why));
             }
             let first_sequence = self.turned_away.first_sequence(&valid.header, now);
@@ -96,7 +96,7 @@ impl Partition {
         let bytes = valid.bytes.len() as u64;
         let base_offset = self.log.borrow().next_offset();
         if let Err(error) = self.lead_append(core, valid.bytes) {
-            // Leadership may be on its way to somebody else, and stay after all; or too much waits for commit.
+            // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, &error.to_string()));
         }
         if valid.header.attributes.is_transactional() {
@@ -116,7 +116,7 @@ impl Partition {
         !header.has_producer_id() || self.log.borrow().producers().get(header.producer_id).is_some()
     }
 
-    /// Refuses a batch for a reason that passes.
+    /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.
     fn turn_away(&mut self, records: &Bytes, now: TimestampMs, rejection: ProduceRejection) -> Produced {
         if let Ok(header) = BatchHeader::parse(records)
             && !self.knows_producer(&header)
@@ -126,16 +126,16 @@ impl Partition {
         Produced::Rejected(rejection)
     }
 
-    /// Why records with acks=all are refused although this replica leads.
+    /// The reason why this leader currently rejects writes with acks=all, if it does.
     pub(crate) fn refusal(&self, core: &impl Host) -> Option<String> {
         self.leads().then(|| self.check_writable(core, ALL))?.err().map(|rejection| rejection.message)
     }
 
-    /// What is asked before anything is appended.
+    /// Checks the preconditions of an append.
     pub(super) fn check_writable(&self, core: &impl Host, acks: i16) -> Result<(), ProduceRejection> {
-        // From the election on, although an entry of this term must be committed before anything is read: the log is whole, and whoever
-        // waits for his records waits for that entry too. To refuse until then would let a new producer's second batch in where the
-        // first one, sent with it, was refused.
+        // Writes are accepted from the election on, although reads wait for a committed entry of this term. That is
+        // safe: the log is complete, and a batch commits only after that entry. Rejecting writes until then could
+        // reject a new producer's first batch and accept its pipelined second one.
         if !self.leads() {
             return Err(rejection(ErrorCode::NotLeaderOrFollower, "this replica does not lead the partition"));
         }
@@ -145,7 +145,7 @@ impl Partition {
             return Err(rejection(ErrorCode::NotEnoughReplicas, &message));
         }
         if self.log.borrow().is_unwritable() {
-            return Err(rejection(ErrorCode::KafkaStorageError, "this replica is damaged, and takes no more records"));
+            return Err(rejection(ErrorCode::KafkaStorageError, "this replica is damaged and rejects writes"));
         }
         if core.store().is_disk_full() {
             return Err(rejection(ErrorCode::KafkaStorageError, "the disk is full; free space or lower retention"));
@@ -153,17 +153,17 @@ impl Partition {
         Ok(())
     }
 
-    /// What is known of the batch's producer and its transaction beside the log.
+    /// The verification state of the batch's producer, which is kept outside the log.
     pub(super) fn claim(&self, core: &impl Host, header: &BatchHeader, guard: Option<Guard>) -> Claim {
         let claim = self.verifications.claim(header.producer_id, guard);
         let is_asked = header.attributes.is_transactional() && core.verifies_transactions();
         Claim { verified: claim.verified || !is_asked, ..claim }
     }
 
-    /// Stamps a checked batch with the next offsets and this leader's epoch, and proposes it.
+    /// Stamps a validated batch with the next offsets and this leader's epoch, and proposes it.
     ///
-    /// The entry goes into the log at once, not only when the group hands it back at the end of the turn: the next batch
-    /// needs its offsets and its producer's sequence.
+    /// The entry goes into the log at once, before Raft returns it at the end of the turn. The next batch depends on
+    /// its offsets and its producer's sequence.
     pub fn lead_append(&mut self, core: &impl Host, mut batch: BytesMut) -> Result<(RaftIndex, Term), AppendError> {
         let (Role::Leader(term) | Role::Elected(term)) = self.role else { return Err(AppendError::NotLeader) };
         stamp(&mut batch, self.log.borrow().next_offset(), term.leader_epoch());
@@ -181,11 +181,12 @@ impl Partition {
         self.await_commit(end, None)
     }
 
-    /// Resolves once the high watermark is at `end`, and what is up to an index is in as many replicas as the topic asks for.
+    /// Resolves once the high watermark reaches `end` and `min.insync.replicas` replicas hold the entry `index`, if
+    /// given.
     fn await_commit(&mut self, end: KafkaOffset, index: Option<RaftIndex>) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
         let ack = Ack { end, index, sender };
-        // Behind others it waits for its turn.
+        // Acks resolve in order, so this one queues if others are waiting.
         match self.fate(&ack).filter(|_| self.acks.is_empty()) {
             Some(fate) => drop(ack.sender.send(fate)),
             None => self.acks.push_back(ack),
@@ -193,7 +194,7 @@ impl Partition {
         receiver
     }
 
-    /// Resolves once this record of the write-ahead log, which holds a batch of this partition, is on the device.
+    /// Resolves once the WAL record `sequence`, which holds a batch of this partition, is durable.
     fn await_written(&mut self, sequence: WalSequence) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
         self.written_acks.push_back(WrittenAck { sequence, sender });
@@ -206,8 +207,8 @@ impl Partition {
         self.await_commit(end, (acks == ALL).then_some(index))
     }
 
-    /// A batch that is in the log already is answered as it was the first time, once it is committed. With acks=1 too: which
-    /// record of the write-ahead log has it is not known any more.
+    /// A duplicate batch gets its original result once it is committed. acks=1 also waits for the commit, because the
+    /// batch's WAL record is unknown at this point.
     fn duplicate(&mut self, acks: i16, base_offset: KafkaOffset, end: KafkaOffset, timestamp: TimestampMs) -> Produced {
         let log_append_time = match self.rules.timestamp_type {
             TimestampType::LogAppendTime => timestamp,
@@ -218,12 +219,12 @@ impl Partition {
     }
 }
 
-/// Why a batch does not follow what its producer wrote before.
+/// The error message for a batch that conflicts with its producer's state.
 fn explain(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::InvalidTxnState => "the batch is not part of its producer's open transaction",
-        ErrorCode::InvalidProducerEpoch => "a producer with a newer epoch of this id wrote here",
-        _ => "the batch does not follow its producer's last one",
+        ErrorCode::InvalidProducerEpoch => "the partition has a newer epoch of this producer id",
+        _ => "the batch's sequence does not follow its producer's last batch",
     }
 }
 

@@ -1,4 +1,4 @@
-//! What Raft tells a partition: its role, and what is committed.
+//! Applies Raft's role changes and commits to a partition.
 
 use thalweg_model::metadata::Leader;
 use thalweg_protocol::LeaderEpoch;
@@ -10,9 +10,9 @@ use thalweg_storage::types::WalSequence;
 use super::{Ack, Followers, Partition, Role};
 
 impl Partition {
-    /// The group elected or deposed this replica.
+    /// Applies a change of this replica's role or of the group's leader.
     ///
-    /// True when nobody leads any more whom this replica led until now.
+    /// Returns true if this replica stepped down and no successor is known.
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
             self.followers = Followers::default();
@@ -33,16 +33,16 @@ impl Partition {
         led_in.is_some() && self.resigned.is_some()
     }
 
-    /// The epoch in which this replica led last, while nobody does.
+    /// The epoch in which this replica last led, until a successor is known.
     pub fn resigned(&self) -> Option<LeaderEpoch> {
         self.resigned
     }
 
-    /// What this replica knows of its leader, for all cores to see.
+    /// Publishes this replica's view of the leader to all cores.
     pub(super) fn publish_leader(&self) {
         match self.leader.node {
             Some(_) => drop(self.leadership.learn(self.leader)),
-            // An election is under way, and the leader of before did not answer.
+            // The previous leader stopped responding, and an election is running.
             None => {
                 if let Some(lost) = self.leadership.leader().node {
                     self.leadership.lose(lost);
@@ -54,7 +54,7 @@ impl Partition {
         }
     }
 
-    /// Tells those whose entries are committed, in the order in which they were appended.
+    /// Resolves the acks of committed entries, in append order.
     pub(super) fn answer_acks(&mut self) {
         while let Some(fate) = self.acks.front().and_then(|ack| self.fate(ack)) {
             if let Some(ack) = self.acks.pop_front() {
@@ -64,7 +64,7 @@ impl Partition {
         }
     }
 
-    /// The write-ahead log is on the device up to `durable`: tells those who wait for no other replica.
+    /// Resolves the acks=1 writes that are durable in the WAL, up to `durable`.
     pub fn note_written(&mut self, durable: WalSequence) {
         while self.written_acks.front().is_some_and(|ack| ack.sequence <= durable) {
             if let Some(ack) = self.written_acks.pop_front() {
@@ -74,7 +74,7 @@ impl Partition {
         }
     }
 
-    /// What became of what somebody waits for, if that is known. A majority may be less than was asked for.
+    /// The result of an ack, or `None` while it is pending. `min.insync.replicas` may require more than a majority.
     pub(super) fn fate(&self, ack: &Ack) -> Option<Result<(), ErrorCode>> {
         if ack.end > self.high_watermark() {
             return None;
@@ -88,7 +88,7 @@ impl Partition {
         }
     }
 
-    /// Entries were committed: the high watermark moves, and whoever waited for it is answered.
+    /// Advances the high watermark over committed entries, resolves their acks and wakes waiting fetches.
     pub fn apply(&mut self, committed: &[LogEntry]) {
         let Some(last) = committed.last() else { return };
         let before = self.high_watermark();

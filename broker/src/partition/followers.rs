@@ -1,7 +1,8 @@
-//! Which followers are in sync, by Kafka's rule: those that had all that the leader had, not longer ago than
-//! `replica.lag.time.max.ms`, on nodes that are alive.
+//! Tracks the in-sync replicas by Kafka's rule. A follower is in sync if its node is up and it caught up with the
+//! leader within `replica.lag.time.max.ms`.
 //!
-//! Raft decides what is committed without it. It says how much a client with acks=all can count on, and is shown to everybody.
+//! Raft commits entries independently of this set. The set is reported to clients, and is compared with
+//! `min.insync.replicas` for acks=all.
 
 use std::time::{Duration, Instant};
 
@@ -9,22 +10,22 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 use thalweg_raft_types::RaftIndex;
 
-/// As of the last look. Of a leader.
+/// A leader's view of its followers at the last check.
 #[derive(Default)]
 pub(super) struct Followers {
     known: Vec<Follower>,
-    /// The end of the leader's log at the last look.
+    /// The end of the leader's log at the last check.
     end: RaftIndex,
 }
 
 struct Follower {
     id: u64,
-    /// When it last had what the leader had one look before.
+    /// The last check at which the follower had reached the leader's log end of the previous check.
     caught_up: Instant,
 }
 
 impl Followers {
-    /// Those in sync now, the leader among them. `matched` is how far each member's log is known to go.
+    /// Returns the in-sync replicas, including the leader. `matched` has each member's match index.
     pub(super) fn look(
         &mut self,
         leader: NodeId,
@@ -41,7 +42,8 @@ impl Followers {
             let follower = match self.known.iter_mut().find(|follower| follower.id == *id) {
                 Some(follower) => follower,
                 None => {
-                    // A new leader gives everybody the time to be heard of; who has nothing yet must first catch up.
+                    // A new leader gives its followers a full lag period to respond. A follower without entries must
+                    // catch up first.
                     let caught_up = if *matched > RaftIndex::default() || has_all { now } else { now - lag_max };
                     self.known.push(Follower { id: *id, caught_up });
                     match self.known.last_mut() {
@@ -55,7 +57,7 @@ impl Followers {
             }
             let is_up = is_up(node);
             if !is_up {
-                // When it comes back it is behind until it has caught up, however short it was away.
+                // After any outage, however short, the follower is out of sync until it catches up.
                 follower.caught_up = now.checked_sub(lag_max).unwrap_or(now);
             }
             if is_up && now.saturating_duration_since(follower.caught_up) < lag_max {
@@ -67,7 +69,7 @@ impl Followers {
     }
 }
 
-/// When it is looked, and by which measure.
+/// The time and the criteria of an in-sync check.
 pub struct Moment<Up> {
     pub now: Instant,
     pub lag_max: Duration,

@@ -1,4 +1,4 @@
-//! What a partition needs of whoever it lives with, to append: a core of the reactor, or a host of the simulation.
+//! The environment that a partition needs for appending.
 
 use std::rc::Rc;
 
@@ -7,19 +7,19 @@ use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
 
-/// See the module.
+/// Implemented by a broker's core and by a simulated host.
 pub trait Host {
-    /// Hands a batch to the partition's Raft group.
+    /// Proposes a batch to the partition's Raft group.
     ///
     /// # Errors
-    /// When this replica does not lead its group, or too much waits for commit.
+    /// Fails if this replica is not the leader, or if too much data is uncommitted.
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError>;
     fn store(&self) -> &Store;
-    /// Whether the coordinator has to vouch for a transaction before it begins here.
+    /// Whether the coordinator must verify a transaction before it begins on a partition.
     fn verifies_transactions(&self) -> bool;
-    /// A batch of so many bytes was taken.
+    /// Records the size of an accepted batch.
     fn note_produced(&self, bytes: u64);
-    /// Whether one more idempotent producer can be remembered. Says so to operators where it cannot.
+    /// Whether there is memory for one more idempotent producer. Reports a shortage to the operator.
     fn has_room_for_producer(&self) -> bool;
 }
 

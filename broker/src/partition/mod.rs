@@ -1,9 +1,10 @@
-//! A partition as its leader serves it: the log, its Raft group, its producers, and who waits for it.
+//! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
-//! What a partition is stands here; each flow is a sibling file: `append` (produce), `apply` (commit and roles), `read`
-//! (fetch and offset queries), `transaction` (markers, and who may begin a transaction).
+//! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles), `read`
+//! (fetch and offset queries) and `transaction` (markers and verification).
 //!
-//! Lives on the core that owns its group. **Invariant:** `log start <= high watermark <= next offset`.
+//! A partition lives on the core that owns its Raft group.
+//! **Invariant:** `log start <= high watermark <= next offset`.
 
 mod append;
 mod apply;
@@ -55,56 +56,56 @@ pub struct Partition {
     leadership: Arc<Leadership>,
     /// Node ids, the preferred leader first.
     replicas: Vec<i32>,
-    /// How many of them are only on their way.
+    /// The number of replicas that a reassignment is still adding.
     adding: usize,
-    /// How many of them have an entry once it is committed, at least.
+    /// The minimum number of replicas that hold a committed entry.
     majority: usize,
     role: Role,
-    /// Who leads, as this replica's Raft group knows it.
+    /// The leader, as known to this replica.
     leader: Leader,
-    /// The epoch in which this replica led last, while nobody does.
+    /// The epoch in which this replica last led, until a successor is known.
     resigned: Option<LeaderEpoch>,
     followers: Followers,
-    /// Where its leader says that the log starts.
+    /// The leader's log start offset.
     log_start_wanted: KafkaOffset,
-    /// Entries up to here are held by as many replicas as `min.insync.replicas` asks for.
+    /// The last entry that `min.insync.replicas` replicas hold.
     replicated: RaftIndex,
-    /// Who waits for the high watermark to reach an offset, in the order in which they were appended.
+    /// Writes that wait for the high watermark, in append order.
     acks: VecDeque<Ack>,
-    /// Who waits for this replica alone to have a batch on its device (acks=1), in the order in which they were appended.
+    /// Writes that wait only for local durability (acks=1), in append order.
     written_acks: VecDeque<WrittenAck>,
     /// Fetches that wait for new records.
     watchers: Vec<Weak<Signal>>,
-    /// Bytes that clients wrote and read here, and in how many requests.
+    /// The byte count and request count of clients' reads and writes.
     traffic: (u64, u64),
     /// See [`Self::take_work`].
     work: u64,
     /// Producers whose transactions are about to begin here.
     verifications: verification::Verifications,
-    /// New producers whose first batch has to come again.
+    /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
 }
 
-/// What this replica is to its group.
+/// This replica's role in its Raft group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Role {
     Follower,
-    /// Elected, but an entry of its own term is not committed yet: it must not serve.
+    /// Elected, but without a committed entry of its own term. Accepts produced batches and serves no reads.
     Elected(Term),
     /// Serves reads and writes.
     Leader(Term),
 }
 
-/// Answered once the write-ahead log has this sequence on the device.
+/// Resolves once the WAL is durable up to `sequence`.
 struct WrittenAck {
     sequence: WalSequence,
     sender: oneshot::Sender<Result<(), ErrorCode>>,
 }
 
 struct Ack {
-    /// Committed once the high watermark is here.
+    /// The write is committed once the high watermark reaches this offset.
     end: KafkaOffset,
-    /// With acks=all: the last entry that as many replicas must hold as `min.insync.replicas` says.
+    /// With acks=all: the last entry that `min.insync.replicas` replicas must hold.
     index: Option<RaftIndex>,
     sender: oneshot::Sender<Result<(), ErrorCode>>,
 }
@@ -139,7 +140,7 @@ impl Partition {
         }))
     }
 
-    /// Takes over what the image says of this partition's topic.
+    /// Applies the topic's settings and replica assignment from the image.
     pub fn attach(&mut self, topic: &Arc<Topic>, config: &Config) {
         let Some(info) = topic.partitions.iter().find(|info| info.group == self.group) else { return };
         self.config = config.topic_config(&topic.configs);
@@ -166,22 +167,22 @@ impl Partition {
         }
     }
 
-    /// Who leads, as far as this replica knows.
+    /// The leader, as known to this replica.
     pub fn leader(&self) -> Leader {
         self.leader
     }
 
-    /// Whether this replica is elected, and may serve or is about to.
+    /// Whether this replica is the elected leader, even if it does not serve reads yet.
     pub fn leads(&self) -> bool {
         self.role != Role::Follower
     }
 
-    /// Replicas that are in sync, as the leader last saw it.
+    /// The in-sync replicas at the leader's last check.
     pub fn in_sync(&self) -> Vec<i32> {
         self.leadership.in_sync(&self.replicas)
     }
 
-    /// Looks which replicas are in sync; says whether that is news.
+    /// Recomputes the in-sync replicas. Returns true if they changed.
     pub(crate) fn look_at_followers(
         &mut self,
         matched: &[(u64, RaftIndex)],
@@ -203,19 +204,20 @@ impl Partition {
         self.config.min_insync_replicas > self.majority
     }
 
-    /// Takes over who votes in the group.
+    /// Applies the Raft group's current voters.
     pub fn set_members(&mut self, members: &Membership) {
         let majority = |voters: &[u64]| voters.len() / 2 + 1;
-        // While two sets decide, the larger majority has it.
+        // In joint consensus, a committed entry is on at least the larger of the two majorities.
         self.majority = majority(&members.voters).max(match members.voters_outgoing.as_slice() {
             [] => 0,
             outgoing => majority(outgoing),
         });
         let allowed = if self.group == GroupId::CONTROLLER {
-            // Its entries are applied from memory, so all of them must be there after a start.
+            // The controller applies its entries from memory, so all of them must be in memory after a restart.
             DirectAppends::Never
         } else if members.voters.len() == 2 || !members.voters_outgoing.is_empty() {
-            // Of two voters, one with a reference to a dead drive could neither lead nor vote for the other's shorter log.
+            // With two voters, a replica whose WAL refers to a failed drive could neither lead nor vote for the other's
+            // shorter log.
             DirectAppends::BesideWal
         } else {
             DirectAppends::OnAnyDrive
@@ -223,18 +225,18 @@ impl Partition {
         self.log.borrow_mut().allow_direct_appends(allowed);
     }
 
-    /// How far each member's log goes, where [`Self::asks_for_more_than_majority`].
+    /// Records the members' match indexes. Needed only if [`Self::asks_for_more_than_majority`].
     pub fn note_matched(&mut self, matched: &[(u64, RaftIndex)]) {
         self.replicated = followers::held_by(self.config.min_insync_replicas, matched).max(self.replicated);
         self.answer_acks();
     }
 
-    /// Whether followers that this replica leads, and that are behind, are throttled.
+    /// Whether this leader throttles replication to lagging followers.
     pub(crate) fn is_leader_throttled(&self) -> bool {
         self.config.leader_throttled.has(self.index(), self.node.0)
     }
 
-    /// Whether this replica is throttled while it is behind.
+    /// Whether this replica is throttled while it lags.
     pub(crate) fn is_follower_throttled(&self) -> bool {
         self.config.follower_throttled.has(self.index(), self.node.0)
     }
@@ -243,7 +245,7 @@ impl Partition {
         self.log.borrow().descriptor().partition.0
     }
 
-    /// Whether fewer replicas are in sync than there are, those that are being added aside: as Kafka counts.
+    /// Whether fewer replicas are in sync than assigned. Replicas that are being added do not count, as in Kafka.
     pub(crate) fn is_under_replicated(&self) -> bool {
         self.replicas.len() > 1 && self.in_sync().len() + self.adding < self.replicas.len()
     }
@@ -260,17 +262,17 @@ impl Partition {
     }
 
     fn note_work(&mut self, bytes: usize) {
-        /// A batch or a read costs about as much CPU as so many of its bytes.
+        /// The fixed CPU cost of a batch or a read, as the equivalent number of bytes.
         const OVERHEAD_BYTES: u64 = 16 << 10;
         self.work += bytes as u64 + OVERHEAD_BYTES;
     }
 
-    /// What this replica cost its core since the last call, as leader or follower, in bytes.
+    /// This replica's load on its core since the last call, as leader or follower, in bytes.
     pub(crate) fn take_work(&mut self) -> u64 {
         std::mem::take(&mut self.work)
     }
 
-    /// A replica that has migrated goes on naming its leader, until its group says otherwise.
+    /// Restores the known leader after a migration. It holds until Raft reports a change.
     pub(crate) fn assume_leader(&mut self, leader: Leader) {
         self.leader = leader;
     }
@@ -293,14 +295,14 @@ impl Partition {
         self.log.borrow().log_start_offset()
     }
 
-    /// Offset behind the last record that a `read_committed` consumer may see.
+    /// The offset after the last record that a `read_committed` consumer may see.
     pub fn last_stable_offset(&self) -> KafkaOffset {
         self.log.borrow().last_stable_offset()
     }
 
-    /// Lets `signal` be raised when the high watermark next moves or the role changes.
+    /// Raises `signal` when the high watermark next moves or the role changes.
     pub fn watch(&mut self, signal: &Rc<Signal>) {
-        // Most watchers are gone by the time the next comes: a fetch that found data elsewhere, or ran out of time.
+        // Most watchers are stale by now: their fetch found data elsewhere or timed out.
         if self.watchers.len() == self.watchers.capacity() {
             self.watchers.retain(|watcher| watcher.strong_count() > 0);
         }
@@ -313,26 +315,26 @@ impl Partition {
         }
     }
 
-    /// The leader's log starts here.
+    /// Records the leader's log start offset.
     pub fn want_log_start(&mut self, log_start: KafkaOffset) {
         self.log_start_wanted = self.log_start_wanted.max(log_start);
     }
 
-    /// Where the log of a follower is to start from now on, if that is news and it has everything before it.
+    /// The log start offset that a follower should advance to, once its high watermark has reached it.
     pub fn log_start_to_follow(&self) -> Option<KafkaOffset> {
         let wanted = self.log_start_wanted;
         let has_it = !self.leads() && wanted > self.log_start_offset() && wanted <= self.high_watermark();
         has_it.then_some(wanted)
     }
 
-    /// A snapshot took the log's place.
+    /// Replaces the log after a snapshot was installed.
     pub fn begin_again(&mut self, log: LogRef) {
         assert!(self.high_watermark() <= log.borrow().high_watermark(), "a snapshot of group {} is old", self.group);
         self.log = log;
         self.wake_watchers();
     }
 
-    /// The replica leaves this core: everybody who waits is told.
+    /// Fails pending writes and wakes waiting fetches when the replica leaves this core.
     pub fn close(&mut self) {
         self.role = Role::Follower;
         self.fail_acks(ErrorCode::UnknownTopicOrPartition);

@@ -1,16 +1,16 @@
-//! What a fetch or an offset query may see of a partition.
+//! Epoch and offset checks for fetches and offset queries.
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
 use super::Partition;
 
-/// A client's idea of the leader epoch, held against ours (KIP-320).
+/// The client's current leader epoch, to be compared with the replica's (KIP-320).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EpochCheck(pub LeaderEpoch);
 
 impl Partition {
-    /// Whether this replica may answer a client that believes in this leader epoch.
+    /// Checks that this replica serves as leader and that the client's epoch matches.
     pub fn check_leader(&self, believed: EpochCheck) -> Result<(), ErrorCode> {
         if !self.serves() {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -25,7 +25,7 @@ impl Partition {
         }
     }
 
-    /// Whether this replica, leader or not, may answer a consumer that believes in this leader epoch (KIP-392).
+    /// Like [`Self::check_leader`], but also accepts a follower (KIP-392).
     pub fn check_replica(&self, believed: EpochCheck) -> Result<(), ErrorCode> {
         if self.leads() {
             return self.check_leader(believed);
@@ -40,8 +40,8 @@ impl Partition {
         }
     }
 
-    /// Whether an offset can be read: from the log start up to the log end. What lies there and is not known to be committed is
-    /// "nothing yet": a consumer may well go to a record that was acknowledged with acks=1.
+    /// Checks that an offset is between the log start and the log end. An offset above the high watermark is valid and
+    /// returns no records yet, because a consumer may seek to a record that was acknowledged with acks=1.
     pub fn check_offset(&self, offset: KafkaOffset) -> Result<(), ErrorCode> {
         if offset < self.log_start_offset() || offset > self.log.borrow().next_offset() {
             return Err(ErrorCode::OffsetOutOfRange);
@@ -49,8 +49,9 @@ impl Partition {
         Ok(())
     }
 
-    /// The divergence that a consumer must be told of before it reads on (KIP-595's fetch field, KIP-320's rule): the
-    /// end of the newest epoch not larger than the one of its last record, if that end lies before its position.
+    /// The diverging epoch to report to a consumer (KIP-595's fetch field, KIP-320's rule). It is the largest epoch up
+    /// to `last_fetched`, with its end offset. The logs diverge if that epoch is smaller than `last_fetched` or ends
+    /// before `offset`.
     pub fn divergence(&self, last_fetched: LeaderEpoch, offset: KafkaOffset) -> Option<(LeaderEpoch, KafkaOffset)> {
         if last_fetched == LeaderEpoch::NONE {
             return None;

@@ -1,4 +1,4 @@
-//! Acting on what a Raft group has ready, in the order that its driving contract asks for (`raft/src/lib.rs`).
+//! Processes a Raft group's ready state, in the order that the driving contract in `raft/src/lib.rs` requires.
 
 use std::cell::RefCell;
 
@@ -11,8 +11,8 @@ use thalweg_storage::types::WalSequence;
 
 use super::PartitionRef;
 
-/// Whoever drives the groups of a core: the reactor, or a host of the simulation. What a partition does by itself when its group
-/// says something is done already when this hears of it.
+/// The driver of a core's Raft groups: a broker's core or a simulated host. The partition handles each event before the
+/// driver is notified.
 pub trait Driver {
     fn raft(&self) -> &RefCell<MultiRaft>;
     fn store(&self) -> &Store;
@@ -20,9 +20,9 @@ pub trait Driver {
     fn send(&self, group: GroupId, message: PeerMessage);
     fn install_snapshot(&self, group: GroupId, snapshot: &GroupSnapshot);
     fn role_changed(&self, group: GroupId, role: &RoleChange);
-    /// This replica led until now, and nobody does: others would go on sending clients here.
+    /// This replica stepped down without a successor. Peers keep directing clients here until they are notified.
     fn resigned(&self, _group: GroupId) {}
-    /// Raft is to hear when the write-ahead log is on the device up to here.
+    /// Arranges for Raft to be notified once the WAL is durable up to `sequence`.
     fn await_persisted(&self, sequence: WalSequence, group: GroupId, number: ReadyNumber);
     fn applied(&self, group: GroupId, committed: &[LogEntry], began_to_serve: bool);
     fn members_changed(&self, group: GroupId);
@@ -30,8 +30,8 @@ pub trait Driver {
     fn offer_snapshot(&self, group: GroupId, follower: u64);
 }
 
-/// Proposes a change of a group's members. Like a batch it goes into the log at once: the next batch may come before the group hands
-/// it back, and would leave a gap.
+/// Proposes a membership change. Like a batch, it goes into the log at once. Otherwise a batch that is appended before
+/// Raft returns the entry would leave a gap.
 pub fn propose_members(
     raft: &mut MultiRaft,
     store: &Store,
@@ -43,7 +43,7 @@ pub fn propose_members(
     Ok(index)
 }
 
-/// An append ends before the first batch that a damaged log could not read back.
+/// Truncates an append message before the first batch that a damaged log could not read back.
 fn without_unread(store: &Store, group: GroupId, mut message: PeerMessage) -> PeerMessage {
     if !message.entries.is_empty()
         && let Some(log) = store.log(group)
@@ -54,7 +54,7 @@ fn without_unread(store: &Store, group: GroupId, mut message: PeerMessage) -> Pe
     message
 }
 
-/// See the module.
+/// Persists, sends and applies the contents of `ready`.
 pub fn act(driver: &impl Driver, ready: GroupReady) {
     let GroupReady {
         group,
@@ -78,14 +78,14 @@ pub fn act(driver: &impl Driver, ready: GroupReady) {
     }
     let log = store.log(group);
     for entry in entries {
-        // A leader put its own proposals into the log when it made them; of what Raft adds by itself it hears here.
+        // A leader's proposals are already in its log. Entries that Raft generates itself first appear here.
         let held = log.as_ref().is_some_and(|log| log.borrow().term_at(entry.index) == Some(entry.term));
         if !held {
             partition.iter().for_each(|partition| partition.borrow_mut().note_work(entry.data.len()));
             store.persist_entry(group, entry);
         }
     }
-    // After the entries: a new leader goes on from the end of the log they make.
+    // The role changes after the entries are stored, because a new leader appends at the resulting log end.
     if let Some(role) = role {
         if partition.as_ref().is_some_and(|partition| partition.borrow_mut().role_changed(&role)) {
             driver.resigned(group);

@@ -1,4 +1,4 @@
-//! Replaying a log from its start to its high watermark: how a state machine that lives in a partition is built again.
+//! Replays a log up to its high watermark, to rebuild a state machine that is stored in a partition.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use thalweg_storage::log::LogRef;
 /// How much of a log is read at a time.
 const READ_SIZE_BYTES: usize = 1024 * 1024;
 
-/// Why a log could not be replayed to its end. What was applied before stays applied.
+/// The reason why a replay stopped early. Batches before the error stay applied.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     #[error("group {0} is not on this core")]
@@ -20,17 +20,17 @@ pub enum ReplayError {
     #[error("{}: cannot be read at offset {offset}: {source}", dir.display())]
     Storage { dir: PathBuf, offset: KafkaOffset, source: StorageError },
     #[error(
-        "{}: the batch at offset {offset} is not understood: {problem}; `thalweg log verify` on this directory shows \
-         what is damaged, a backup or another replica can replace it",
+        "{}: the batch at offset {offset} is invalid: {problem}; run `thalweg log verify` on this directory to find \
+         the damage, then restore it from a backup or another replica",
         dir.display()
     )]
     Batch { dir: PathBuf, offset: KafkaOffset, problem: String },
-    #[error("{}: nothing is at offset {offset}, before the end at {end}", dir.display())]
+    #[error("{}: no batch at offset {offset}, although the log ends at {end}", dir.display())]
     Missing { dir: PathBuf, offset: KafkaOffset, end: KafkaOffset },
 }
 
-/// Hands every committed batch of a log to `apply`, in order and with its checksum checked, from an offset on at which one begins. What
-/// is committed meanwhile is not among them.
+/// Passes every committed batch to `apply`, in order, after verifying its checksum. `from` must be a batch boundary.
+/// Batches that are committed during the replay are excluded.
 pub(crate) async fn replay<E: Display>(
     log: &LogRef,
     from: KafkaOffset,
@@ -56,7 +56,7 @@ pub(crate) async fn replay<E: Display>(
     Ok(())
 }
 
-/// One or more whole batches. `position` ends behind the last one that was applied.
+/// Replays one or more whole batches. `position` ends after the last applied batch.
 fn replay_piece<E: Display>(
     piece: &[u8],
     position: &mut KafkaOffset,
@@ -72,7 +72,7 @@ fn replay_piece<E: Display>(
     }
     match views.rest().len() {
         0 => Ok(()),
-        left => Err(format!("it is cut after {left} bytes")),
+        left => Err(format!("it is truncated after {left} bytes")),
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
         assert!(result.unwrap_err().contains("CRC"), "flipped in a record");
         assert_eq!((seen, position), (vec![7], KafkaOffset(8)));
         let (result, seen, _) = replayed(&bytes[..first + 20]);
-        assert_eq!((result, seen), (Err("it is cut after 20 bytes".to_owned()), vec![7]));
+        assert_eq!((result, seen), (Err("it is truncated after 20 bytes".to_owned()), vec![7]));
         bytes[first + 16] = 9;
         assert!(replayed(&bytes).0.unwrap_err().contains("format 9"));
     }

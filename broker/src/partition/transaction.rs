@@ -1,4 +1,4 @@
-//! Transactions of a partition: markers as coordinators decide them, and producers that are to be vouched for.
+//! A partition's part in transactions: verifying producers and writing the coordinators' markers.
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
@@ -13,10 +13,9 @@ use super::verification::Beginning;
 use super::{Host, Partition};
 
 impl Partition {
-    /// The guard under which the coordinator is to be asked about a batch, if it is to be asked: an open transaction is
-    /// known to it.
+    /// Returns the guard for verifying a batch with the coordinator, or `None` if the transaction is already open here.
     pub fn begin_transaction(&mut self, beginning: Beginning) -> Result<Option<Guard>, ErrorCode> {
-        // From the election on, as batches are taken: else a producer's second could come before its first.
+        // Allowed from the election on, like appends. Otherwise a producer's second batch could overtake its first.
         if !self.leads() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }

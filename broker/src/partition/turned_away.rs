@@ -1,17 +1,20 @@
-//! New producers whose first batch was turned away for now: what they sent with it must not go first.
+//! Keeps a new producer's batches in order after its first batch was rejected with a retriable error.
 //!
-//! A producer that the log does not know may begin at any sequence (KIP-360). If this replica is elected, or has its followers
-//! back, between two batches of such a producer, it would refuse the first and take the second; the first, sent again, would be out of
-//! order for ever. Kafka has that gap; of transactional producers it remembers the lowest sequence, as we do here of all.
+//! A producer that is unknown to the log may start at any sequence (KIP-360). A replica can win an election, or regain
+//! its followers, between two pipelined batches of such a producer. It would then reject the first batch and accept the
+//! second, and every retry of the first would be out of order.
+//!
+//! Kafka has this gap, except for transactional producers, whose lowest sequence it remembers. Thalweg remembers it for
+//! all producers.
 
 use std::collections::HashMap;
 
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 
-/// Of one partition. When all are taken, others are not remembered.
+/// The limit per partition. Further producers are not tracked.
 const PRODUCERS_MAX: usize = 10_000;
-/// By then the batch has come again, or its client has given it up.
+/// After this time the client has resent or abandoned the batch.
 const REMEMBERED_MS: i64 = 60_000;
 
 #[derive(Clone, Copy)]
@@ -27,12 +30,12 @@ impl First {
     }
 }
 
-/// See the module.
+/// The lowest rejected sequence of each unknown producer.
 #[derive(Default)]
 pub(super) struct TurnedAway(HashMap<ProducerId, First>);
 
 impl TurnedAway {
-    /// A batch was refused, and will come again.
+    /// Records a rejected batch that the client will retry.
     pub(super) fn note(&mut self, header: &BatchHeader, now: TimestampMs) {
         let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
         match self.0.get_mut(&header.producer_id) {
@@ -59,9 +62,9 @@ impl TurnedAway {
         (first.epoch == header.producer_epoch && first.counts(now)).then_some(first.sequence)
     }
 
-    /// The log knows this producer now.
+    /// Removes a producer once the log has its state.
     pub(super) fn forget(&mut self, producer: ProducerId) {
-        // Nearly always there is none.
+        // The map is nearly always empty.
         if !self.0.is_empty() {
             self.0.remove(&producer);
         }

@@ -1,8 +1,9 @@
-//! Producers that want to begin a transaction here, while their coordinator is asked whether the partition is in it
-//! (KIP-890; Kafka's `VerificationStateEntry`).
+//! Producers that wait for their coordinator to verify that this partition is in their transaction (KIP-890; Kafka's
+//! `VerificationStateEntry`).
 //!
-//! A guard names one such wait: an answer counts only for the batch it was asked for, and no longer once a marker was
-//! written. Otherwise an answer of before an abort could let a batch into a transaction that nobody knows of.
+//! A guard identifies one verification. The coordinator's response is valid only for batches with that guard, and only
+//! until a marker is written. Otherwise a response from before an abort could admit a batch and leave a hanging
+//! transaction.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,7 +11,7 @@ use thalweg_coordinator::Guard;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_storage::log::producers::Claim;
 
-/// Producers that wait on one partition; whoever has waited longest is forgotten first, and has to ask again.
+/// Maximum pending verifications per partition. The oldest is evicted first and must be repeated.
 const WAITING_MAX: usize = 10_000;
 
 #[derive(Clone, Copy, Debug)]
@@ -21,29 +22,29 @@ struct Waiting {
     epoch_per_transaction: bool,
 }
 
-/// What a batch of a transaction says of its producer.
+/// The producer's fields of a transactional batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Beginning {
     pub producer: ProducerId,
     pub epoch: ProducerEpoch,
     pub sequence: i32,
-    /// Its client speaks transactions V2.
+    /// The client uses transactions V2.
     pub epoch_per_transaction: bool,
 }
 
-/// See the module.
+/// The pending verifications of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
     waiting: HashMap<ProducerId, Waiting>,
     /// The oldest first.
     order: BTreeMap<Guard, ProducerId>,
     next: u64,
-    /// Guards before this one are of another time as leader.
+    /// Guards below this one were issued before the last leadership change.
     first: u64,
 }
 
 impl Verifications {
-    /// A batch needs the coordinator's word; if others of its producer do already, they share the guard.
+    /// Starts a verification. The pending batches of one producer share a guard.
     pub(super) fn begin(&mut self, beginning: Beginning) -> Guard {
         let Beginning { producer, epoch, sequence, epoch_per_transaction } = beginning;
         if let Some(waiting) = self.waiting.get_mut(&producer) {
@@ -66,7 +67,7 @@ impl Verifications {
         guard
     }
 
-    /// What is known of a producer whose batch came with this guard.
+    /// The verification state for a producer's batch with this guard.
     pub(super) fn claim(&self, producer: ProducerId, guard: Option<Guard>) -> Claim {
         let Some(waiting) = self.waiting.get(&producer) else { return Claim { verified: false, ..Claim::UNASKED } };
         Claim {
@@ -76,19 +77,19 @@ impl Verifications {
         }
     }
 
-    /// Somebody else led, or will: what was asked, and which sequence comes first, is of before. No guard is given twice all the same.
+    /// Discards all verifications and lowest sequences after a leadership change. Guards are never reused.
     pub(super) fn forget(&mut self) {
         self.waiting.clear();
         self.order.clear();
         self.first = self.next;
     }
 
-    /// Whether whoever has this guard has to ask anew.
+    /// Whether a leadership change has invalidated this guard.
     pub(super) fn is_forgotten(&self, guard: Option<Guard>) -> bool {
         guard.is_some_and(|guard| guard.0 < self.first)
     }
 
-    /// The transaction is open here now, or has ended: what was asked before counts no longer.
+    /// Invalidates the producer's guard after its transaction has opened or ended on this partition.
     pub(super) fn end(&mut self, producer: ProducerId) {
         if let Some(waiting) = self.waiting.remove(&producer) {
             self.order.remove(&waiting.guard);

@@ -1,6 +1,6 @@
-//! One request of a client that has quotas: what it uses, and what comes of that.
+//! Measures one request's usage and throttles its client.
 //!
-//! The time that a request takes is that of the connection's core: what it is decoded, handled and answered in, without its waits.
+//! Request time is the time that the connection's core spends decoding, handling and encoding. Waits are excluded.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -20,26 +20,26 @@ use crate::dispatch::{Answer, Context, Pending, Starting};
 use crate::handlers::topics::creation::Refused;
 use crate::net::Client;
 
-/// The longest that a client is told to wait: what fits the field.
+/// The largest value that fits `throttle_time_ms`.
 const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
-/// Shared by the request's handler and whoever sends its answer.
+/// Shared by the request's handler and the future that completes its response.
 pub struct Meter {
     core: Rc<Core>,
     client: Rc<Client>,
     api: ApiKey,
     version: i16,
     quotas: Rc<ClientQuotas>,
-    /// Time on the processor, without the current turn.
+    /// Processing time, excluding the current poll.
     busy: Cell<Duration>,
     turn_began: Cell<Option<Instant>>,
-    /// Whether that time was counted.
+    /// Whether `busy` has been charged to the quota.
     is_timed: Cell<bool>,
-    /// By which quota for the longest, and until when.
+    /// The quota with the longest throttle, and the end of that throttle.
     throttled: Cell<Option<(Kind, Instant)>>,
 }
 
-/// What nodes ask each other in Kafka is never throttled.
+/// Kafka's inter-broker APIs are never throttled.
 const fn is_exempt(api: ApiKey) -> bool {
     matches!(
         api,
@@ -53,8 +53,8 @@ const fn is_exempt(api: ApiKey) -> bool {
 }
 
 impl Meter {
-    /// `None` where no quota counts for the client. A produce request counts when it is here: what follows it on the connection
-    /// waits, however many are under way.
+    /// Returns `None` if no quota applies. A Produce request is charged on arrival, so the throttle delays the
+    /// connection's next request however many are in flight.
     pub fn start(context: &Context, api: ApiKey, size_bytes: usize) -> Option<Rc<Self>> {
         let Context { core, client, client_id, .. } = context;
         let quotas = if is_exempt(api) { None } else { client.quotas(core, client_id.as_ref()) }?;
@@ -74,7 +74,7 @@ impl Meter {
         Some(Rc::new(meter))
     }
 
-    /// Has the time measured that the request takes from here on.
+    /// Wraps the request's futures to measure their processing time.
     pub fn follow(self: Rc<Self>, starting: Starting) -> Starting {
         self.end_turn();
         match starting {
@@ -90,10 +90,10 @@ impl Meter {
         Timed { meter: Rc::clone(&self), inner: answer }.map(move |answer| self.finish(answer)).boxed_local()
     }
 
-    /// Tells the client for how long it is throttled, and has its connection left alone for as long.
+    /// Puts the throttle time into the response, and pauses the connection for that long.
     fn finish(&self, answer: Answer) -> Answer {
         let Answer::Send(mut pieces) = answer else {
-            // Produce without an answer is free of the time it takes, as in Kafka.
+            // Produce with acks=0 is exempt from the request time quota, as in Kafka.
             self.report();
             return answer;
         };
@@ -112,13 +112,13 @@ impl Meter {
         Answer::Send(pieces)
     }
 
-    /// Most bytes to read for a fetch: more would be throttled whatever was before.
+    /// The size limit for a fetch. A larger response would be throttled even without earlier usage.
     pub fn fetch_max_bytes(&self) -> usize {
         let windows = self.core.shared.quotas.windows;
         self.quotas.of(Kind::Fetch).map_or(usize::MAX, |quota| windows.allowance(quota.per_second) as usize)
     }
 
-    /// Counts what was read for a fetch. `false` if the client is not to have it now; then it does not count.
+    /// Charges the bytes of a fetch. If the client is throttled, refunds them and returns `false`.
     pub fn may_fetch(&self, bytes: usize) -> bool {
         self.count_time();
         self.count(Usage::Fetched { bytes });
@@ -131,12 +131,12 @@ impl Meter {
         !throttled
     }
 
-    /// Counts what a share group's member has got.
+    /// Charges the bytes delivered to a share group member.
     pub fn has_fetched(&self, bytes: usize) {
         self.count(Usage::Fetched { bytes });
     }
 
-    /// Counts partitions that are made or deleted. Where the client knows of the error, it is refused what is beyond its quota.
+    /// Charges created or deleted partitions. With `strict`, a change over the quota is rejected.
     fn change_partitions(&self, partitions: usize, strict: bool) -> Result<(), Refused> {
         let accounts = &self.core.shared.quotas;
         for (kind, Quota { per_second, account }, cost) in self.quotas.charged_for(Usage::Mutated { partitions }) {
@@ -196,7 +196,7 @@ impl Meter {
     }
 }
 
-/// Measures the turns that a task takes.
+/// Measures the time spent polling a future.
 struct Timed<F> {
     meter: Rc<Meter>,
     inner: F,
@@ -214,8 +214,8 @@ impl<F: Future + Unpin> Future for Timed<F> {
 }
 
 impl Context {
-    /// Counts partitions that are made or deleted against the client's quota; clients from version `strict_since` on are refused what is
-    /// beyond it (KIP-599).
+    /// Charges created or deleted partitions to the client's quota. From version `strict_since` on, a change over the
+    /// quota is rejected (KIP-599).
     pub fn change_partitions(&self, count: usize, strict_since: i16) -> Result<(), Refused> {
         self.meter.as_ref().map_or(Ok(()), |meter| meter.change_partitions(count, self.version >= strict_since))
     }

@@ -1,8 +1,11 @@
-//! Client quotas: how much a client may produce, fetch, ask and change, and how fast connections may come.
+//! Enforces client quotas on produced bytes, fetched bytes, request time, partition mutations and connection rate.
 //!
-//! Behaviour (KIP-13, 124, 219, 599, 612; `ClientQuotaManager`, `ClientRequestQuotaManager`, `ControllerMutationQuotaManager`,
-//! `ConnectionQuotas`): a client over its quota is answered at once and told how long it is throttled; for that long its connection is
-//! not read. What a client uses is summed over all cores ([`accounts`]), docs/adr/0020 has the reasons.
+//! A client over its quota gets an immediate response with the throttle time, and its connection is not read for that
+//! long. Usage is summed over all cores ([`thalweg_model::quota::accounts`]); `docs/adr/0020-quotas.md` has the
+//! reasons.
+//!
+//! The behaviour follows KIP-13, 124, 219, 599 and 612, and Kafka's `ClientQuotaManager`, `ClientRequestQuotaManager`,
+//! `ControllerMutationQuotaManager` and `ConnectionQuotas`.
 
 pub mod meter;
 
@@ -20,13 +23,13 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::net::Client;
 
-/// Whether there are quotas, as one core knows it.
+/// One core's quota state.
 pub struct Quotas {
-    /// Any at all but those of connections.
+    /// Whether any quota exists, apart from connection rate quotas.
     in_use: Cell<bool>,
-    /// Raised when they changed.
+    /// Raised when the quotas change.
     changed: Signal,
-    /// Counted on the core that accepts them.
+    /// Connections are counted on the core that accepts them.
     pub connections: RefCell<ConnectionRates>,
 }
 
@@ -36,7 +39,8 @@ impl Quotas {
         Self { in_use: Cell::new(false), changed: Signal::default(), connections }
     }
 
-    /// Takes the quotas of a newer image. Who is throttled by the old ones is read again, and measured by the new.
+    /// Applies the quotas of a newer image. A change resumes throttled connections, which are then measured against the
+    /// new quotas.
     pub fn adopt(&self, old: &QuotaTable, new: &QuotaTable) {
         if !old.ptr_eq(new) && old != new {
             self.in_use.set(new.keys().any(|entity| !entity.contains_key(find::IP)));
@@ -44,18 +48,18 @@ impl Quotas {
         }
     }
 
-    /// All that a request costs where there are none.
+    /// Without quotas, this check is a request's only overhead.
     pub fn in_use(&self) -> bool {
         self.in_use.get()
     }
 
-    /// Another one for each change.
+    /// A counter that increases with each quota change.
     pub fn generation(&self) -> u64 {
         self.changed.count()
     }
 }
 
-/// Until when a connection is not read, and as of which quotas.
+/// The end of a connection's read pause, and the version of the quotas that caused it.
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
     pub until: Instant,
@@ -63,14 +67,14 @@ pub struct Pause {
 }
 
 impl Context {
-    /// Nothing more is read from the client for this time.
+    /// Stops reading from the client for `time`.
     pub fn pause(&self, time: Duration) {
         self.client.pause(Pause { until: Instant::now() + time, generation: self.core.clients.quotas.generation() });
     }
 }
 
 impl Core {
-    /// Waits until a throttled client may go on, or quotas changed.
+    /// Waits until the client's throttle ends or the quotas change.
     pub async fn wait_out(&self, client: &Client) {
         while let Some(pause) = client.take_pause() {
             let left = pause.until.saturating_duration_since(Instant::now());
