@@ -6,11 +6,11 @@ use thiserror::Error;
 /// Why bytes could not be read as the primitive they should be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum WireError {
-    #[error("the bytes end after {available} of {needed} bytes needed")]
+    #[error("the input is truncated after {available} of {needed} bytes")]
     Truncated { needed: usize, available: usize },
     #[error("a variable-length integer does not end within {bytes_max} bytes")]
     VarintTooLong { bytes_max: usize },
-    #[error("length {length} is negative where a value must be")]
+    #[error("negative length {length} for a non-nullable field")]
     NegativeLength { length: i64 },
     #[error("version {version} is not known")]
     UnknownVersion { version: i16 },

@@ -26,7 +26,7 @@ impl Group {
         use PeerMessageKind as K;
         let raft = &self.node.raft;
         if message.to != raft.id || message.from == raft.id || message.from == raft::INVALID_ID {
-            return Err("it is addressed wrongly");
+            return Err("its sender or recipient is invalid");
         }
         if message.term == Term::ZERO {
             return Err("it has no term");
@@ -36,7 +36,7 @@ impl Group {
         {
             check_entries(message)?;
         } else {
-            return Err("it carries what its kind cannot");
+            return Err("its payload does not match its kind");
         }
         let is_refused = match message.kind {
             K::Vote | K::PreVote => !self.may_elect(message.index, message.log_term),
@@ -57,7 +57,7 @@ impl Group {
             K::VoteResponse | K::PreVoteResponse | K::TimeoutNow if !self.log_is_persisted() => Ok(Admission::Drop),
             K::Snapshot => match &message.snapshot {
                 Some(it) if it.index.0 == 0 || it.term > message.term || it.membership.check().is_err() => {
-                    Err("its snapshot is impossible")
+                    Err("its snapshot is invalid")
                 }
                 _ => Ok(Admission::Step),
             },
@@ -75,7 +75,7 @@ impl Group {
             return Ok(Admission::Begins);
         }
         if !message.reject && message.index.0 > raft.raft_log.last_index() {
-            return Err("it acknowledges what was never sent");
+            return Err("it acknowledges entries that were never sent");
         }
         let matched = raft.prs().get(message.from).map_or(0, |progress| progress.matched);
         if message.reject && message.index.0 <= matched && matched > 0 {
@@ -88,7 +88,7 @@ impl Group {
 
 fn check_entries(message: &PeerMessage) -> Result<(), &'static str> {
     if message.index.0 > u64::MAX / 2 || message.log_term > message.term && message.kind == PeerMessageKind::Append {
-        return Err("its place in the log is impossible");
+        return Err("its log position is invalid");
     }
     let mut before = (message.index, message.log_term);
     for entry in &message.entries {
@@ -111,5 +111,5 @@ fn check_data(entry: &LogEntry) -> Result<(), &'static str> {
         EntryKind::Noop => entry.data.is_empty(),
         EntryKind::Membership => MembershipChange::decode(&entry.data).is_ok(),
     };
-    if fits { Ok(()) } else { Err("an entry does not hold what its kind says") }
+    if fits { Ok(()) } else { Err("an entry's data does not match its kind") }
 }

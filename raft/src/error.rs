@@ -7,15 +7,15 @@ use thalweg_raft_types::{GroupId, RaftIndex, Term};
 pub enum RaftError {
     #[error("raft group {0} is not open")]
     UnknownGroup(GroupId),
-    #[error("raft group {0} is open already")]
+    #[error("raft group {0} is already open")]
     AlreadyOpen(GroupId),
-    #[error("raft group {group} cannot start from what was found: {reason}")]
+    #[error("raft group {group} cannot start from its stored state: {reason}")]
     BadRestore { group: GroupId, reason: String },
-    #[error("raft group {group} refuses a message from {from}: {reason}")]
+    #[error("raft group {group} rejected a message from {from}: {reason}")]
     BadMessage { group: GroupId, from: u64, reason: &'static str },
-    #[error("raft group {group} still waits for its log to be written")]
+    #[error("raft group {group} has log writes in flight")]
     Unpersisted { group: GroupId },
-    #[error("this node may have forgotten what it promised raft group {group}, and has not read far enough to vote")]
+    #[error("this node may have lost its state for raft group {group}, and cannot vote until it catches up")]
     Mute { group: GroupId },
     #[error("this node does not lead raft group {group}")]
     NotLeader { group: GroupId },
@@ -32,24 +32,24 @@ pub enum ProposeError {
     UnknownGroup(GroupId),
     #[error("this node does not lead the group (term {term})")]
     NotLeader { leader: Option<u64>, term: Term },
-    #[error("leadership is being handed over")]
+    #[error("a leadership transfer is in progress")]
     Transferring { to: u64 },
-    #[error("too many bytes wait for commit")]
+    #[error("too many uncommitted bytes")]
     TooMuchUncommitted,
     #[error("an entry must hold a batch")]
     Empty,
     #[error("a membership change at or before {0} is not applied yet")]
     ChangePending(RaftIndex),
-    #[error("this membership change is impossible: {0}")]
+    #[error("invalid membership change: {0}")]
     BadChange(&'static str),
 }
 
 /// Bytes from a peer, or from a file, are not what they should be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MessageError {
-    #[error("cut short: {needed} more bytes were promised")]
+    #[error("truncated message: {needed} more bytes expected")]
     Short { needed: usize },
-    #[error("{0} bytes behind the end")]
+    #[error("{0} trailing bytes after the message")]
     Trailing(usize),
     #[error("not a peer message: it begins with {0:#04x}")]
     Magic(u8),

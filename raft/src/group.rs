@@ -178,6 +178,6 @@ impl Group {
         }
         let log = &self.node.raft.raft_log;
         assert!(log.applied <= log.committed.min(log.persisted), "group {}: applied before it was persisted", self.id);
-        assert!(log.committed <= log.last_index(), "group {}: committed what it does not have", self.id);
+        assert!(log.committed <= log.last_index(), "group {}: commit index is past the last entry", self.id);
     }
 }

@@ -119,7 +119,7 @@ impl MultiRaft {
         check_change(change, &Membership::from_library(&raft.prs().conf().to_conf_state()))?;
         let (index, term) = self.propose_entry(group, convert::membership_proposal(change))?;
         let pending = self.groups.get(&group).map(|it| it.node.raft.pending_conf_index);
-        assert_eq!(pending, Some(index.0), "group {group}: the library made something else of a change of members");
+        assert_eq!(pending, Some(index.0), "group {group}: the Raft library did not append the proposal as a membership change");
         Ok((index, term))
     }
 
@@ -396,7 +396,7 @@ fn check_change(change: &MembershipChange, now: &Membership) -> Result<(), Propo
         }));
     }
     if change.changes.iter().any(|one| one.id == 0) {
-        return Err(ProposeError::BadChange("0 is nobody"));
+        return Err(ProposeError::BadChange("0 is not a valid member id"));
     }
     let stays = |id: &u64| change.changes.iter().all(|one| one.id != *id || one.to == Member::Voter);
     let joins = change.changes.iter().any(|one| one.to == Member::Voter);

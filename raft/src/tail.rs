@@ -64,8 +64,8 @@ impl Tail {
     /// Puts an entry at the end, cutting off an old end that conflicts with it.
     pub(crate) fn append(&mut self, entry: LogEntry) {
         let index = entry.index.0;
-        assert!(index > self.evicted, "entry {index} is committed: up to {} only the disk has it", self.evicted);
-        assert!(index <= self.last() + 1, "entry {index} leaves a hole behind {}", self.last());
+        assert!(index > self.evicted, "entry {index} is committed: entries up to {} are evicted", self.evicted);
+        assert!(index <= self.last() + 1, "entry {index} leaves a gap after {}", self.last());
         if index <= self.last() {
             self.entries.truncate(self.position(index));
             self.terms.truncate(index);
@@ -201,7 +201,7 @@ impl Storage for Tail {
         }
         assert!(
             low < high && high <= self.last() + 1,
-            "raft asks for {low}..{high} of a log that ends at {}",
+            "raft requested {low}..{high} of a log that ends at {}",
             self.last()
         );
         if low > self.evicted {

@@ -29,7 +29,7 @@ impl TermRuns {
     /// Forgets `from` and all behind it.
     pub(crate) fn truncate(&mut self, from: u64) {
         let keep = self.runs.partition_point(|(first, _)| *first < from);
-        assert!(keep > 0, "the term before the first entry is never cut off");
+        assert!(keep > 0, "the term before the first entry is never truncated");
         self.runs.truncate(keep);
     }
 

@@ -5,19 +5,19 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 /// Why encoded bytes make no sense. The caller knows which file they came from.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CodecError {
-    #[error("it ends within {what}")]
+    #[error("truncated while reading {what}")]
     Truncated { what: &'static str },
     #[error("{what} cannot be {found}")]
     BadValue { what: &'static str, found: u64 },
     #[error("{what} is not UTF-8")]
     NotUtf8 { what: &'static str },
-    #[error("it is not of this kind: magic {found:#018x}")]
+    #[error("wrong file type: magic {found:#018x}")]
     BadMagic { found: u64 },
     #[error("format version {found} is unknown; this program reads {known}")]
     BadVersion { found: u16, known: u16 },
-    #[error("checksum {stored:#010x} does not match its bytes, which give {computed:#010x}")]
+    #[error("stored checksum {stored:#010x} does not match computed checksum {computed:#010x}")]
     ChecksumMismatch { stored: u32, computed: u32 },
-    #[error("{count} bytes follow where it should end")]
+    #[error("{count} unexpected trailing bytes")]
     TrailingBytes { count: usize },
 }
 

@@ -28,7 +28,7 @@ pub enum StorageError {
     WalMalformed { file: PathBuf, position: u64, problem: String },
 
     /// Nothing is wrong with it: a newer release wrote it.
-    #[error("{} is of a newer release: {problem}", file.display())]
+    #[error("{} was written by a newer release: {problem}", file.display())]
     NewerVersion { file: PathBuf, problem: String },
 
     /// The log begins behind what the checkpoint covers: records in between are gone.

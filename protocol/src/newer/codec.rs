@@ -146,7 +146,7 @@ macro_rules! nullable_struct {
                 match i8::read(buf, at)? {
                     1 => $name::read(buf, at).map(Some),
                     -1 => Ok(None),
-                    other => anyhow::bail!("{other} does not say whether a struct follows"),
+                    other => anyhow::bail!("invalid struct presence marker {other}"),
                 }
             }
         }
@@ -200,7 +200,7 @@ impl Field for StrBytes {
     fn read<B: ByteBuf>(buf: &mut B, at: At) -> Result<Self> {
         match Option::<Self>::read(buf, at)? {
             Some(text) => Ok(text),
-            None => bail!("a string is null that must not be"),
+            None => bail!("a non-nullable string is null"),
         }
     }
 }
@@ -255,7 +255,7 @@ impl<T: Field> Field for Vec<T> {
     fn read<B: ByteBuf>(buf: &mut B, at: At) -> Result<Self> {
         match Option::<Self>::read(buf, at)? {
             Some(list) => Ok(list),
-            None => bail!("a list is null that must not be"),
+            None => bail!("a non-nullable list is null"),
         }
     }
 }
@@ -318,7 +318,7 @@ fn read_len<B: ByteBuf>(buf: &mut B, at: At, width: Width) -> Result<Option<usiz
     match usize::try_from(len) {
         Ok(len) => Ok(Some(len)),
         Err(_) if len == -1 => Ok(None),
-        Err(_) => bail!("a length is {len}"),
+        Err(_) => bail!("invalid length {len}"),
     }
 }
 
@@ -326,7 +326,7 @@ fn read_len<B: ByteBuf>(buf: &mut B, at: At, width: Width) -> Result<Option<usiz
 fn compact(len: Option<usize>) -> Result<u32> {
     match len {
         None => Ok(0),
-        Some(len) => u32::try_from(len)?.checked_add(1).ok_or_else(|| anyhow::anyhow!("{len} is too long")),
+        Some(len) => u32::try_from(len)?.checked_add(1).ok_or_else(|| anyhow::anyhow!("length {len} is too large")),
     }
 }
 
@@ -408,7 +408,7 @@ pub(crate) fn take_tagged<T: Field>(
     let Some(mut value) = fields.remove(&tag).filter(|_| is_known) else { return Ok((fields, None)) };
     let read = T::read(&mut value, at)?;
     if !value.is_empty() {
-        bail!("{} bytes are left of tagged field {tag}", value.len());
+        bail!("{} trailing bytes in tagged field {tag}", value.len());
     }
     Ok((fields, Some(read)))
 }
@@ -427,7 +427,7 @@ pub(crate) fn read_tagged<B: ByteBuf>(buf: &mut B, at: At) -> Result<BTreeMap<i3
 
 fn need<B: ByteBuf>(buf: &B, len: usize) -> Result<()> {
     if buf.remaining() < len {
-        bail!("{len} bytes are missing, {} are there", buf.remaining());
+        bail!("{len} bytes are needed, but only {} remain", buf.remaining());
     }
     Ok(())
 }

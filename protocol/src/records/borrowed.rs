@@ -53,14 +53,14 @@ impl<'a> Iterator for RecordRefs<'a> {
         let index = self.index;
         if index >= self.count {
             let left = std::mem::replace(&mut self.reader, Reader::new(&[])).remaining();
-            return if left > 0 { bad(index, "bytes are left behind the last record") } else { None };
+            return if left > 0 { bad(index, "trailing bytes after the last record") } else { None };
         }
         self.index += 1;
         match self.read() {
             Ok(record) => Some(Ok(record)),
             Err(_) => {
                 (self.index, self.reader) = (self.count, Reader::new(&[]));
-                bad(index, "a field is cut")
+                bad(index, "a field is truncated")
             }
         }
     }

@@ -46,11 +46,11 @@ impl ControlRecord {
         let bad = |reason| move |_| RecordError::BadControlRecord { reason };
         let key = record.key.as_ref().ok_or(RecordError::BadControlRecord { reason: "it has no key" })?;
         let mut key = Reader::new(key);
-        let version = key.i16().map_err(bad("its key is cut"))?;
+        let version = key.i16().map_err(bad("its key is truncated"))?;
         if version < 0 {
             return Err(RecordError::BadControlRecord { reason: "the version of its key is negative" });
         }
-        let record_type = key.i16().map_err(bad("its key is cut"))?;
+        let record_type = key.i16().map_err(bad("its key is truncated"))?;
         let marker = match record_type {
             0 => Marker::Abort,
             1 => Marker::Commit,
@@ -58,11 +58,11 @@ impl ControlRecord {
         };
         let value = record.value.as_ref().ok_or(RecordError::BadControlRecord { reason: "it has no value" })?;
         let mut value = Reader::new(value);
-        let version = value.i16().map_err(bad("its value is cut"))?;
+        let version = value.i16().map_err(bad("its value is truncated"))?;
         if version < MARKER_VERSION {
             return Err(RecordError::BadControlRecord { reason: "the version of its value is negative" });
         }
-        let coordinator_epoch = value.i32().map_err(bad("its value is cut"))?;
+        let coordinator_epoch = value.i32().map_err(bad("its value is truncated"))?;
         Ok(Self::TransactionEnd { marker, coordinator_epoch })
     }
 }

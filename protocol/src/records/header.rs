@@ -8,15 +8,15 @@ use crate::types::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, Timestam
 /// Why bytes are not the record batch, or the records, that they should be.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum RecordError {
-    #[error("a batch header needs {needed} bytes, there are {available}")]
+    #[error("truncated batch: {needed} bytes are needed, but only {available} remain")]
     Truncated { needed: usize, available: usize },
-    #[error("the batch is of message format {magic}, only format 2 is supported")]
+    #[error("the batch has message format {magic}; only format 2 is supported")]
     UnsupportedMagic { magic: i8 },
-    #[error("a batch length of {length} is impossible, the shortest batch has {least}")]
+    #[error("batch length {length} is below the minimum of {least}")]
     BadLength { length: i32, least: i32 },
-    #[error("the batch's CRC is {stored:#010x}, its bytes give {computed:#010x}")]
+    #[error("the batch's CRC is {stored:#010x}, but the computed CRC is {computed:#010x}")]
     CrcMismatch { stored: u32, computed: u32 },
-    #[error("compression type {id} is none of Kafka's")]
+    #[error("unknown compression type {id}")]
     UnknownCompression { id: i16 },
     #[error("{codec} data cannot be decompressed: {reason}")]
     Decompress { codec: Compression, reason: String },
@@ -26,7 +26,7 @@ pub enum RecordError {
     BadRecord { index: i32, reason: &'static str },
     #[error("the batch announces {announced} records and holds {found}")]
     RecordCount { announced: i32, found: i32 },
-    #[error("the batch would be {size_bytes} bytes, more than a batch can be")]
+    #[error("a batch of {size_bytes} bytes exceeds the format's size limit")]
     TooLarge { size_bytes: usize },
     #[error("a control record is damaged: {reason}")]
     BadControlRecord { reason: &'static str },

@@ -40,7 +40,7 @@ impl Records {
         let bad = |reason| move |_: WireError| RecordError::BadRecord { index, reason };
         let rest = self.body.get(self.position..).unwrap_or_default();
         let mut reader = Reader::new(rest);
-        let length = reader.varint().map_err(bad("its length is cut"))?;
+        let length = reader.varint().map_err(bad("its length is truncated"))?;
         let size =
             usize::try_from(length).map_err(|_| RecordError::BadRecord { index, reason: "its length is negative" })?;
         let payload = reader.take(size).map_err(bad("it is longer than the batch"))?;
@@ -48,7 +48,7 @@ impl Records {
         self.position = payload_position + size;
 
         let mut cursor = Cursor { body: &self.body, base: payload_position, size, reader: Reader::new(payload) };
-        let record = cursor.record(&self.header).map_err(bad("a field is cut"))?;
+        let record = cursor.record(&self.header).map_err(bad("a field is truncated"))?;
         if cursor.reader.remaining() > 0 {
             return Err(RecordError::BadRecord { index, reason: "it is longer than its fields" });
         }
@@ -68,7 +68,7 @@ impl Iterator for Records {
             let left = self.body.len() - self.position.min(self.body.len());
             return (left > 0).then_some(Err(RecordError::BadRecord {
                 index: self.index,
-                reason: "bytes are left behind the last record",
+                reason: "trailing bytes after the last record",
             }));
         }
         let record = self.parse_next();

@@ -26,7 +26,7 @@ pub(super) enum ScanError {
 
 impl From<io::Error> for ScanError {
     fn from(error: io::Error) -> Self {
-        if error.kind() == ErrorKind::UnexpectedEof { Self::Bad("the batch ends within it") } else { Self::Read(error) }
+        if error.kind() == ErrorKind::UnexpectedEof { Self::Bad("it extends past the end of the batch") } else { Self::Read(error) }
     }
 }
 
@@ -122,8 +122,8 @@ struct Bounded<'a, R> {
 
 impl<R: BufRead> Bounded<'_, R> {
     fn byte(&mut self) -> Result<u8, ScanError> {
-        self.left = self.left.checked_sub(1).ok_or(ScanError::Bad("its fields are longer than it is"))?;
-        let byte = *self.reader.fill_buf()?.first().ok_or(ScanError::Bad("the batch ends within it"))?;
+        self.left = self.left.checked_sub(1).ok_or(ScanError::Bad("its fields exceed its length"))?;
+        let byte = *self.reader.fill_buf()?.first().ok_or(ScanError::Bad("it extends past the end of the batch"))?;
         self.reader.consume(1);
         Ok(byte)
     }
@@ -137,11 +137,11 @@ impl<R: BufRead> Bounded<'_, R> {
                 return Ok(value);
             }
         }
-        Err(ScanError::Bad("a number in it does not end"))
+        Err(ScanError::Bad("a varint is too long"))
     }
 
     fn varint(&mut self) -> Result<i32, ScanError> {
-        let raw = u32::try_from(self.leb128(5)?).map_err(|_| ScanError::Bad("a number in it is too large"))?;
+        let raw = u32::try_from(self.leb128(5)?).map_err(|_| ScanError::Bad("a varint is out of range"))?;
         Ok((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
     }
 
@@ -155,12 +155,12 @@ impl<R: BufRead> Bounded<'_, R> {
         let Ok(size) = usize::try_from(self.varint()?) else {
             return Ok(false);
         };
-        self.left = self.left.checked_sub(size).ok_or(ScanError::Bad("its fields are longer than it is"))?;
+        self.left = self.left.checked_sub(size).ok_or(ScanError::Bad("its fields exceed its length"))?;
         let mut left = size;
         while left > 0 {
             let available = self.reader.fill_buf()?.len();
             if available == 0 {
-                return Err(ScanError::Bad("the batch ends within it"));
+                return Err(ScanError::Bad("it extends past the end of the batch"));
             }
             let skipped = available.min(left);
             self.reader.consume(skipped);

@@ -8,7 +8,7 @@ use crate::types::{KafkaOffset, LeaderEpoch, TimestampMs};
 /// # Panics
 /// When `batch` is shorter than a header: it has been validated before.
 pub fn stamp(batch: &mut [u8], base_offset: KafkaOffset, epoch: LeaderEpoch) {
-    assert!(batch.len() >= BatchHeader::LEN, "stamping {} bytes, which are no batch", batch.len());
+    assert!(batch.len() >= BatchHeader::LEN, "cannot stamp {} bytes: shorter than a batch header", batch.len());
     write(batch, 0, &base_offset.0.to_be_bytes());
     write(batch, at::LEADER_EPOCH, &epoch.0.to_be_bytes());
 }

@@ -125,7 +125,7 @@ impl From<RecordError> for ProduceRejection {
 pub fn check_produce_version(version: i16, records: &Bytes) -> Result<(), ProduceRejection> {
     let zstd = BatchHeader::parse(records).is_ok_and(|header| header.attributes.compression() == Ok(Compression::Zstd));
     if zstd && version < 7 {
-        let message = format!("zstd cannot be used in Produce version {version}, only from version 7 on");
+        let message = format!("zstd requires Produce version 7 or later, but the request has version {version}");
         return Err(ProduceRejection::new(ErrorCode::UnsupportedCompressionType, message));
     }
     Ok(())
@@ -184,7 +184,7 @@ fn single_batch(records: &Bytes) -> Result<BatchView<'_>, ProduceRejection> {
             return invalid("a produce request must have one record batch for each of its partitions");
         }
         Some(Err(RecordError::UnsupportedMagic { magic })) if !(0..=1).contains(&magic) => {
-            return Err(ProduceRejection::new(ErrorCode::CorruptMessage, format!("no message format {magic} exists")));
+            return Err(ProduceRejection::new(ErrorCode::CorruptMessage, format!("unknown message format {magic}")));
         }
         Some(first) => first?,
     };
@@ -214,19 +214,19 @@ fn check_batch(view: &BatchView<'_>, rules: &BatchRules) -> Result<(), ProduceRe
     view.check_crc()?;
     if header.records_count <= 0 || header.last_offset_delta < 0 {
         return invalid(format!(
-            "{} records up to offset {} are impossible",
+            "invalid record count {} or last offset delta {}",
             header.records_count, header.last_offset_delta
         ));
     }
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.records_count) {
-        return invalid(format!("{} records cannot end at offset {}", header.records_count, header.last_offset_delta));
+        return invalid(format!("record count {} does not match last offset delta {}", header.records_count, header.last_offset_delta));
     }
     if header.attributes.is_control() {
         return invalid("clients may not write control records".to_owned());
     }
     if header.has_producer_id() && header.base_sequence < 0 {
         return invalid(format!(
-            "sequence number {} is impossible for producer id {}",
+            "invalid sequence number {} for producer id {}",
             header.base_sequence, header.producer_id
         ));
     }
@@ -287,7 +287,7 @@ impl<'a> Walk<'a> {
             Ok(body) => Ok(Some((target, body))),
             Err(RecordError::DecompressedTooLarge { .. }) => {
                 let limit = self.rules.message_size_max_bytes;
-                let message = format!("the record batch, compressed anew, has more than max.message.bytes={limit}");
+                let message = format!("the recompressed record batch exceeds max.message.bytes={limit}");
                 Err(ProduceRejection::new(ErrorCode::MessageTooLarge, message))
             }
             Err(error) => Err(error.into()),
@@ -337,7 +337,7 @@ impl<'a> Walk<'a> {
             let size = record.size_bytes;
             self.refuse(index, || format!("it has {size} bytes, more than max.decompressed.message.bytes={limit}"));
         } else if self.rules.compacted && !record.has_key {
-            self.refuse(index, || "a compacted topic takes no record without a key".to_owned());
+            self.refuse(index, || "a compacted topic does not accept a record without a key".to_owned());
         } else {
             self.check_timestamp(index, timestamp);
         }

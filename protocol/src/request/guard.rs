@@ -20,13 +20,13 @@ pub const ELEMENTS_MAX: usize = 1 << 20;
 pub enum GuardError {
     #[error(transparent)]
     Wire(#[from] WireError),
-    #[error("no API has the key {api_key}")]
+    #[error("unknown API key {api_key}")]
     UnknownApi { api_key: i16 },
     #[error("it holds more than {limit} elements")]
     TooManyElements { limit: usize },
     #[error("the tagged field {tag} announces {announced} bytes and has {found}")]
     TaggedFieldSize { tag: u32, announced: usize, found: usize },
-    #[error("{value} does not say whether a struct follows")]
+    #[error("invalid struct presence marker {value}")]
     BadPresence { value: u8 },
     #[error("a name is not UTF-8")]
     NotText,

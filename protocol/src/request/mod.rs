@@ -18,7 +18,7 @@ pub use produce::{ProduceBody, ProducePartition, ProduceTopic};
 /// Why a body cannot be decoded. Kafka closes the connection, since it cannot tell how to answer either.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum DecodeError {
-    #[error("a body is not API {api_key} version {version}: {source}")]
+    #[error("malformed body for API {api_key} version {version}: {source}")]
     Shape { api_key: i16, version: i16, source: GuardError },
     #[error("a body cannot be read as API {api_key} version {version}: {reason}")]
     Message { api_key: i16, version: i16, reason: String },
@@ -39,7 +39,7 @@ pub fn decode_request<T: Request>(body: &mut Bytes, version: i16) -> Result<T, D
         check_body(api_key, version, body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
     let request = T::decode(body, version).map_err(|error| message(error.to_string()))?;
     if body.len() != behind {
-        return Err(message(format!("the decoder left {} bytes, the walk over the shape {behind}", body.len())));
+        return Err(message(format!("the decoder left {} trailing bytes, but the schema check left {behind}", body.len())));
     }
     body.clear();
     Ok(request)

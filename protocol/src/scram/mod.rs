@@ -19,15 +19,15 @@ pub use server::Exchange;
 pub enum ScramError {
     #[error("a SCRAM message is malformed")]
     Malformed,
-    #[error("the nonce of a SCRAM message is not the one of this exchange")]
+    #[error("the SCRAM nonce does not match this exchange")]
     Nonce,
-    #[error("the server asks for {0} SCRAM iterations; {min} to {max} are taken", min = Mechanism::ITERATIONS_MIN, max = client::ITERATIONS_MAX)]
+    #[error("the server requests {0} SCRAM iterations; the accepted range is {min} to {max}", min = Mechanism::ITERATIONS_MIN, max = client::ITERATIONS_MAX)]
     Iterations(u32),
     #[error("the credentials are wrong")]
     WrongProof,
     #[error("the server refused the credentials")]
     Refused,
-    #[error("the server does not know the credentials that it took")]
+    #[error("the server accepted the credentials, but its SCRAM signature is invalid")]
     WrongServer,
 }
 

@@ -26,7 +26,7 @@ impl Group {
             learners_next: restore.learners_next.clone(),
             auto_leave: restore.auto_leave,
         };
-        membership.check().map_err(|_| bad(format!("impossible members {membership:?}")))?;
+        membership.check().map_err(|_| bad(format!("invalid membership {membership:?}")))?;
         let bounds = Bounds::of(&restore).map_err(bad)?;
         let mut library_state = raft::eraftpb::HardState::default();
         library_state.term = restore.hard_state.term.0;
@@ -74,7 +74,7 @@ fn check_changes(changes: &[LogEntry], applied: u64) -> Result<(), String> {
     let mut before = 0;
     for change in changes {
         if change.kind != EntryKind::Membership || change.index.0 <= before || change.index.0 > applied {
-            return Err(format!("entry {} is no change of members up to {applied}", change.index));
+            return Err(format!("entry {} is not a membership change at or before applied index {applied}", change.index));
         }
         before = change.index.0;
     }
@@ -128,7 +128,7 @@ fn fill(initial: RaftState, bounds: &Bounds, restore: GroupRestore) -> Result<Ta
     for entry in restore.entries {
         if entry.index.0 != tail.last() + 1 || entry.term < before {
             return Err(format!(
-                "entry {} of term {} behind {} of term {before}",
+                "entry {} of term {} follows entry {} of term {before}",
                 entry.index,
                 entry.term,
                 tail.last()
@@ -138,7 +138,7 @@ fn fill(initial: RaftState, bounds: &Bounds, restore: GroupRestore) -> Result<Ta
         tail.append(entry);
     }
     if before > newest {
-        return Err(format!("an entry has term {before}, but the hard state says {newest}"));
+        return Err(format!("an entry has term {before}, but the hard state has term {newest}"));
     }
     Ok(tail)
 }

@@ -120,7 +120,7 @@ impl Memory {
     /// Makes sure that the first `len` bytes may be looked at.
     #[expect(unsafe_code, reason = "it writes behind what is initialised")]
     fn initialise(&mut self, len: usize) {
-        assert!(len <= self.capacity, "a buffer of {} bytes has no {len}", self.capacity);
+        assert!(len <= self.capacity, "a buffer of {} bytes cannot hold {len}", self.capacity);
         if let Some(missing) = len.checked_sub(self.initialised) {
             // SAFETY: `initialised + missing <= capacity`.
             unsafe { self.start.add(self.initialised).write_bytes(0, missing) };

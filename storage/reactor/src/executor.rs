@@ -306,7 +306,7 @@ where
     match started.recv() {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(error),
-        Err(_) => return Err(io::Error::other("the reactor's thread ended before it began")),
+        Err(_) => return Err(io::Error::other("the reactor thread exited during startup")),
     }
     Ok(Thread(thread))
 }

@@ -191,7 +191,7 @@ impl Ring {
                 Ok(_) => {}
                 // Older kernels take nothing more until there is room for completions.
                 Err(error) if is_passing(&error) => self.reap(),
-                Err(error) => panic!("the ring takes no operations: {error}"),
+                Err(error) => panic!("cannot submit to io_uring: {error}"),
             }
         }
     }
@@ -331,7 +331,7 @@ impl<T: Unpin + 'static> Future for Op<T> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        assert!(this.resources.is_some(), "an operation was polled after its end");
+        assert!(this.resources.is_some(), "an operation was polled after completion");
         let mut ops = this.ring.ops.borrow_mut();
         let result = match ops.get_mut(this.key) {
             Some(Slot::Done(result)) => *result,
@@ -341,11 +341,11 @@ impl<T: Unpin + 'static> Future for Op<T> {
                 }
                 return Poll::Pending;
             }
-            Some(Slot::Abandoned(..) | Slot::WakeUp(_)) | None => panic!("an operation was polled after its end"),
+            Some(Slot::Abandoned(..) | Slot::WakeUp(_)) | None => panic!("an operation was polled after completion"),
         };
         ops.remove(this.key);
         drop(ops);
-        let Some(resources) = this.resources.take() else { panic!("an operation was polled after its end") };
+        let Some(resources) = this.resources.take() else { panic!("an operation was polled after completion") };
         let result = u32::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result));
         Poll::Ready((result, resources))
     }

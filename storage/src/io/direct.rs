@@ -169,7 +169,7 @@ impl DiskFile for DirectFile {
 async fn write(file: &File, position: u64, buffer: DmaBuffer) -> io::Result<()> {
     assert!(position.is_multiple_of(BLOCK_SIZE_BYTES as u64), "write at {position}: not aligned");
     assert!(buffer.len().is_multiple_of(BLOCK_SIZE_BYTES), "write of {} bytes: not aligned", buffer.len());
-    let Inner::Aligned(mut buffer) = buffer.inner else { panic!("a buffer of another disk") };
+    let Inner::Aligned(mut buffer) = buffer.inner else { panic!("the buffer belongs to another disk") };
     let mut done = 0;
     while done < buffer.len() {
         let (written, returned) = file.write_at(position, buffer, done).await;

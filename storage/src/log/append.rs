@@ -12,15 +12,15 @@ use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 /// Why an entry cannot follow the log's last one. From a live leader that is a bug; from a file it is damage.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AppendError {
-    #[error("entry {index} would leave a gap behind entry {last}")]
+    #[error("entry {index} would leave a gap after entry {last}")]
     Gap { index: RaftIndex, last: RaftIndex },
     #[error("entry {index} is committed and cannot be replaced (commit index {commit})")]
     Committed { index: RaftIndex, commit: RaftIndex },
-    #[error("entry {index} is of term {term}, before the last entry's term {last}")]
+    #[error("entry {index} has term {term}, below the last entry's term {last}")]
     TermBackwards { index: RaftIndex, term: Term, last: Term },
     #[error("the batch of entry {index} begins at offset {base_offset} instead of {expected}")]
     WrongOffset { index: RaftIndex, base_offset: KafkaOffset, expected: KafkaOffset },
-    #[error("entry {index} is no batch: {source}")]
+    #[error("entry {index} is not a valid batch: {source}")]
     NotABatch { index: RaftIndex, source: RecordError },
     #[error("entry {index} holds {len} bytes, its batch has {expected}")]
     WrongLength { index: RaftIndex, len: usize, expected: usize },

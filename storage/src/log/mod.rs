@@ -314,10 +314,10 @@ impl PartitionLog {
 
     /// Checks the invariants that hold after every change.
     fn assert_order(&self) {
-        assert!(self.compacted.index <= self.flushed.index, "{}: compacted beyond what is flushed", self.group);
+        assert!(self.compacted.index <= self.flushed.index, "{}: compacted past the flushed index", self.group);
         assert!(self.flushed.index <= self.commit, "{}: an uncommitted entry is in a segment", self.group);
         assert!(self.commit <= self.last_index(), "{}: committed beyond the last entry", self.group);
-        assert!(self.log_start <= self.high_watermark, "{}: the log starts behind its high watermark", self.group);
+        assert!(self.log_start <= self.high_watermark, "{}: the log starts after its high watermark", self.group);
         debug_assert!(self.tail.first_index().is_none_or(|first| first <= self.flushed.index.next()));
     }
 }

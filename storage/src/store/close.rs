@@ -60,7 +60,7 @@ impl StoreConfig {
     async fn note_files_complete(&self, disk: &dyn Disk, covered: WalSequence) {
         let path = self.completion_path();
         if let Err(error) = disk.write_file(&path, Bytes::from(covered.0.to_string())).await {
-            tracing::warn!(path = %path.display(), %error, "not written; the next clean stop takes longer");
+            tracing::warn!(path = %path.display(), %error, "cannot write this file; the next clean shutdown will take longer");
         }
     }
 

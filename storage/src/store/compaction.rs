@@ -178,7 +178,7 @@ impl Inner {
             Err(_) if log.borrow().disk_state.removed => Ok(false),
             Err(error) if error.is_damage() => {
                 log.borrow().note_damage(&error);
-                tracing::error!(%group, %error, "this log is not compacted any more, until the broker is started anew");
+                tracing::error!(%group, %error, "compaction of this log is disabled until the broker restarts");
                 let mut uncleanable = self.compactor.uncleanable.borrow_mut();
                 uncleanable.insert(group);
                 self.compactor.note(|stats| stats.uncleanable_logs = uncleanable.len() as u64);

@@ -17,7 +17,7 @@ const COUNT: &str = "cores";
 
 /// What is left to do where a core's state is missing.
 pub const BEGIN_ANEW: &str =
-    "put its drive back, or empty all directories: this node then begins anew, and is given its replicas by others";
+    "put its drive back, or empty all data directories so that this node rebuilds its replicas from its peers";
 
 /// Cores whose write-ahead logs are in no directory: what their groups promised is forgotten.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -80,7 +80,7 @@ pub(super) async fn find_missing(
         if before != of {
             // Which groups were on the lost ones cannot be known.
             let problem =
-                format!("there were {of} cores, elsewhere it says {before}, and some are missing; {BEGIN_ANEW}");
+                format!("the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {BEGIN_ANEW}");
             return Err(StorageError::FileDamaged { file, problem });
         }
     }

@@ -95,7 +95,7 @@ impl Inner {
         let (group, held) = (log.borrow().group(), log.borrow().direct.held.clone());
         let references = write_direct(&log, &held).await.unwrap_or_else(|error| {
             // The next flush meets the same error, and knows what it means.
-            tracing::debug!(%group, %error, "a direct append failed; the write-ahead log takes the batches");
+            tracing::debug!(%group, %error, "a direct append failed; writing the batches to the write-ahead log instead");
             Vec::new()
         });
         self.shared.check_trust()?;

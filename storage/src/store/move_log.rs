@@ -145,7 +145,7 @@ impl Store {
         let asked = unfinished.iter().map(|it| (it.group, self.ask_move(it.group, &it.log_dir)));
         for (group, asked) in asked.collect::<Vec<_>>() {
             if let MoveAsked::Begun(token) = asked {
-                tracing::info!(%group, "the move of a replica to another directory begins anew");
+                tracing::info!(%group, "restarting the move of a replica to another directory");
                 self.carry_out_move(group, token).await?;
             }
         }
@@ -204,7 +204,7 @@ impl Inner {
 
     async fn give_up_move(&self, log: &LogRef, future: &Path, token: u64, error: &StorageError) {
         let group = log.borrow().group();
-        tracing::error!(%group, %error, "a replica stays where it is: it cannot be copied");
+        tracing::error!(%group, %error, "cannot copy a replica; it stays in its current directory");
         {
             let mut log = log.borrow_mut();
             if log.disk_state.moving.as_ref().is_some_and(|moving| moving.token == token) {
@@ -216,7 +216,7 @@ impl Inner {
 
     async fn drop_copy(&self, group: GroupId, future: &Path) {
         if let Err(error) = remove_dir(self.shared.disk.as_ref(), future).await {
-            tracing::warn!(%group, %error, "an unfinished copy stays: the next start moves the replica there");
+            tracing::warn!(%group, %error, "cannot remove an unfinished copy; the move restarts at the next broker start");
         }
     }
 }

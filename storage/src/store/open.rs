@@ -226,7 +226,7 @@ impl Replay {
         if self.logs.contains_key(&group) {
             return Ok(());
         }
-        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("its descriptor: {error}"))?;
+        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         let log = PartitionLog::new(group, descriptor, Rc::clone(&self.log_config), Rc::clone(&self.shared));
         self.logs.insert(group, log);
         Ok(())
@@ -235,7 +235,7 @@ impl Replay {
     /// A snapshot took the log's place, or it began anew. A checkpoint that has the new log already has more.
     fn begin_again(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
-        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("its descriptor: {error}"))?;
+        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         if descriptor.start.index == RaftIndex::ZERO {
             // All that it read again stands behind this record, so a checkpoint that has more of it is of no use.
             *log = log.begin_anew(descriptor);
@@ -250,7 +250,7 @@ impl Replay {
     fn install(&mut self, group: GroupId, state: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let decoded = PartitionLog::decode_versioned(state, &self.log_config, &self.shared);
-        let mut fresh = decoded.map_err(|error| format!("the log that was shipped: {error}"))?;
+        let mut fresh = decoded.map_err(|error| format!("invalid state of a shipped log: {error}"))?;
         if log.commit < fresh.commit {
             fresh.disk_state.incomplete = true;
             *log = fresh;
@@ -342,7 +342,7 @@ fn check_core(head: &CheckpointHead, config: &StoreConfig, path: &Path) -> Resul
     if head.core as usize == config.core {
         return Ok(());
     }
-    let problem = format!("it is of core {}, this is core {}", head.core, config.core);
+    let problem = format!("it belongs to core {}, but this is core {}", head.core, config.core);
     Err(StorageError::FileDamaged { file: path.to_path_buf(), problem })
 }
 

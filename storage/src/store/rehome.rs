@@ -105,7 +105,7 @@ async fn check_whole(
 ) -> Result<(), StorageError> {
     let twice = found.iter().zip(found.iter().skip(1)).find(|((core, _), (next, _))| core == next);
     if let Some(((core, one), (_, file))) = twice {
-        let problem = format!("core {core} has another state in {}: remove the one that is out of date", one.display());
+        let problem = format!("core {core} also has state in {}: remove the copy that is out of date", one.display());
         return Err(StorageError::FileDamaged { file: file.clone(), problem });
     }
     match find_missing(disk, log_dirs, found).await? {

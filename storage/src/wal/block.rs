@@ -44,7 +44,7 @@ pub enum NoBlock {
     Blank,
     #[error("no block begins here")]
     Magic,
-    #[error("the length {len} is impossible")]
+    #[error("invalid length {len}")]
     Length { len: u32 },
     #[error("the checksum is {found:08x}, not {expected:08x}")]
     Checksum { expected: u32, found: u32 },
@@ -62,7 +62,7 @@ impl BlockHeader {
     pub(crate) fn seal(&self, block: &mut [u8]) {
         let (Some((head, payload)), len) = (block.split_first_chunk_mut::<HEADER_LEN>(), self.payload_len as usize)
         else {
-            panic!("block of {} bytes has no room for its header", block.len());
+            panic!("block of {} bytes has no space for its header", block.len());
         };
         *head = self.encode(0);
         let crc = checksum(head, payload.get(..len).unwrap_or_default());

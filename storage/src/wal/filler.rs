@@ -45,7 +45,7 @@ pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
             Ok(()) => shared.state.borrow_mut().disk_full = false,
             Err(error) if error.is_disk_full() => {
                 if told.is_none_or(|told| told.elapsed() >= TELL_AGAIN) {
-                    tracing::warn!(%error, "no room for the write-ahead log; trying again when there is something to write");
+                    tracing::warn!(%error, "no space for the write-ahead log; retrying at the next write");
                     told = Some(Instant::now());
                 }
                 shared.state.borrow_mut().disk_full = true;

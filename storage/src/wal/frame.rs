@@ -64,7 +64,7 @@ pub(crate) fn frames(payload: &[u8]) -> impl Iterator<Item = Result<Frame<'_>, S
 
 fn split_frame(payload: &[u8]) -> Result<(Frame<'_>, &[u8]), String> {
     let Some(([a, b, c, d, kind], rest)) = payload.split_first_chunk::<FRAME_HEADER_LEN>() else {
-        return Err(format!("{} bytes are left for a frame's header", payload.len()));
+        return Err(format!("only {} bytes remain for a frame header", payload.len()));
     };
     let len = u32::from_le_bytes([*a, *b, *c, *d]) as usize;
     let Some(kind) = FrameKind::from_byte(*kind) else {
@@ -72,19 +72,19 @@ fn split_frame(payload: &[u8]) -> Result<(Frame<'_>, &[u8]), String> {
     };
     match rest.split_at_checked(len) {
         Some((bytes, rest)) => Ok((Frame { kind, bytes }, rest)),
-        None => Err(format!("frame of {len} bytes, of which the block has {}", rest.len())),
+        None => Err(format!("a frame has {len} bytes, but only {} remain in the block", rest.len())),
     }
 }
 
 /// Writes a frame's header at the start of `payload` and gives the place for its bytes.
 pub(crate) fn put_frame_header(payload: &mut [u8], kind: FrameKind, len: usize) -> &mut [u8] {
     let Some((head, rest)) = payload.split_first_chunk_mut::<FRAME_HEADER_LEN>() else {
-        panic!("no room for a frame's header");
+        panic!("no space for a frame header");
     };
     let [a, b, c, d] = u32::try_from(len).unwrap_or_else(|_| panic!("frame of {len} bytes")).to_le_bytes();
     *head = [a, b, c, d, kind as u8];
     match rest.get_mut(..len) {
         Some(place) => place,
-        None => panic!("no room for a frame of {len} bytes"),
+        None => panic!("no space for a frame of {len} bytes"),
     }
 }

@@ -170,7 +170,7 @@ impl Gather {
             }
         }
         taken.payload_len = capacity - room.len();
-        assert!(taken.frames > 0, "a block without room for a frame: {capacity} bytes");
+        assert!(taken.frames > 0, "a block of {capacity} bytes has no space for a frame");
         taken
     }
 }

@@ -288,6 +288,6 @@ fn report_cut(file: &WalFile, position: u64, expected: u64, found: &Result<Block
     };
     if was_under_way {
         let file = file.path.display();
-        tracing::info!(%file, position, block = expected, "the write-ahead log ends in an unfinished write, which was cut");
+        tracing::info!(%file, position, block = expected, "discarded an unfinished write at the end of the write-ahead log");
     }
 }

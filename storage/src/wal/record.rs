@@ -39,9 +39,9 @@ pub enum WalRecord {
 /// A whole record that this version cannot read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RecordError {
-    #[error("record of kind {0} is unknown")]
+    #[error("unknown record kind {0}")]
     UnknownKind(u8),
-    #[error("entry of kind {0} is unknown")]
+    #[error("unknown entry kind {0}")]
     UnknownEntryKind(u8),
     #[error("record ends after {len} bytes, inside its fixed fields")]
     Short { len: usize },

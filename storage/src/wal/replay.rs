@@ -62,7 +62,7 @@ impl<'a> Replay<'a> {
             count += 1;
         }
         if count != block.header.frames || sequence.0 != block.header.last_sequence {
-            let problem = format!("{count} frames up to record {sequence}, not as its header says");
+            let problem = format!("{count} frames up to record {sequence} do not match the block header");
             return Err(place.malformed(problem));
         }
         Ok(())
@@ -78,7 +78,7 @@ impl<'a> Replay<'a> {
             return Err(StorageError::WalGap { file, first_missing, last_missing: first.previous() });
         }
         match self.last {
-            Some(_) if first < expected => Err(place.malformed(format!("record {first} comes again"))),
+            Some(_) if first < expected => Err(place.malformed(format!("duplicate record {first}"))),
             _ => Ok(()),
         }
     }
@@ -99,7 +99,7 @@ impl<'a> Replay<'a> {
             }
             // It began in a file that was recycled since, which only happens to what the checkpoint covers.
             _ if sequence <= self.from => self.partial = Some((sequence, BytesMut::new())),
-            _ => return Err(place.malformed(format!("record {sequence} goes on here without a beginning"))),
+            _ => return Err(place.malformed(format!("record {sequence} continues here, but its first frame is missing"))),
         }
         if frame.kind.ends() { self.finish(sequence, place) } else { Ok(()) }
     }

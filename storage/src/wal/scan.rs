@@ -142,7 +142,7 @@ async fn look_through(
             return Ok(Some(Evidence { later: Later::Overlaps, text: format!("{place} comes later in the log") }));
         }
         if header.durable_block >= expected {
-            let text = format!("{place} says that everything up to block {} was on the device", header.durable_block);
+            let text = format!("{place} records that all blocks up to {} were durable", header.durable_block);
             return Ok(Some(Evidence { later: Later::Durable, text }));
         }
         position = at + header.size_bytes() as u64;

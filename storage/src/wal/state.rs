@@ -253,7 +253,7 @@ impl State {
             payload_len: taken.payload_len as u32,
         };
         header.seal(buffer.as_mut_slice());
-        assert!(header.size_bytes() == buffer.len(), "a block fills its buffer: recovery goes on behind it");
+        assert!(header.size_bytes() == buffer.len(), "a block fills its buffer: recovery continues after it");
         self.next_block += 1;
         self.marked_block = self.durable_block;
         self.current.position += buffer.len() as u64;

@@ -96,7 +96,7 @@ fn acknowledge(shared: &Shared, block: u64, result: io::Result<()>) -> Result<()
     let mut state = shared.state.borrow_mut();
     if let Err(error) = result {
         let path = state.current.file.path.clone();
-        tracing::error!(%error, block, file = %path.display(), "a durable write failed; this log stops");
+        tracing::error!(%error, block, file = %path.display(), "a durable write failed; stopping this write-ahead log");
         return Err(StorageError::WalPoisoned { source: std::sync::Arc::new(error) });
     }
     let waiting = state.written(block);

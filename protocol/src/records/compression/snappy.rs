@@ -22,7 +22,7 @@ pub(super) fn reader<'a>(compressed: &'a [u8], limit_bytes: usize) -> io::Result
 }
 
 fn cut(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::UnexpectedEof, format!("a snappy {what} is cut"))
+    io::Error::new(io::ErrorKind::UnexpectedEof, format!("a snappy {what} is truncated"))
 }
 
 enum Blocks<'a> {

@@ -71,7 +71,7 @@ impl LogCopy {
         to: &Path,
         range: std::ops::Range<u64>,
     ) -> Result<FileCopy, StorageError> {
-        debug_assert!(range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64), "copies go on where blocks end");
+        debug_assert!(range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64), "copies resume at block boundaries");
         let file = self.open_target(to).await?;
         let mut at = range.start;
         while at < range.end {

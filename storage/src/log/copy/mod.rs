@@ -134,7 +134,7 @@ impl LogCopy {
         if !log.segment_at(source.base).is_some_and(same) {
             return Ok(());
         }
-        let problem = "it is shorter than it was, and cannot be copied".to_owned();
+        let problem = "cannot copy the file: it is missing or truncated".to_owned();
         Err(StorageError::SegmentDamaged { file: path.to_path_buf(), position: source.log_bytes, problem })
     }
 
@@ -239,7 +239,7 @@ impl LogCopy {
             if let Ok(content) = self.disk.read_file(&dir.join(&name)).await
                 && let Err(error) = self.disk.write_file(&self.dir.join(&name), content).await
             {
-                tracing::warn!(name = %name.display(), %error, "not copied; only other programs miss this file");
+                tracing::warn!(name = %name.display(), %error, "cannot copy an auxiliary file; only Kafka's tools need it");
             }
         }
         Ok(())

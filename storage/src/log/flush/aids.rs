@@ -40,7 +40,7 @@ pub(super) async fn write_metadata(log: &LogRef) {
 async fn write(log: &LogRef, path: PathBuf, content: Bytes) {
     let shared = std::rc::Rc::clone(&log.borrow().shared);
     if let Err(error) = shared.disk.write_file(&path, content).await {
-        tracing::warn!(path = %path.display(), %error, "not written; only other programs miss this file");
+        tracing::warn!(path = %path.display(), %error, "cannot write an auxiliary file; only Kafka's tools need it");
     }
 }
 

@@ -49,7 +49,7 @@ pub(in crate::log) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Re
         return shared.files.open(shared.disk.as_ref(), &path).await.map_err(StorageError::io("open", &path));
     }
     if len < written {
-        let problem = format!("the file ends here, {written} bytes were written");
+        let problem = format!("the file is truncated: {written} bytes were written");
         return Err(StorageError::SegmentDamaged { file: path, position: len, problem });
     }
     if len > written && !is_pinned {

@@ -54,7 +54,7 @@ async fn try_load_index(log: &LogRef, base: KafkaOffset, kind: FileKind) -> Resu
     let bytes = match read? {
         Some(bytes) if log.borrow().is_plausible(&wanted.key, &bytes, wanted.file_len.is_none()) => bytes,
         _ => {
-            tracing::warn!(group = %wanted.key.group, %base, ?kind, "an index is missing or damaged; building it again");
+            tracing::warn!(group = %wanted.key.group, %base, ?kind, "rebuilding a missing or damaged index");
             rebuild(log, base, kind, wanted.file_len.is_some()).await?
         }
     };

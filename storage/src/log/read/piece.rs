@@ -72,7 +72,7 @@ impl SegmentView {
         self.check()?;
         let bytes = read?;
         if (bytes.len() as u64) < len {
-            return Err(self.damaged(from + bytes.len() as u64, format!("the file ends here, it had {to} bytes")));
+            return Err(self.damaged(from + bytes.len() as u64, format!("the file is truncated: expected at least {to} bytes")));
         }
         Ok(bytes)
     }
@@ -120,7 +120,7 @@ impl SegmentView {
         if compute_crc(batch) == header.crc {
             return Ok(());
         }
-        let problem = format!("the batch with offset {} is not what was written", header.base_offset);
+        let problem = format!("the batch with offset {} fails its CRC check", header.base_offset);
         Err(self.damaged(position, problem))
     }
 
@@ -134,7 +134,7 @@ impl SegmentView {
     ) -> Result<Option<BatchHeader>, StorageError> {
         match BatchHeader::parse(bytes.get(at..).unwrap_or_default()) {
             Ok(header) if position + header.size_bytes() as u64 > self.size_bytes => Err(self
-                .damaged(position, format!("a batch of {} bytes would end behind the segment", header.size_bytes()))),
+                .damaged(position, format!("a batch of {} bytes extends past the end of the segment", header.size_bytes()))),
             Ok(header) => Ok(Some(header)),
             Err(RecordError::Truncated { .. }) => Ok(None),
             Err(error) => Err(self.damaged(position, error.to_string())),

@@ -59,7 +59,7 @@ impl Delivery {
         };
         let damaged = |error: CodecError| StorageError::FileDamaged {
             file: dir.clone(),
-            problem: format!("what another node offers for it: {error}"),
+            problem: format!("invalid shipment from a peer: {error}"),
         };
         let (files, state) = decode_contents(contents).map_err(damaged)?;
         let mut fresh = decode(&old, state).map_err(damaged)?;
@@ -67,7 +67,7 @@ impl Delivery {
         let needed_bytes: u64 = files.iter().map(|file| file.size_bytes).sum();
         let space = shared.disk.space(&dir).await.map_err(StorageError::io("inspect", &dir))?;
         if space.free_bytes < needed_bytes {
-            return Err(StorageError::io("take in a log's segments to", &dir)(io::ErrorKind::StorageFull.into()));
+            return Err(StorageError::io("receive shipped segments in", &dir)(io::ErrorKind::StorageFull.into()));
         }
         let taken = old.borrow().segments.iter().map(|segment| segment.rewritten.generation).max().unwrap_or(0);
         let generation = (taken / GENERATIONS_BETWEEN + 2) * GENERATIONS_BETWEEN;
@@ -155,7 +155,7 @@ impl Delivery {
     /// # Panics
     /// When [`Self::is_wanted`] is false.
     pub(crate) fn install(self, members: Bytes) -> PartitionLog {
-        assert!(self.is_wanted(), "{}: a delivery that nobody wants is installed", self.dir.display());
+        assert!(self.is_wanted(), "{}: installing an obsolete delivery", self.dir.display());
         let (mut old, mut fresh) = (self.old.borrow_mut(), self.fresh);
         let end = fresh.flushed;
         // The topic's settings may have changed during the transfer.
@@ -176,7 +176,7 @@ impl Unloading {
     /// When the write fails or exceeds the file's declared size.
     pub async fn write(&mut self, bytes: Bytes) -> Result<(), StorageError> {
         if self.tail.len() + bytes.len() as u64 > self.size_bytes {
-            return Err(self.damaged("more than its size was sent"));
+            return Err(self.damaged("received more bytes than the file's declared size"));
         }
         let mut staged = self.tail.stage(self.shared.disk.as_ref(), &[bytes]);
         staged.write(&self.file).await.map_err(StorageError::io("write", &self.path))?;
@@ -190,7 +190,7 @@ impl Unloading {
     /// When the disk fails or the file is incomplete.
     pub async fn finish(self) -> Result<(), StorageError> {
         if self.tail.len() != self.size_bytes {
-            return Err(self.damaged("it is not whole"));
+            return Err(self.damaged("the received file is incomplete"));
         }
         let mut staged = self.tail.stage_fragment(self.shared.disk.as_ref());
         staged.write(&self.file).await.map_err(StorageError::io("write", &self.path))?;

@@ -118,7 +118,7 @@ async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>
                 .map_err(StorageError::io("inspect", file_name(base_offset, kind.suffix()).as_ref()))?;
             if kind == FileKind::Log && size_bytes != segment.content.size_bytes {
                 let file = file_path(&log.borrow().descriptor.dir, base_offset, kind);
-                let problem = format!("the file ends here, {} bytes were written", segment.content.size_bytes);
+                let problem = format!("the file is truncated: {} bytes were written", segment.content.size_bytes);
                 return Err(StorageError::SegmentDamaged { file, position: size_bytes, problem });
             }
             files.push((ShippedFile { base_offset, kind, size_bytes }, file));
