@@ -8,7 +8,7 @@
     - name: Check that it is one
       ansible.builtin.assert:
         that: leaving | default('') in groups['thalweg']
-        fail_msg: "Say which host is to leave, as the inventory names it: --extra-vars leaving=HOST"
+        fail_msg: "Specify the host to remove by its inventory name: --extra-vars leaving=HOST"
         quiet: true
 
 - name: Give what the host has to others, and stop its broker

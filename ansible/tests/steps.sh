@@ -124,10 +124,10 @@ wait "$lint" || { cat "$work/lint.log"; fail 'the linters have something to say'
 pass
 
 step mistakes
-refused misspelt 'The role knows no thalweg_rak' site.yml --limit broker-1 --extra-vars thalweg_rak=a
+refused misspelt 'Unknown role variables: thalweg_rak' site.yml --limit broker-1 --extra-vars thalweg_rak=a
 refused wrong-type 'thalweg_ready_timeout' site.yml --limit broker-1 --extra-vars thalweg_ready_timeout=soon
 refused twins 'all have thalweg_node_id 1' site.yml --extra-vars '{"thalweg_node_id": 1}'
-refused no-checksum 'thalweg_release_checksum must say' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.tar.gz
+refused no-checksum 'thalweg_release_checksum must be set' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.tar.gz
 echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.11}}}' > "$work/fourth.yml"
 refused no-number 'missing required arguments: thalweg_node_id' site.yml --inventory "$work/fourth.yml"
 play dry site.yml --check --limit broker-1

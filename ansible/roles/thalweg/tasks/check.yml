@@ -4,7 +4,7 @@
 - name: Look for variables that nobody knows
   ansible.builtin.assert:
     that: __thalweg_unknown | length == 0
-    fail_msg: "The role knows no {{ __thalweg_unknown | join(', ') }}: is it misspelt? ansible/README.md has every variable."
+    fail_msg: "Unknown role variables: {{ __thalweg_unknown | join(', ') }}. Check the spelling against ansible/README.md."
     quiet: true
   vars:
     __thalweg_specs: "{{ lookup('ansible.builtin.file', role_path ~ '/meta/argument_specs.yml') | from_yaml }}"
@@ -15,7 +15,7 @@
   ansible.builtin.assert:
     that: __thalweg_strangers | length == 0 and thalweg_founders | length > 0
     fail_msg: >-
-      thalweg_founders must list hosts as the inventory names them. It has '{{ thalweg_founders | join(', ') }}'.
+      thalweg_founders must list at least one host, by inventory name. Its value is '{{ thalweg_founders | join(', ') }}'.
     quiet: true
   vars:
     __thalweg_strangers: "{{ thalweg_founders | difference(groups['all']) }}"
@@ -23,7 +23,7 @@
 - name: Check that each broker has a number of its own
   ansible.builtin.assert:
     that: __thalweg_twins == [inventory_hostname]
-    fail_msg: "{{ __thalweg_twins | join(' and ') }} all have thalweg_node_id {{ thalweg_node_id }}: each needs its own."
+    fail_msg: "{{ __thalweg_twins | join(' and ') }} all have thalweg_node_id {{ thalweg_node_id }}. Give each host a unique id."
     quiet: true
   vars:
     __thalweg_twins: >-
@@ -34,7 +34,7 @@
 - name: Check that all hosts have a rack, or none
   ansible.builtin.assert:
     that: __thalweg_without | length in [0, __thalweg_hosts | length]
-    fail_msg: "{{ __thalweg_without | join(', ') }} have no thalweg_rack, and other hosts have one."
+    fail_msg: "{{ __thalweg_without | join(', ') }} have no thalweg_rack. Set it on all hosts or on none."
     quiet: true
   vars:
     __thalweg_without: >-
@@ -43,7 +43,7 @@
 - name: Check how the release is known
   ansible.builtin.assert:
     that: not __thalweg_release_is_url or thalweg_release_checksum | default('') is match('sha256:[0-9a-f]{64}$')
-    fail_msg: thalweg_release is an URL, so thalweg_release_checksum must say what comes from there, as sha256:DIGITS.
+    fail_msg: thalweg_release is a URL, so thalweg_release_checksum must be set, as sha256:DIGITS.
     quiet: true
 
 - name: Check the kernel
@@ -66,7 +66,7 @@
     that:
       - __thalweg_archive.stat.exists
       - thalweg_release_checksum is undefined or thalweg_release_checksum == 'sha256:' ~ __thalweg_archive.stat.checksum
-    fail_msg: "{{ thalweg_release }} is not there, or is not what thalweg_release_checksum says."
+    fail_msg: "{{ thalweg_release }} does not exist or does not match thalweg_release_checksum."
     quiet: true
   when: not __thalweg_release_is_url
 

@@ -20,7 +20,7 @@
 - name: Check that they do
   ansible.builtin.assert:
     that: item.rc == 0
-    fail_msg: "{{ item.item }} does not take direct writes (O_DIRECT). Put it on ext4 or xfs. dd says: {{ item.stderr }}"
+    fail_msg: "{{ item.item }} does not support direct writes (O_DIRECT). Put it on ext4 or xfs. dd reported: {{ item.stderr }}"
     quiet: true
   loop: "{{ __thalweg_direct.results }}"
   loop_control:
@@ -39,7 +39,7 @@
 - name: Say where it has to be done again
   ansible.builtin.debug:
     msg: >-
-      Something else used the processors while {{ item.item }} was measured, so nothing follows from it.
+      Other processes used the CPUs during the probe of {{ item.item }}, so its result is inconclusive.
       Measure again before the host is in use: stop the broker, remove {{ item.item }}/thalweg-probe.json, run site.yml.
   loop: "{{ __thalweg_probe.results | default([]) }}"
   loop_control:

@@ -29,7 +29,7 @@
 
 - name: Say that there is nothing to set
   ansible.builtin.debug:
-    msg: This kernel has no kernel.io_uring_disabled, which came with 6.6. It allows io_uring to everybody.
+    msg: This kernel has no kernel.io_uring_disabled (added in Linux 6.6), so all users may use io_uring.
   when: __thalweg_io_uring.rc != 0
 
 # 2 is nobody, 1 is a group. Where everybody may use it, it stays so.

@@ -31,5 +31,5 @@
 - name: Say what is left to do
   ansible.builtin.debug:
     msg: >-
-      The cluster goes on without the broker on {{ inventory_hostname }}. Take the host out of the group thalweg, too: one that is
-      among thalweg_founders stays in the inventory, and in that list. Its data directories are as they were.
+      The broker on {{ inventory_hostname }} has left the cluster. Remove the host from the group thalweg. If it is
+      in thalweg_founders, keep it in that list and in the inventory. Its data directories were not deleted.

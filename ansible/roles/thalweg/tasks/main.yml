@@ -7,7 +7,7 @@
 
 - name: Say how far a dry run goes
   ansible.builtin.debug:
-    msg: Nothing of Thalweg is on this host yet. Without --check it would be installed and started.
+    msg: Thalweg is not installed on this host. Without --check it would be installed and started.
   when: __thalweg_dry_and_new
 
 - name: Set up the broker

@@ -29,6 +29,6 @@
     - name: Give up
       ansible.builtin.fail:
         # A host that failed ends the run for all.
-        msg: "{{ ['This broker serves. Another host ended the run.'] if __thalweg_state.rc | default(1) == 0 else __thalweg_silent }}"
+        msg: "{{ ['This broker is ready. Another host failed.'] if __thalweg_state.rc | default(1) == 0 else __thalweg_silent }}"
       vars:
-        __thalweg_silent: "{{ ['The broker on ' ~ inventory_hostname ~ ' does not serve. Its log ends with:'] + __thalweg_log.stdout_lines }}"
+        __thalweg_silent: "{{ ['The broker on ' ~ inventory_hostname ~ ' is not ready. Its log ends with:'] + __thalweg_log.stdout_lines }}"

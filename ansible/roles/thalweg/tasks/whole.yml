@@ -14,5 +14,5 @@
     - name: Give up
       ansible.builtin.fail:
         msg: >-
-          {{ ['The cluster is not whole, so no further broker is stopped.']
+          {{ ['The cluster is not healthy, so no more brokers will be stopped.']
              + __thalweg_health.stdout_lines + (__thalweg_health.stderr_lines or [__thalweg_health.msg]) }}
