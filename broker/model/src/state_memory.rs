@@ -88,11 +88,11 @@ impl StateMemory {
     pub fn render(&self) -> String {
         let limit_bytes = self.limit_bytes;
         let mut text = format!(
-            "# HELP thalweg_state_memory_limit_bytes Most that clients may have this node remember.\n\
+            "# HELP thalweg_state_memory_limit_bytes Memory budget for client state.\n\
              # TYPE thalweg_state_memory_limit_bytes gauge\nthalweg_state_memory_limit_bytes {limit_bytes}\n\
-             # HELP thalweg_state_memory_refusals_total Requests refused as that was spent.\n\
+             # HELP thalweg_state_memory_refusals_total Requests refused because the budget was exhausted.\n\
              # TYPE thalweg_state_memory_refusals_total counter\nthalweg_state_memory_refusals_total {}\n\
-             # HELP thalweg_state_memory_bytes Bytes of what clients have this node remember.\n\
+             # HELP thalweg_state_memory_bytes Memory used by client state.\n\
              # TYPE thalweg_state_memory_bytes gauge\n",
             self.refusals()
         );

@@ -318,7 +318,7 @@ fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) ->
     for name in overrides.keys() {
         let (key, of) = scope::find(name).ok_or_else(|| AlterError::request(super::load::unknown(name)))?;
         if of == Scope::Listener && !scope::is_kept_apart(key.name) {
-            return Err(AlterError::request(format!("{name} would do nothing: {}", scope::why_not_apart(key))));
+            return Err(AlterError::request(format!("{name} would have no effect: {}", scope::why_not_apart(key))));
         }
     }
     let none = |message: &str, wrong: &dyn Fn(&ConfigKey, Scope) -> bool| none_of(overrides, message, wrong);
@@ -355,7 +355,7 @@ fn check_broker_value(name: &str, text: &str) -> Result<(), AlterError> {
     let Some(key) = scope::row(name) else { return Ok(()) };
     key.parse(text).map_err(|invalid| AlterError::request(invalid.to_string()))?;
     if matches!(name, "max.connections" | "max.connection.creation.rate") && text.trim() == "0" {
-        return Err(AlterError::request(format!("Invalid {name} 0: nobody could connect")));
+        return Err(AlterError::request(format!("Invalid {name} 0: no client could connect")));
     }
     match key.usage {
         Use::Refused(reason) if !key.is_harmless(text) => {

@@ -304,7 +304,7 @@ impl Reader<'_> {
         match self.optional_text(name)?.as_deref() {
             None | Some("" | LEADER_SELECTOR) => Ok(false),
             Some(RACK_AWARE_SELECTOR) => Ok(true),
-            Some(other) => Err(invalid(name, other, format!("it is {LEADER_SELECTOR} or {RACK_AWARE_SELECTOR}"))),
+            Some(other) => Err(invalid(name, other, format!("must be {LEADER_SELECTOR} or {RACK_AWARE_SELECTOR}"))),
         }
     }
 
@@ -336,7 +336,7 @@ impl Reader<'_> {
         let users = self.optional_text("super.users")?.unwrap_or_default();
         let parse = |user| {
             Principal::parse(user).ok_or_else(|| {
-                invalid("super.users", user, "must be User:name, with semicolons between several".to_owned())
+                invalid("super.users", user, "must be User:name entries separated by semicolons".to_owned())
             })
         };
         users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(parse).collect()
@@ -346,7 +346,7 @@ impl Reader<'_> {
         let name = "security.inter.broker.protocol";
         let text = self.optional_text(name)?.unwrap_or_default();
         SecurityProtocol::parse(&text).filter(|protocol| !protocol.has_sasl()).ok_or_else(|| {
-            let expected = "must be PLAINTEXT or SSL: nodes know each other by their certificates, not by SASL";
+            let expected = "must be PLAINTEXT or SSL: SASL is not supported between nodes";
             invalid(name, &text, expected.to_owned())
         })
     }
@@ -440,7 +440,7 @@ impl Reader<'_> {
         let mut unique: Vec<PathBuf> = Vec::with_capacity(dirs.len());
         for dir in dirs {
             if dir.is_empty() {
-                return Err(invalid(name, &dir, "a directory has no name".to_owned()));
+                return Err(invalid(name, &dir, "a directory name must not be empty".to_owned()));
             }
             if unique.iter().any(|other| other.as_os_str() == dir.as_str()) {
                 return Err(invalid(name, &dir, "it is listed twice".to_owned()));
@@ -488,7 +488,7 @@ impl Reader<'_> {
         for listener in &mut bound {
             let given = format!("{}://{}", listener.name, listener.address);
             let Some(protocol) = protocols.get(&listener.name) else {
-                let expected = format!("listener.security.protocol.map says no protocol for {}", listener.name);
+                let expected = format!("listener.security.protocol.map has no protocol for {}", listener.name);
                 return Err(invalid(name, &given, expected));
             };
             listener.protocol = *protocol;

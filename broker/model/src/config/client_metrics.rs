@@ -26,11 +26,11 @@ const PATTERN_SIZE_MAX_BYTES: usize = 1 << 20;
 
 static KEYS: &[ConfigKey] = keys! {
     "metrics": List = Is(""), Any, Medium, ClusterWide, Used;
-        "Prefixes of the names of metrics that clients push; `*` for all."
+        "Name prefixes of the metrics that clients push; `*` for all."
     "interval.ms": Int = Is("300000"), Any, Medium, ClusterWide, Used;
-        "Time between two pushes of a client, from 100 ms to an hour."
+        "Push interval of a client, from 100 ms to 1 hour."
     "match": List = Is(""), Any, Medium, ClusterWide, Used;
-        "Which clients: pairs of a client's property and a regular expression. Empty for all clients."
+        "Client selectors, as `property=regex` pairs. Empty matches all clients."
 };
 
 fn key(name: &str) -> Option<&'static ConfigKey> {

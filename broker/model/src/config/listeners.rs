@@ -23,9 +23,9 @@ impl HostPort {
         let (host, port) = text.rsplit_once(':').ok_or("must be host:port")?;
         let port = port.parse().map_err(|_| format!("{port} is not a port: must be 0 to 65535"))?;
         let host = match host.strip_prefix('[') {
-            Some(inner) => inner.strip_suffix(']').ok_or("an IPv6 address must stand between [ and ]")?,
+            Some(inner) => inner.strip_suffix(']').ok_or("an IPv6 address must be enclosed in [ and ]")?,
             None if host.contains(':') => {
-                return Err("an IPv6 address must stand between [ and ]".to_owned());
+                return Err("an IPv6 address must be enclosed in [ and ]".to_owned());
             }
             None => host,
         };
@@ -131,7 +131,7 @@ pub(super) fn advertise(
     let advertised = parse_listeners(key, advertised)?;
     for listener in &advertised {
         if listener.address.is_wildcard() && !listener.address.host.is_empty() {
-            let expected = "0.0.0.0 is nothing that a client can connect to: name a host".to_owned();
+            let expected = "clients cannot connect to a wildcard address such as 0.0.0.0: name a host".to_owned();
             return Err(invalid(key, &listener.address.to_string(), expected));
         }
     }

@@ -211,7 +211,7 @@ fn judge(setting: &Setting) -> Result<Option<String>, String> {
 }
 
 fn refusal(key: &str, value: &str, reason: &str) -> String {
-    format!("{key}={value} cannot be honoured: {reason}; take the line out to go on without it")
+    format!("{key}={value} cannot be honoured: {reason}; remove the setting to start without it")
 }
 
 /// Judges a key that no row has.

@@ -8,35 +8,36 @@ use super::tables::{self, Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
 const INTRODUCTION: &str = "\
 # Configuration
 
-This page is written by the broker's own tables (`broker/model/src/config/`); a test fails where it differs from them.
-`THALWEG_WRITE_DOCS=1 cargo test -p thalweg-broker reference_page` writes it anew.
+`thalwegd [server.properties] [--override key=value]...` reads a Kafka `server.properties` file, in Java's properties
+syntax. Overrides take precedence over the file. Kafka's keys keep their meaning; Thalweg's own begin with `thalweg.`.
 
-`thalwegd [server.properties] [--override key=value]...` reads Kafka's own `server.properties`, in Java's properties
-syntax, and then the overrides, which count more. Keys have Kafka's meanings; our own begin with `thalweg.`. Without a
-file, one node runs on 127.0.0.1:9092, with its data in `./thalweg-data` and its admin HTTP on 127.0.0.1:9644, and
-`group.initial.rebalance.delay.ms` is 0, as in the file that Kafka ships.
+Without a file, a single node listens on 127.0.0.1:9092, stores its data in `./thalweg-data` and serves admin HTTP on
+127.0.0.1:9644. `group.initial.rebalance.delay.ms` is then 0, as in the file that Kafka ships.
 
-- A key that is neither Kafka's nor ours, or a value that its key cannot have, stops the start with one line that names
-  the place and what would be right.
-- A key of Kafka's that means nothing here is accepted and named once in the log with the reason. It is marked
-  *no effect* below.
-- Where going on without what a key asks for would be unsafe, a value other than the default is refused. Such keys are
-  marked *refused*.
-- *Update* says whether a running broker's value can be altered: `cluster-wide` for one broker or for all at once,
-  `per-broker` for one broker, `read-only` by a restart alone.
-- Listener settings may stand behind `listener.name.<listener>.`, and then count for that listener.
+- An unknown key or an invalid value prevents startup. The error gives its location and the expected value.
+- *No effect* marks a Kafka key that is accepted but ignored. If it is set, the node logs the reason once.
+- *Refused* marks a key that would be unsafe to ignore. Only its default, an empty value or `false` is accepted.
+- *Update* shows how a value can be changed: `cluster-wide` at run time for one broker or all, `per-broker` at run time
+  for one broker, `read-only` only with a restart.
+- The prefix `listener.name.<listener>.` sets an `ssl.` key, a `sasl.` key or `connections.max.reauth.ms` for one
+  listener.
+
+This page is generated from the tables in `broker/model/src/config/tables/`, and a test fails if it is out of date.
+To regenerate it, run `THALWEG_WRITE_DOCS=1 cargo test -p thalweg-model reference_page`.
 ";
 
 /// The whole page.
 pub fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     page.push_str("\n## Topics\n");
-    page.push_str("\nWhat a topic does not set itself comes from this broker: the first of the keys named under *default from* that is set.\n");
+    page.push_str("\nA setting that a topic does not override comes from the broker: from the first key under *default from* \
+         that is set.\n");
     for area in TOPIC_AREAS {
         write_area(&mut page, area, synonyms);
     }
     page.push_str("\n## Groups\n");
-    page.push_str("\nSet as configuration of a resource of type GROUP. What a group does not set itself comes from this broker.\n");
+    page.push_str("\nThese settings belong to resources of type GROUP. A setting that a group does not override comes from the \
+         broker.\n");
     for area in GROUP_AREAS {
         write_area(&mut page, area, |key| tables::group_synonyms(key.name).default.map_or_else(String::new, code));
     }
@@ -106,7 +107,7 @@ fn default(key: &ConfigKey) -> String {
 fn sentence(key: &ConfigKey) -> String {
     let mut sentence = key.doc.to_owned();
     if let DefaultValue::Differs { why, .. } = key.default {
-        push(&mut sentence, format_args!(" Default: {why}."));
+        push(&mut sentence, format_args!(" The default differs from Kafka's: {why}."));
     }
     match key.usage {
         Use::Used => {}
@@ -118,7 +119,8 @@ fn sentence(key: &ConfigKey) -> String {
 
 fn write_foreign(page: &mut String) {
     page.push_str(
-        "\n### Keys of older versions and of plug-ins\n\nThey are not Kafka 4's, but users' files carry them.\n\n",
+        "\n### Keys of older versions and of plug-ins\n\nThese keys are not Kafka 4 broker settings. They are \
+         accepted because existing files contain them.\n\n",
     );
     page.push_str("| key | |\n|---|---|\n");
     for (name, usage) in tables::FOREIGN {

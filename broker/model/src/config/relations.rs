@@ -131,7 +131,7 @@ fn within_bounds(config: &Config, kind: &str, rests: &[&str]) -> Result<(), Inva
 
 fn connections(config: &Config) -> Result<(), InvalidValue> {
     if config.max_connections_per_ip == 0 && config.max_connections_per_ip_overrides.is_empty() {
-        let expected = "0 lets nobody connect, unless max.connections.per.ip.overrides lets some".to_owned();
+        let expected = "0 rejects all clients: raise it or set max.connections.per.ip.overrides".to_owned();
         return Err(invalid("max.connections.per.ip", "0", expected));
     }
     match config.queued_max_request_bytes {
@@ -149,7 +149,7 @@ fn roles(config: &Config) -> Result<(), InvalidValue> {
     if super::value::split_list(&roles).iter().any(|role| role == "broker") {
         return Ok(());
     }
-    let expected = "must name broker: every node serves clients, there are no nodes that only control".to_owned();
+    let expected = "must include broker: controller-only nodes are not supported".to_owned();
     Err(invalid("process.roles", &roles, expected))
 }
 
@@ -163,7 +163,7 @@ fn several_nodes(config: &Config) -> Result<(), InvalidValue> {
     }
     if !config.founds_alone() && config.rpc_listener.is_none() {
         let name = "controller.quorum.bootstrap.servers";
-        let expected = "with other nodes in it, thalweg.rpc.listener must say where they reach this one".to_owned();
+        let expected = "it lists other nodes, so thalweg.rpc.listener must be set".to_owned();
         return Err(invalid(name, &text(config, name), expected));
     }
     Ok(())

@@ -36,6 +36,6 @@ pub(super) fn is_kept_apart(key: &str) -> bool {
 pub(super) fn why_not_apart(key: &ConfigKey) -> &'static str {
     match key.usage {
         Use::NoEffect(reason) | Use::Refused(reason) => reason,
-        Use::Used => "settings of a single listener are not kept apart in this version",
+        Use::Used => "this key cannot be set per listener",
     }
 }

@@ -179,7 +179,7 @@ impl Check {
             Self::OneOf(words) => words.join(", "),
             Self::OneOfAnyCase(words) => format!("{} (in any case)", words.join(", ")),
             Self::NonEmpty => "not empty".to_owned(),
-            Self::ThrottledReplicas => "`*`, or `partition:broker` pairs between commas".to_owned(),
+            Self::ThrottledReplicas => "`*`, or comma-separated `partition:broker` pairs".to_owned(),
         }
     }
 }

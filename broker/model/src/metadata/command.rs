@@ -211,7 +211,7 @@ pub enum Rejection {
     NoReassignment,
     #[error("The manual partition assignment includes broker {0}, but no such broker is registered.")]
     UnknownBroker(i32),
-    #[error("Topic currently has {0} partitions, which changed while the request was under way.")]
+    #[error("Topic currently has {0} partitions, which changed while the request was in flight.")]
     PartitionsChanged(usize),
 }
 

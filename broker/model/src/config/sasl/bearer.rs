@@ -48,16 +48,16 @@ impl Own<'_> {
             }
             let (mechanisms, named) = self.text(None, MECHANISMS);
             let expected = format!(
-                "OAUTHBEARER needs the keys that tokens are signed with, in {URL}. For a trial, {HANDLER}={PACKAGE}{UNSIGNED} takes tokens \
-                 that anybody can write, for any user"
+                "OAUTHBEARER needs the provider's signing keys: set {URL}. For testing only, \
+                 {HANDLER}={PACKAGE}{UNSIGNED} accepts unsigned tokens, which any client can forge for any user"
             );
             return Err(invalid(&mechanisms, named.unwrap_or_default(), expected));
         }
         if takes_unsigned {
-            return Err(invalid(&handler, class, format!("it checks no signatures, and {key} asks for them")));
+            return Err(invalid(&handler, class, format!("this handler checks no signatures, but {key} requires them: remove one of the two")));
         }
         if !["https://", "http://", "file:/"].iter().any(|scheme| url.starts_with(scheme)) {
-            return Err(invalid(&key, url, "it begins with https://, http:// or file:/".to_owned()));
+            return Err(invalid(&key, url, "must begin with https://, http:// or file:/".to_owned()));
         }
         let (key, validator) = self.bearer_text(VALIDATOR);
         if !class_of_kafka(validator).is_some_and(|class| VALIDATORS.contains(&class)) {
@@ -95,7 +95,8 @@ impl Own<'_> {
         }
         let (key, url) = self.bearer_text(URL);
         let what = format!(
-            "{expected} must be set, too: without it, tokens get in that the provider made for others. {unverified}=true allows that"
+            "{expected} must be set, too: otherwise tokens issued for other services or tenants are accepted. \
+             Set {unverified}=true to allow that"
         );
         Err(invalid(&key, url, what))
     }
@@ -105,7 +106,7 @@ impl Own<'_> {
         for condition in [HANDLER, ISSUER, AUDIENCE] {
             let (key, text) = self.bearer_text(condition);
             if !text.is_empty() && class_of_kafka(text) != Some(UNSIGNED) {
-                return Err(invalid(&key, text, format!("it needs the provider's keys, in {URL}")));
+                return Err(invalid(&key, text, format!("it needs the provider's keys: set {URL}")));
             }
         }
         Ok(())
@@ -121,7 +122,7 @@ impl Own<'_> {
         let millis = self.long(Mechanism::OAuthBearer, key)?;
         u64::try_from(millis).map(Duration::from_millis).map_err(|_| {
             let (key, text) = self.bearer_text(key);
-            invalid(&key, text, "it cannot be negative".to_owned())
+            invalid(&key, text, "must not be negative".to_owned())
         })
     }
 }

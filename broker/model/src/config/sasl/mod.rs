@@ -14,7 +14,7 @@ use crate::security::sasl::{ListenerSasl, LoginModule, Mechanism, SaslSettings, 
 pub(super) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const JAAS: &str = "sasl.jaas.config";
 pub(super) const HANDLER: &str = "sasl.server.callback.handler.class";
-pub(super) const NO_CLASSES: &str = "Java classes cannot be loaded, so it would check nothing";
+pub(super) const NO_CLASSES: &str = "Java classes cannot be loaded, so its checks would not run";
 
 pub(super) fn read(layers: &BrokerLayers, listeners: &[Listener]) -> Result<SaslSettings, InvalidValue> {
     let millis = |name| number(layers, name).map(|number| Duration::from_millis(u64::try_from(number).unwrap_or(0)));
@@ -86,8 +86,9 @@ impl Own<'_> {
                 }
                 None if mechanism == Mechanism::Plain => {
                     let key = format!("listener.name.{}.plain.{JAAS}", self.listener.to_ascii_lowercase());
-                    let expected = "it names the users who may authenticate with PLAIN: \
-                         org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"her password\";";
+                    let expected = "must list the users of PLAIN, for example: \
+                         org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"her \
+                         password\";";
                     return Err(invalid(&key, "null", expected.to_owned()));
                 }
                 None => {}
@@ -104,17 +105,16 @@ impl Own<'_> {
         let names = value::split_list(text.unwrap_or_default());
         let served = Mechanism::ALL.map(Mechanism::name).join(", ");
         if names.is_empty() {
-            return Err(invalid(&key, "", format!("listener {} needs some of {served}", self.listener)));
+            return Err(invalid(&key, "", format!("listener {} needs at least one of {served}", self.listener)));
         }
         let parse = |name: &String| {
             Mechanism::parse(name).ok_or_else(|| {
                 let expected = match name.as_str() {
                     "GSSAPI" => format!(
-                        "Kerberos is not served, though it is Kafka's default: say which of {served} clients of listener {} \
-                         authenticate with",
+                        "Kerberos, Kafka's default, is not supported: choose from {served} for listener {}",
                         self.listener
                     ),
-                    _ => format!("the mechanisms are {served}"),
+                    _ => format!("must be one of {served}"),
                 };
                 invalid(&key, name, expected)
             })

@@ -7,7 +7,9 @@ use crate::config::schema::{ConfigKey, keys};
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "super.users": String = Unset, Any, Medium, ReadOnly, Used;
-        "Who may do everything, whatever access rules say: `User:name` with semicolons between them. Somebody must be, to make the first rule. With `security.inter.broker.protocol=SSL` the nodes' certificates must be among them: who is not in this list is no node."
+        "Principals that bypass all ACLs, as `User:name` separated by semicolons. One is needed to create the \
+         first ACL. With `security.inter.broker.protocol=SSL`, list the principals of the nodes' certificates \
+         too: others are rejected as peers."
     "allow.everyone.if.no.acl.found": Boolean = Is("false"), Any, Medium, ReadOnly, Used;
-        "Whether everybody may do everything with what no access rule is about."
+        "Whether a resource without any ACL is open to all principals."
 };

@@ -11,43 +11,43 @@ const BROKER_PREFIX: &str = "group.";
 
 pub const GROUP_KEYS: &[ConfigKey] = keys! {
     "consumer.session.timeout.ms": Int = Is("45000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Silence after which a member is taken out of the group."
+        "Time without a heartbeat after which a member is removed from the group."
     "consumer.heartbeat.interval.ms": Int = Is("5000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Time between heartbeats that members are told to keep."
+        "Heartbeat interval given to members."
     "consumer.assignment.interval.ms": Int = Is("1000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Least time between two target assignments."
+        "Minimum time between two target assignments."
     "consumer.assignor.offload.enable": Boolean = Is("true"), Any, Medium, ClusterWide, NoEffect(reasons::OFFLOAD);
         "Compute assignments on another thread."
     "errors.deadletterqueue.topic.name": String = Is(""), Any, Medium, ClusterWide, Used;
-        "Topic that records which a share group gives up are written to; empty for none."
+        "Dead-letter topic for a share group's undeliverable records; empty for none."
     "errors.deadletterqueue.copy.record.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
-        "Whether a record in the dead-letter queue has the key and the value of the one that was given up."
+        "Whether a dead letter includes the key and value of the undeliverable record."
     "share.session.timeout.ms": Int = Is("45000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Silence after which a member is taken out of the share group."
+        "Time without a heartbeat after which a member is removed from the share group."
     "share.heartbeat.interval.ms": Int = Is("5000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Time between heartbeats that members are told to keep."
+        "Heartbeat interval given to members."
     "share.assignment.interval.ms": Int = Is("1000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Least time between two target assignments."
+        "Minimum time between two target assignments."
     "share.assignor.offload.enable": Boolean = Is("true"), Any, Medium, ClusterWide, NoEffect(reasons::OFFLOAD);
         "Compute assignments on another thread."
     "share.record.lock.duration.ms": Int = Is("30000"), AtLeast(1_000), Medium, ClusterWide, Used;
-        "How long a record is reserved for the member that it was delivered to."
+        "How long a delivered record stays locked for the member that acquired it."
     "share.delivery.count.limit": Int = Is("5"), AtLeast(2), Medium, ClusterWide, Used;
-        "Times that a record is delivered before it is given up."
+        "Maximum delivery attempts per record."
     "share.partition.max.record.locks": Int = Is("2000"), AtLeast(100), Medium, ClusterWide, Used;
-        "Records of one partition that may be out for delivery at once."
+        "Maximum in-flight records per share-partition."
     "share.auto.offset.reset": String = Is("latest"), Any, Medium, ClusterWide, Used;
-        "Where a share group begins: `earliest`, `latest`, or `by_duration:` and an ISO 8601 duration."
+        "Initial offset of a share group: `earliest`, `latest`, or `by_duration:` followed by an ISO 8601 duration."
     "share.isolation.level": String = Is("read_uncommitted"), OneOf(&["read_committed", "read_uncommitted"]), Medium, ClusterWide, Used;
-        "Whether records of transactions that are not committed are delivered."
+        "Whether records of open and aborted transactions are delivered."
     "share.renew.acknowledge.enable": Boolean = Is("true"), Any, Medium, ClusterWide, Used;
-        "Whether members may renew their hold on a record."
+        "Whether members may renew a record's acquisition lock."
     "streams.session.timeout.ms": Int = Is("45000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Silence after which a member is taken out of the streams group."
+        "Time without a heartbeat after which a member is removed from the streams group."
     "streams.heartbeat.interval.ms": Int = Is("5000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Time between heartbeats that members are told to keep."
+        "Heartbeat interval given to members."
     "streams.assignment.interval.ms": Int = Is("1000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Least time between two target assignments."
+        "Minimum time between two target assignments."
     "streams.assignor.offload.enable": Boolean = Is("true"), Any, Medium, ClusterWide, NoEffect(reasons::OFFLOAD);
         "Compute assignments on another thread."
     "streams.initial.rebalance.delay.ms": Int = Is("3000"), AtLeast(0), Medium, ClusterWide, Used;
@@ -59,11 +59,12 @@ pub const GROUP_KEYS: &[ConfigKey] = keys! {
     "streams.rack.aware.assignment.tags": List = Is(""), Any, Low, ClusterWide, Used;
         "Client tags over which a task and its standbys are spread."
     "streams.acceptable.recovery.lag": Long = Is("10000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Records that a task's state may lack before its member counts as caught up. Members are told; nothing waits for it."
+        "Maximum lag, in records, at which a task's state counts as caught up. The value is sent to members; \
+         assignment does not wait for it."
     "streams.num.warmup.replicas": Int = Is("2"), AtLeast(0), Medium, ClusterWide, NoEffect(reasons::WARMUP);
-        "Tasks whose state may be built on another member at once before they move."
+        "Maximum number of tasks that warm up on another member at once before they move."
     "streams.task.offset.interval.ms": Int = Is("60000"), AtLeast(1), Medium, ClusterWide, Used;
-        "How often members tell how far their state is."
+        "How often members report their task offsets."
 };
 
 /// The row of a group's key.

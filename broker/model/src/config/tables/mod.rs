@@ -44,7 +44,7 @@ pub struct Area {
 
 /// Everything a `server.properties` may carry.
 pub const BROKER_AREAS: &[Area] = &[
-    Area { title: "Thalweg's own", keys: thalweg::KEYS },
+    Area { title: "Thalweg settings", keys: thalweg::KEYS },
     Area { title: "Node and cluster", keys: cluster::KEYS },
     Area { title: "Listeners, connections, requests", keys: network::KEYS },
     Area { title: "Topics", keys: topics::KEYS },
@@ -58,7 +58,7 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "Tiered storage", keys: tiered::KEYS },
     Area { title: "SASL and delegation tokens", keys: sasl::KEYS },
     Area { title: "TLS", keys: tls::KEYS },
-    Area { title: "Access rules", keys: authorizer::KEYS },
+    Area { title: "ACLs", keys: authorizer::KEYS },
     Area { title: "Internal", keys: internal::KEYS },
 ];
 

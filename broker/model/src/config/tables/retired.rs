@@ -3,10 +3,10 @@
 
 use crate::config::schema::Use::{self, NoEffect};
 
-const GONE: &str = "Kafka 4 does not have it any more";
+const GONE: &str = "it does not exist in Kafka 4";
 const ZOOKEEPER: &str = "there is no ZooKeeper";
 const PLUGIN: &str = "it is a plug-in's setting, and Java classes cannot be loaded";
-const LISTENERS: &str = "Kafka 3 and later do not have it: name the address in listeners or advertised.listeners";
+const LISTENERS: &str = "it was removed in Kafka 3; use listeners or advertised.listeners";
 const DOWNCONVERSION: &str = "messages of format 0 and 1 are neither stored nor served, as in Kafka 4";
 
 /// Key, and what it does. A name that ends in `.` stands for every key that begins with it.
@@ -15,8 +15,8 @@ pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
     ("rsm.config.", NoEffect(PLUGIN)),
     ("rlmm.config.", NoEffect(PLUGIN)),
     ("config.providers.", NoEffect(PLUGIN)),
-    ("confluent.", NoEffect("it is Confluent Server's, not Kafka's")),
-    ("log4j.", NoEffect("the log is set up by the variable THALWEG_LOG")),
+    ("confluent.", NoEffect("it is specific to Confluent Server")),
+    ("log4j.", NoEffect("the environment variable THALWEG_LOG configures logging")),
     ("advertised.host.name", NoEffect(LISTENERS)),
     ("advertised.port", NoEffect(LISTENERS)),
     ("host.name", NoEffect(LISTENERS)),
@@ -39,7 +39,7 @@ pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
     ("quota.consumer.default", NoEffect(GONE)),
     ("quota.producer.default", NoEffect(GONE)),
     ("reserved.broker.max.id", NoEffect(GONE)),
-    ("sasl.oauthbearer.header.urlencode", NoEffect("a broker logs in nowhere: only clients need it")),
+    ("sasl.oauthbearer.header.urlencode", NoEffect("only clients need it, because the broker never logs in to another service")),
     ("unstable.metadata.versions.enable", NoEffect(GONE)),
 ];
 

@@ -10,51 +10,51 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "errors.deadletterqueue.auto.create.topics.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a share group's dead-letter queue is created when it is needed."
     "errors.deadletterqueue.topic.name.prefix": String = Is("dlq."), Any, Medium, ClusterWide, Used;
-        "What names of dead-letter queues begin with; empty allows any name."
+        "Required prefix of dead-letter topic names; empty allows any name."
     "group.share.assignment.interval.ms": Int = Is("1000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Least time between two target assignments of a share group."
+        "Minimum time between two target assignments of a share group."
     "group.share.assignors": List = Is("simple"), Any, Medium, ReadOnly, NoEffect(reasons::SHARE);
         "Assignors of share groups."
     "group.share.delivery.count.limit": Int = Is("5"), Between(2, 10), Medium, ReadOnly, Used;
-        "Times that a record is delivered before it is given up."
+        "Maximum delivery attempts per record."
     "group.share.heartbeat.interval.ms": Int = Is("5000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Time between heartbeats that members are told to keep."
+        "Heartbeat interval given to members."
     "group.share.max.assignment.interval.ms": Int = Is("15000"), AtLeast(0), Medium, ReadOnly, Used;
-        "Largest group setting `share.assignment.interval.ms`."
+        "Upper bound of the group setting `share.assignment.interval.ms`."
     "group.share.max.delivery.count.limit": Int = Is("10"), Between(5, 25), Medium, ReadOnly, Used;
-        "Largest group setting `share.delivery.count.limit`."
+        "Upper bound of the group setting `share.delivery.count.limit`."
     "group.share.max.heartbeat.interval.ms": Int = Is("15000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Largest group setting `share.heartbeat.interval.ms`."
+        "Upper bound of the group setting `share.heartbeat.interval.ms`."
     "group.share.max.partition.max.record.locks": Int = Is("4000"), Between(2_000, 10_000), Medium, ReadOnly, Used;
-        "Largest group setting `share.partition.max.record.locks`."
+        "Upper bound of the group setting `share.partition.max.record.locks`."
     "group.share.max.record.lock.duration.ms": Int = Is("60000"), Between(30_000, 3_600_000), Medium, ReadOnly, Used;
-        "Largest group setting `share.record.lock.duration.ms`."
+        "Upper bound of the group setting `share.record.lock.duration.ms`."
     "group.share.max.session.timeout.ms": Int = Is("60000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Largest group setting `share.session.timeout.ms`."
+        "Upper bound of the group setting `share.session.timeout.ms`."
     "group.share.max.share.sessions": Int = Is("2000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Most share sessions of one broker."
+        "Maximum number of share sessions per broker."
     "group.share.max.size": Int = Is("200"), Between(1, 1_000), Medium, ReadOnly, Used;
-        "Most members of one share group."
+        "Maximum number of members per share group."
     "group.share.min.assignment.interval.ms": Int = Is("0"), AtLeast(0), Medium, ReadOnly, Used;
-        "Smallest group setting `share.assignment.interval.ms`."
+        "Lower bound of the group setting `share.assignment.interval.ms`."
     "group.share.min.delivery.count.limit": Int = Is("2"), Between(2, 5), Medium, ReadOnly, Used;
-        "Smallest group setting `share.delivery.count.limit`."
+        "Lower bound of the group setting `share.delivery.count.limit`."
     "group.share.min.heartbeat.interval.ms": Int = Is("5000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Smallest group setting `share.heartbeat.interval.ms`."
+        "Lower bound of the group setting `share.heartbeat.interval.ms`."
     "group.share.min.partition.max.record.locks": Int = Is("100"), Between(100, 2_000), Medium, ReadOnly, Used;
-        "Smallest group setting `share.partition.max.record.locks`."
+        "Lower bound of the group setting `share.partition.max.record.locks`."
     "group.share.min.record.lock.duration.ms": Int = Is("15000"), Between(1_000, 30_000), Medium, ReadOnly, Used;
-        "Smallest group setting `share.record.lock.duration.ms`."
+        "Lower bound of the group setting `share.record.lock.duration.ms`."
     "group.share.min.session.timeout.ms": Int = Is("45000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Smallest group setting `share.session.timeout.ms`."
+        "Lower bound of the group setting `share.session.timeout.ms`."
     "group.share.partition.max.record.locks": Int = Is("2000"), Between(100, 10_000), Medium, ReadOnly, Used;
-        "Records of one partition that may be out for delivery at once."
+        "Maximum in-flight records per share-partition."
     "group.share.record.lock.duration.ms": Int = Is("30000"), Between(1_000, 3_600_000), Medium, ReadOnly, Used;
-        "How long a record is reserved for the member that it was delivered to."
+        "How long a delivered record stays locked for the member that acquired it."
     "group.share.session.timeout.ms": Int = Is("45000"), AtLeast(1), Medium, ReadOnly, Used;
-        "Silence after which a member is taken out of its group."
+        "Time without a heartbeat after which a member is removed from its group."
     "share.coordinator.append.linger.ms": Int = Is("-1"), AtLeast(-1), Medium, ReadOnly, NoEffect(reasons::SHARE);
-        "How long the share coordinator gathers records before it writes them."
+        "How long the share coordinator batches records before it writes them."
     "share.coordinator.cached.buffer.max.bytes": Int = Is("1048588"), AtLeast(524_288), Medium, ClusterWide, NoEffect(reasons::SHARE);
         "Largest write buffer that the share coordinator keeps for reuse."
     "share.coordinator.load.buffer.size": Int = Is("5242880"), AtLeast(1), High, ReadOnly, NoEffect(reasons::SHARE);
@@ -76,5 +76,5 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "share.coordinator.write.timeout.ms": Int = Is("5000"), AtLeast(1), High, ReadOnly, NoEffect(reasons::SHARE);
         "How long a write of share state waits for its replicas."
     "share.fetch.purgatory.purge.interval.requests": Int = Is("1000"), Any, Medium, ReadOnly, NoEffect(reasons::SHARE);
-        "How often Kafka clears finished share fetches away."
+        "How often Kafka purges completed ShareFetch requests."
 };

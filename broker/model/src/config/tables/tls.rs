@@ -9,35 +9,41 @@ use crate::config::schema::{ConfigKey, keys};
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "ssl.allow.dn.changes": Boolean = Is("false"), Any, Low, ReadOnly, NoEffect(reasons::TLS_RENEWAL);
-        "Whether a dynamically replaced certificate may have another name."
+        "Whether a replacement certificate may have a different distinguished name."
     "ssl.allow.san.changes": Boolean = Is("false"), Any, Low, ReadOnly, NoEffect(reasons::TLS_RENEWAL);
-        "Whether a dynamically replaced certificate may have other alternative names."
+        "Whether a replacement certificate may have different subject alternative names."
     "ssl.cipher.suites": List = Is(""), Any, Medium, PerBroker, Used;
-        "Cipher suites that are allowed, by their names in Java; empty for all that are served. Names that are not served are left out."
+        "Allowed cipher suites, by their Java names; empty allows all supported suites. Unsupported names are ignored."
     "ssl.client.auth": String = Is("none"), OneOf(&["required", "requested", "none"]), Medium, PerBroker, Used;
-        "Whether clients must show a certificate that the trust store vouches for, or may. SASL listeners ask for one only where this is set for the listener itself."
+        "Whether clients must or may present a certificate, which is verified against the trust store. A SASL \
+         listener requests one only if this key is set with the listener's prefix."
     "ssl.enabled.protocols": List = Is("TLSv1.2,TLSv1.3"), Any, Medium, PerBroker, Used;
-        "TLS versions that are allowed. `TLSv1.2` and `TLSv1.3` are served; others are left out."
+        "Allowed TLS versions. `TLSv1.2` and `TLSv1.3` are supported; others are ignored."
     "ssl.endpoint.identification.algorithm": String = Is("https"), Any, Low, PerBroker, Used;
-        "`https`: the certificate of a node that this one connects to must be for the name or address that it was called by. Empty: that is not checked."
+        "With `https`, a peer's certificate must match the name or address that this node connects to. Empty \
+         disables the check."
     "ssl.engine.factory.class": Class = Unset, Any, Low, PerBroker, NoEffect(reasons::PLUGIN);
-        "Class that makes TLS engines."
+        "Class that creates TLS engines."
     "ssl.key.password": Password = Unset, Any, Medium, PerBroker, Used;
         "Password of the private key in a PEM store."
     "ssl.keymanager.algorithm": String = Is("SunX509"), Any, Medium, PerBroker, NoEffect(reasons::JVM);
         "Java key manager algorithm."
     "ssl.keystore.certificate.chain": Password = Unset, Any, Medium, PerBroker, Used;
-        "Certificate chain as PEM, where there is no file."
+        "Certificate chain as inline PEM, instead of a file."
     "ssl.keystore.key": Password = Unset, Any, Medium, PerBroker, Used;
-        "Private key as PEM, where there is no file."
+        "Private key as inline PEM, instead of a file."
     "ssl.keystore.location": String = Unset, Any, Medium, PerBroker, Used;
-        "File with the private key and the certificate chain. It is looked at every 5 seconds: new connections get what is in it then."
+        "File with the private key and the certificate chain. It is checked every 5 seconds, and changes apply \
+         to new connections."
     "ssl.keystore.password": Password = Unset, Any, Medium, PerBroker, Used;
         "Password of a PKCS12 key store."
     "ssl.keystore.type": String = Is("JKS"), Any, Medium, PerBroker, Used;
-        "`PEM` or `PKCS12`. What `keytool` writes today is PKCS12 and read under either name; an old JKS store is refused, with the command that converts it."
+        "`PEM` or `PKCS12`. Current versions of `keytool` write PKCS12, which is also read under the type `JKS`. \
+         A file in the old JKS format is refused, and the error shows the command that converts it."
     "ssl.principal.mapping.rules": String = Is("DEFAULT"), Any, Low, ReadOnly, Used;
-        "Rules from the name in a client's certificate to its principal, between commas: `RULE:pattern/replacement/` with `L` or `U` behind it for lower or upper case, or `DEFAULT`, the name as it is. A client whose name no rule fits is sent away."
+        "Comma-separated rules that map a client certificate's distinguished name to a principal. \
+         `RULE:pattern/replacement/` takes an optional suffix `L` or `U` for lower or upper case. `DEFAULT` keeps \
+         the name unchanged. A client that matches no rule is rejected."
     "ssl.protocol": String = Is("TLSv1.3"), Any, Medium, PerBroker, NoEffect(reasons::TLS_VERSIONS);
         "TLS version of a new connection."
     "ssl.provider": String = Unset, Any, Medium, PerBroker, NoEffect(reasons::JVM);
@@ -47,9 +53,9 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "ssl.trustmanager.algorithm": String = Is("PKIX"), Any, Medium, PerBroker, NoEffect(reasons::JVM);
         "Java trust manager algorithm."
     "ssl.truststore.certificates": Password = Unset, Any, Medium, PerBroker, Used;
-        "Trusted certificates as PEM, where there is no file."
+        "Trusted certificates as inline PEM, instead of a file."
     "ssl.truststore.location": String = Unset, Any, Medium, PerBroker, Used;
-        "File with the certificates that vouch for clients, and for other nodes. It is looked at as the key store is."
+        "File with the trusted certificates that verify clients and peers. It is checked for changes every 5 seconds."
     "ssl.truststore.password": Password = Unset, Any, Medium, PerBroker, Used;
         "Password of a PKCS12 trust store."
     "ssl.truststore.type": String = Is("JKS"), Any, Medium, PerBroker, Used;

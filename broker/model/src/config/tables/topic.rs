@@ -47,23 +47,24 @@ macro_rules! topic_settings {
 
 topic_settings! {
     "cleanup.policy": List = Is("delete"), OneOf(&["compact", "delete"]), Medium, ClusterWide, Used;
-        "`delete` drops old segments, `compact` keeps the last record of each key; both may be given."
+        "`delete` drops old segments; `compact` keeps the last record of each key. They can be combined."
         defaults &[same("log.cleanup.policy")];
         field cleanup_policy: CleanupPolicy;
     "compression.type": String = Is("producer"), OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Medium, ClusterWide, Used;
-        "Codec of stored batches; `producer` keeps the one that they came with."
+        "Codec of stored batches; `producer` keeps the producer's codec."
         defaults &[same("compression.type")];
         field compression_type: CompressionType;
     "compression.gzip.level": Int = Is("-1"), BetweenOr(1, 9, -1), Medium, ClusterWide, Used;
-        "Effort of gzip where `compression.type` is `gzip`; -1 is gzip's own default."
+        "Compression level if `compression.type` is `gzip`; -1 is gzip's own default."
         defaults &[same("compression.gzip.level")];
         field gzip_level: i32;
     "compression.lz4.level": Int = Is("9"), Between(1, 17), Medium, ClusterWide, Used;
-        "Effort of LZ4 where `compression.type` is `lz4`. The default is LZ4's fast mode, all others its high-compression mode."
+        "Compression level if `compression.type` is `lz4`. The default selects LZ4's fast mode; all other levels \
+         select its high-compression mode."
         defaults &[same("compression.lz4.level")];
         field lz4_level: i32;
     "compression.zstd.level": Int = Is("3"), Between(-131_072, 22), Medium, ClusterWide, Used;
-        "Effort of Zstandard where `compression.type` is `zstd`."
+        "Compression level if `compression.type` is `zstd`."
         defaults &[same("compression.zstd.level")];
         field zstd_level: i32;
     "delete.retention.ms": Long = Is("86400000"), AtLeast(0), Medium, ClusterWide, Used;
@@ -74,39 +75,40 @@ topic_settings! {
         "Whether the topic may be the dead-letter queue of share groups."
         field takes_dead_letters: bool;
     "file.delete.delay.ms": Long = Is("60000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Time between taking a segment out of the log and deleting its file."
+        "Delay between removing a segment from the log and deleting its file."
         defaults &[same("log.segment.delete.delay.ms")];
         field file_delete_delay_ms: i64;
     "flush.messages": Long = Differs { ours: Some("1"), kafka: Some("9223372036854775807"), why: reasons::WHY_DURABLE }, AtLeast(1), Medium, ClusterWide, NoEffect(reasons::FLUSH);
-        "Records after which a partition is flushed. With 1, an answer means that the device has it; more lets a majority in memory answer."
+        "Number of records after which Kafka flushes a partition."
         defaults &[same("log.flush.interval.messages")];
         field flush_messages: i64;
     "flush.ms": Long = Is("9223372036854775807"), AtLeast(0), Medium, ClusterWide, NoEffect(reasons::FLUSH);
-        "Longest time that a record which was answered from memory may stay unflushed."
+        "Maximum time for which Kafka leaves a record unflushed."
         defaults &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")];
         field flush_ms: i64;
     "follower.replication.throttled.replicas": List = Is(""), ThrottledReplicas, Medium, ClusterWide, Used;
-        "Replicas that take in what they lack at `follower.replication.throttled.rate`."
+        "Replicas that, as followers, catch up at no more than `follower.replication.throttled.rate`."
         field follower_throttled: topic::ThrottledReplicas;
     "leader.replication.throttled.replicas": List = Is(""), ThrottledReplicas, Medium, ClusterWide, Used;
-        "Replicas that, where they lead, give followers what those lack at `leader.replication.throttled.rate`."
+        "Replicas that, as leaders, send to lagging followers at no more than `leader.replication.throttled.rate`."
         field leader_throttled: topic::ThrottledReplicas;
     "index.interval.bytes": Int = Is("4096"), AtLeast(0), Medium, ClusterWide, Used;
         "Bytes of log between two entries of the offset index."
         defaults &[same("log.index.interval.bytes")];
         field index_interval_bytes: usize;
     "local.retention.bytes": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Size that stays on local drives; -2 is the whole of `retention.bytes`."
+        "Retention size on local drives; -2 uses `retention.bytes`."
         defaults &[same("log.local.retention.bytes")];
     "local.retention.ms": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Age that stays on local drives; -2 is the whole of `retention.ms`."
+        "Retention time on local drives; -2 uses `retention.ms`."
         defaults &[same("log.local.retention.ms")];
     "max.compaction.lag.ms": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, Used;
-        "Age at which a record becomes due for compaction whatever the ratio."
+        "Age at which a record becomes due for compaction, regardless of the dirty ratio."
         defaults &[same("log.cleaner.max.compaction.lag.ms")];
         field max_compaction_lag_ms: i64;
     "max.decompressed.message.bytes": Int = Is("2147483639"), Between(1, 2_147_483_639), Medium, ClusterWide, Used;
-        "Largest record that a compressed batch may have, in decompressed bytes. What is stored stays readable, whatever is set later."
+        "Maximum decompressed size of a record in a compressed batch. Stored records stay readable if the limit \
+         is lowered."
         defaults &[same("max.decompressed.message.bytes")];
         field max_decompressed_message_bytes: usize;
     "max.message.bytes": Int = Is("1048588"), AtLeast(0), Medium, ClusterWide, Used;
@@ -114,7 +116,7 @@ topic_settings! {
         defaults &[same("message.max.bytes")];
         field max_message_bytes: usize;
     "message.timestamp.type": String = Is("CreateTime"), OneOf(&["CreateTime", "LogAppendTime"]), Medium, ClusterWide, Used;
-        "Whether records keep the time that the producer gave, or get that of their append."
+        "Whether records carry the producer's timestamp or the time of the append."
         defaults &[same("log.message.timestamp.type")];
         field timestamp_type: TimestampType;
     "message.timestamp.before.max.ms": Long = Is("9223372036854775807"), AtLeast(0), Medium, ClusterWide, Used;
@@ -126,19 +128,20 @@ topic_settings! {
         defaults &[same("log.message.timestamp.after.max.ms")];
         field timestamp_after_max_ms: i64;
     "min.cleanable.dirty.ratio": Double = Is("0.5"), Fraction(0.0, 1.0), Medium, ClusterWide, Used;
-        "Share of a compacted log that must be dirty before it is compacted."
+        "Fraction of a log that must be dirty before it is compacted."
         defaults &[same("log.cleaner.min.cleanable.ratio")];
         field min_cleanable_dirty_ratio: f64;
     "min.compaction.lag.ms": Long = Is("0"), AtLeast(0), Medium, ClusterWide, Used;
-        "Age below which a record is not compacted away."
+        "Minimum age of a record before compaction may remove it."
         defaults &[same("log.cleaner.min.compaction.lag.ms")];
         field min_compaction_lag_ms: i64;
     "min.insync.replicas": Int = Is("1"), AtLeast(1), Medium, ClusterWide, Used;
-        "Replicas that must hold a batch on their device before acks=all is answered."
+        "Minimum number of replicas on which an acks=all batch is durable before it is acknowledged. A majority \
+         is always required."
         defaults &[same("min.insync.replicas")];
         field min_insync_replicas: usize;
     "preallocate": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::PREALLOCATE);
-        "Whether segment files get their full size at once."
+        "Whether segment files are preallocated."
         defaults &[same("log.preallocate")];
     "remote.copy.lag.bytes": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, NoEffect(reasons::TIER);
         "Bytes of a tiered topic that may wait before they are copied to remote storage."
@@ -149,7 +152,7 @@ topic_settings! {
     "remote.log.copy.disable": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::TIER);
         "Whether a tiered topic stops copying to remote storage."
     "remote.log.delete.on.disable": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Whether turning tiering off deletes what is remote."
+        "Whether disabling tiering deletes the remote data."
     "remote.storage.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Refused(reasons::TIER);
         "Whether old segments of this topic are moved to remote storage."
     "retention.bytes": Long = Is("-1"), Any, Medium, ClusterWide, Used;
@@ -161,23 +164,24 @@ topic_settings! {
         defaults RETENTION;
         field retention_ms: i64;
     "segment.bytes": Int = Is("1073741824"), AtLeast(1_048_576), Medium, ClusterWide, Used;
-        "Size at which a segment file is closed and the next begun."
+        "Size at which a segment is rolled."
         defaults &[same("log.segment.bytes")];
         field segment_bytes: u64;
     "segment.index.bytes": Int = Is("10485760"), AtLeast(4), Medium, ClusterWide, Used;
-        "Size of an index at which its segment is closed."
+        "Index size at which a segment is rolled."
         defaults &[same("log.index.size.max.bytes")];
         field segment_index_bytes: usize;
     "segment.jitter.ms": Long = Is("0"), AtLeast(0), Medium, ClusterWide, Used;
-        "Up to so much is taken off `segment.ms`, so that segments of many partitions do not close at once."
+        "Maximum jitter subtracted from `segment.ms`, so that partitions do not all roll at once."
         defaults &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")];
         field segment_jitter_ms: i64;
     "segment.ms": Long = Is("604800000"), AtLeast(1), Medium, ClusterWide, Used;
-        "Age at which a segment is closed even if it is not full."
+        "Age at which a segment is rolled even if it is not full."
         defaults &[same("log.roll.ms"), hours("log.roll.hours")];
         field segment_ms: i64;
     "unclean.leader.election.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
-        "Whether a partition that lost most of its replicas goes on with what is left by itself. Records that only the others had are lost then."
+        "Whether a partition that lost the majority of its replicas recovers automatically from a surviving one. \
+         Records held only by the lost replicas are lost."
         defaults &[same("unclean.leader.election.enable")];
         field unclean_elections: bool;
 }

@@ -8,5 +8,5 @@ use crate::config::schema::{ConfigKey, keys};
 pub(super) const KEYS: &[ConfigKey] = keys! {
     internal = true;
     "internal.segment.bytes": Int = Unset, Any, Medium, ClusterWide, Used;
-        "Overrides `segment.bytes`, below its least value too."
+        "Overrides `segment.bytes` and may be below its minimum."
 };

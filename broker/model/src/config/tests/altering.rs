@@ -198,7 +198,7 @@ const BROKER_REFUSED: &[(BrokerTarget, &str, &str)] = &[
         "Invalid value x for configuration log.retention.ms: Not a number of type LONG",
     ),
     (BrokerTarget::This, "+log.retention.ms=0", "must be unlimited (-1) or at least 1"),
-    (BrokerTarget::This, "+max.connections.per.ip=0", "lets nobody connect"),
+    (BrokerTarget::This, "+max.connections.per.ip=0", "rejects all clients"),
     (BrokerTarget::Default, "+max.connections=0", "Invalid max.connections 0"),
     (BrokerTarget::This, "+max.connection.creation.rate=0", "Invalid max.connection.creation.rate 0"),
     (
@@ -210,7 +210,7 @@ const BROKER_REFUSED: &[(BrokerTarget, &str, &str)] = &[
     (BrokerTarget::This, "+config.providers=file", "would not be replaced"),
     (BrokerTarget::This, "+ssl.keystore.type=PEM", "only per-listener using the listener prefix: [ssl.keystore.type]"),
     (BrokerTarget::Default, "+listener.name.ssl.ssl.keystore.type=PEM", "broker id must be specified"),
-    (BrokerTarget::This, "+listener.name.ssl.max.connections=5", "would do nothing: settings of a single listener"),
+    (BrokerTarget::This, "+listener.name.ssl.max.connections=5", "would have no effect: this key cannot be set"),
     (BrokerTarget::This, "+listener.name.ssl.nope=5", "unknown key listener.name.ssl.nope"),
     (BrokerTarget::Default, "+principal.builder.class=x", "broker id must be specified: [principal.builder.class]"),
     (BrokerTarget::Default, "!max.connections", "Null value not supported for : max.connections"),

@@ -103,8 +103,7 @@ fn kafkas_own_file_is_taken_and_what_means_nothing_is_named_once() {
     let threads = loaded.warnings.iter().find(|it| it.key == "num.io.threads").unwrap().to_string();
     assert_eq!(
         threads,
-        "server.properties:10: num.io.threads has no effect: one reactor per core does this work; thalweg.cores says \
-         how many"
+        "server.properties:10: num.io.threads has no effect: the cores do this work; thalweg.cores sets their number"
     );
 }
 
@@ -135,10 +134,10 @@ const REFUSED: &[(&str, &str)] = &[
     ("listeners=9092", "must be NAME://host:port"),
     ("listeners=PLAINTEXT://127.0.0.1", "must be host:port"),
     ("listeners=PLAINTEXT://127.0.0.1:99999", "99999 is not a port"),
-    ("listeners=PLAINTEXT://::1:9092", "must stand between [ and ]"),
+    ("listeners=PLAINTEXT://::1:9092", "must be enclosed in [ and ]"),
     ("listeners=", "must name at least one listener for clients"),
     ("listeners=PLAINTEXT://a:1,PLAINTEXT://a:2", "each needs its own name"),
-    ("listeners=SASL_PLAINTEXT://:9093\nsasl.enabled.mechanisms=GSSAPI", "Kerberos is not served"),
+    ("listeners=SASL_PLAINTEXT://:9093\nsasl.enabled.mechanisms=GSSAPI", "is not supported: choose from"),
     (
         "sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n\
          listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER",
@@ -150,43 +149,43 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "sasl.oauthbearer.jwks.endpoint.url=keys.json\nlisteners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER",
-        "it begins with https://",
+        "must begin with https://",
     ),
-    ("listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER", "OAUTHBEARER needs the keys"),
+    ("listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER", "signing keys: set"),
     (
         "sasl.oauthbearer.jwks.endpoint.url=file:/k\nlisteners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER\n\
          sasl.oauthbearer.expected.audience=kafka",
-        "sasl.oauthbearer.allow.unverified.issuer=true allows that",
+        "sasl.oauthbearer.allow.unverified.issuer=true to allow that",
     ),
     (
         "sasl.oauthbearer.jwks.endpoint.url=file:/k\nlisteners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER\n\
          sasl.oauthbearer.expected.issuer=https://a.example",
-        "sasl.oauthbearer.allow.unverified.audience=true allows that",
+        "sasl.oauthbearer.allow.unverified.audience=true to allow that",
     ),
     (
         "sasl.server.callback.handler.class=\
          org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler\n\
          sasl.oauthbearer.jwks.endpoint.url=file:/k\nlisteners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=OAUTHBEARER",
-        "it checks no signatures",
+        "checks no signatures",
     ),
-    ("listeners=INTERNAL://:9093", "listener.security.protocol.map says no protocol for INTERNAL"),
+    ("listeners=INTERNAL://:9093", "listener.security.protocol.map has no protocol for INTERNAL"),
     ("listener.security.protocol.map=PLAINTEXT:TLS", "the protocol must be one of"),
-    ("advertised.listeners=PLAINTEXT://0.0.0.0:9092", "nothing that a client can connect to"),
+    ("advertised.listeners=PLAINTEXT://0.0.0.0:9092", "cannot connect to a wildcard address"),
     ("advertised.listeners=OTHER://a:9092", "listeners has no listener OTHER"),
     ("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "must be org.apache.kafka.metadata.authorizer"),
-    ("super.users=User:admin,alice;bob", "must be User:name, with semicolons between several"),
+    ("super.users=User:admin,alice;bob", "must be User:name entries separated by semicolons"),
     ("security.inter.broker.protocol=SASL_SSL", "must be PLAINTEXT or SSL"),
     ("create.topic.policy.class.name=com.example.Policy", "cannot be honoured"),
     ("remote.log.storage.system.enable=true", "there is no tiered storage"),
     ("config.providers=file", "would not be replaced"),
-    ("process.roles=controller", "must name broker"),
+    ("process.roles=controller", "must include broker"),
     ("process.roles=zookeeper", "String must be one of: broker, controller"),
     ("node.id=-1", "Value must be at least 0"),
     ("broker.id=7\nnode.id=8", "which is 8: both must be the same"),
-    ("controller.quorum.bootstrap.servers=a:1,b:1,c:1", "thalweg.rpc.listener must say"),
+    ("controller.quorum.bootstrap.servers=a:1,b:1,c:1", "thalweg.rpc.listener must be set"),
     ("controller.quorum.voters=1@a:1,2@b:1", "controller.quorum.bootstrap.servers instead"),
     ("group.min.session.timeout.ms=2000000", "must not be more than group.max.session.timeout.ms"),
-    ("max.connections.per.ip=0", "lets nobody connect"),
+    ("max.connections.per.ip=0", "rejects all clients"),
     ("max.connections.per.ip.overrides=10.0.0.1", "must be address:count"),
     ("queued.max.request.bytes=1000", "must not be less than socket.request.max.bytes"),
     ("log.retention.ms=0", "must be unlimited (-1) or at least 1"),

@@ -1,4 +1,4 @@
-//! The reference page is what the tables say.
+//! The reference page matches the tables.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ fn reference_page_is_up_to_date() {
     let differs = page.lines().zip(committed.lines()).find(|(ours, theirs)| ours != theirs);
     assert!(
         page == committed,
-        "docs/configuration.md is not what the tables say: run THALWEG_WRITE_DOCS=1 cargo test -p thalweg-broker \
+        "docs/configuration.md is out of date: run THALWEG_WRITE_DOCS=1 cargo test -p thalweg-model \
          reference_page; first difference: {differs:?}"
     );
 }

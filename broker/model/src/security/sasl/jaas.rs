@@ -66,7 +66,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
             ';' => tokens.push(Token::Semicolon),
             quote @ ('"' | '\'') => {
                 let text = quoted(&mut characters, quote);
-                tokens.push(Token::Text(text.ok_or("a quoted value in the JAAS config has no end")?));
+                tokens.push(Token::Text(text.ok_or("a quoted value in the JAAS config has no closing quote")?));
             }
             '/' if matches!(characters.peek(), Some('/' | '*')) => skip_comment(&mut characters),
             space if space.is_whitespace() => {}

@@ -45,7 +45,7 @@ impl BearerRules {
             None => 0,
             Some(Some(skew)) => skew,
             Some(None) => {
-                return Err("unsecuredValidatorAllowableClockSkewMs must be a number, not negative".to_owned());
+                return Err("unsecuredValidatorAllowableClockSkewMs must be a non-negative number".to_owned());
             }
         };
         Ok(Self {

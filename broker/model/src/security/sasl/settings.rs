@@ -67,7 +67,7 @@ impl ListenerSasl {
             Mechanism::OAuthBearer => oauthbearer::LOGIN_MODULE,
         };
         if module.class != expected {
-            return Err(format!("the login module of {} is {expected}", mechanism.name()));
+            return Err(format!("the login module of {} must be {expected}", mechanism.name()));
         }
         match mechanism {
             Mechanism::OAuthBearer => self.bearer = BearerRules::of_module(module)?,
