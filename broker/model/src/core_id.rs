@@ -2,7 +2,7 @@
 
 use thalweg_raft_types::GroupId;
 
-/// Index of a reactor, from 0. Core 0 also hosts the controller's group and accepts connections.
+/// Index of a core, from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct CoreId(pub usize);
 

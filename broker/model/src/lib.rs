@@ -1,4 +1,4 @@
-//! The state of a cluster: its metadata and the commands that change them, settings, ACLs and quotas.
+//! The state of a cluster: metadata and its commands, settings, ACLs and quotas.
 //!
 //! The crate has no event loop, storage or network. Only `config::load` and `config::machine` read files.
 

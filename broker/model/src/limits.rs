@@ -1,292 +1,323 @@
-//! One table of the limits that no configuration key names, and their relations.
+//! The broker's shared limits, timeouts and intervals that have no configuration key.
 //!
-//! Everything that grows because of something on the wire stops at a number in this file or at a configured one.
+//! Anything that grows with network input needs a fixed or a configured limit. The coordinators (`group/limits.rs`,
+//! `transaction/limits.rs`), the storage crate and the protocol crate define their own.
 
 use std::time::Duration;
 
-/// Requests of one connection that may be under way at once; beyond it the socket is not read.
+/// In-flight requests per connection. At the limit, the socket is not read.
 pub const CONNECTION_REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
-/// Messages that fit a queue of the mesh before its sender keeps them in its own outbox.
+/// Capacity of a mesh queue. Further messages wait in the sender's outbox.
 pub const MESH_QUEUE_MESSAGES_MAX: usize = 1024;
 
 /// Length of a topic name, as Kafka's `Topic.MAX_NAME_LENGTH`.
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
-/// Partitions that one CreateTopics or CreatePartitions request may ask for in all.
+/// Total partitions in one CreateTopics or CreatePartitions request.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 20_000;
 
-/// Settings that one answer describes, beyond which no further resource is.
+/// Settings in one DescribeConfigs response. Further resources get an error.
 pub const SETTINGS_PER_ANSWER_MAX: usize = 500_000;
 
-/// Smallest request worth reading: api key, version and correlation id.
+/// Smallest possible request: API key, version and correlation id.
 pub const REQUEST_SIZE_MIN_BYTES: usize = 8;
 
-/// Room for the first bytes of a frame: what each idle connection holds.
+/// Buffer for the first bytes of a frame. Each idle connection holds one.
 pub const IDLE_READ_BYTES: usize = 4 * 1024;
 
 /// A frame takes memory from the budget once this much of it has arrived.
 pub const READ_BUFFER_BYTES: usize = 64 * 1024;
 
-/// What an element of a larger request takes in memory once that is decoded: a struct with a name.
+/// Estimated size of a decoded element of a large request: a struct with a name.
 pub const ELEMENT_SIZE_BYTES: usize = 128;
 
-/// Room that a frame gets when its length is known: a producer's usual request. It is not touched before it is filled.
+/// Initial buffer for a frame of known length, sized for a typical Produce request. Its memory is untouched until data
+/// arrives.
 pub const FRAME_ROOM_BYTES: usize = 128 * 1024;
 
-/// How much of a frame is received at a time. Beyond [`LARGE_FRAME_BYTES`] memory follows the bytes that arrived, not the length claimed.
+/// Bytes of a frame received per step. Above [`LARGE_FRAME_BYTES`], memory grows with the received bytes instead of the
+/// announced length.
 pub const FRAME_GROWTH_MAX_BYTES: usize = 256 * 1024;
 
-/// Frames above this take their memory from a budget of their own. Producers send at most 1 MiB unless told otherwise.
+/// Larger frames use a separate budget. Producers send at most 1 MiB by default.
 pub const LARGE_FRAME_BYTES: usize = 2 * 1024 * 1024;
 
-/// How long a client of a SASL listener may take to say who it is.
+/// Timeout for SASL authentication.
 pub const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Length of a user's name, and of a salt, in a credential.
+/// Length of the user name and of the salt in a credential.
 pub const CREDENTIAL_TEXT_MAX_BYTES: usize = 1024;
 
-/// Delegation tokens of a cluster and of one user, those who may renew one, and the bytes of their names.
+/// Delegation tokens per cluster.
 pub const DELEGATION_TOKENS_MAX: usize = 100_000;
+/// Delegation tokens per user.
 pub const DELEGATION_TOKENS_PER_USER_MAX: usize = 10_000;
+/// Renewers per token.
 pub const TOKEN_RENEWERS_MAX: usize = 100;
+/// Total size of the names in a token.
 pub const TOKEN_NAMES_MAX_BYTES: usize = 8 * 1024;
 
-/// Bytes on each core of requests that came in part, of clients that have yet to say by SASL who they are.
+/// Memory per core for partial requests from clients that have not completed SASL authentication.
 pub const STRANGERS_MEMORY_BYTES: usize = 4 << 20;
 
-/// What a client may send before its TLS handshake is done: certificates are some KiB each. And handshakes of one core that are computed at
-/// the same time, each on a thread of its own; others wait for their turn.
+/// Bytes that a client may send during its TLS handshake. A certificate takes a few KiB.
 pub const TLS_HANDSHAKE_MAX_BYTES: usize = 128 * 1024;
+/// Handshakes computed concurrently per core, each on its own thread. Others are queued.
 pub const TLS_HANDSHAKES_AT_ONCE_MAX: usize = 2;
 
-/// Produce requests from this size on are compressed on another thread, where their topic names another codec.
+/// Produce requests of at least this size are recompressed on another thread if the topic sets a different codec.
 pub const RECOMPRESSION_APART_MIN_BYTES: usize = 4 * 1024;
-/// Such requests of one core at the same time, and the results that each may hold.
+/// Concurrent offloaded recompressions per core.
 pub const RECOMPRESSIONS_AT_ONCE_MAX: usize = 2;
+/// Output that one offloaded recompression may hold.
 pub const RECOMPRESSED_MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// How often it is looked whether certificates were replaced.
+/// Interval between checks for replaced certificates.
 pub const TLS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often it is looked whether the keys of a provider of tokens are to be fetched.
+/// Interval between checks whether an OAuth provider's keys are due for a refresh.
 pub const PROVIDER_KEYS_LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a handler waits for every core to have carried out a change of the cluster's metadata.
+/// How long a handler waits for all cores to apply a metadata change.
 pub const METADATA_SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// How often it is tried again to get the directories of removed replicas out of the way of new ones.
+/// Retry interval for clearing the directory of a removed replica that blocks a new one.
 pub const REMOVAL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After which a coordinator whose partition could not be read may be loaded again.
+/// Delay before a shard is reloaded after a failed read of its partition.
 pub const SHARD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a change of the cluster's metadata looks for the controller's leader, and how often.
+/// Timeout and retry interval for finding the controller's leader during a metadata change.
 pub const CONTROLLER_SEARCH_TIME_MAX: Duration = Duration::from_secs(15);
 pub const CONTROLLER_SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often a node tells the others that it lives, and the silence after which they take it for dead. What it led has to serve again
-/// within a second. One that hears nothing while the others do achieves nothing: they refuse it their votes.
+/// Interval between a node's pulses.
 pub const PEER_PULSE_INTERVAL: Duration = Duration::from_millis(100);
+/// Time without a pulse after which a peer is considered dead. Its partitions must fail over within 1 s. A false
+/// suspicion by one node is harmless, because the others refuse it their votes.
 pub const PEER_SILENCE_MAX: Duration = Duration::from_millis(500);
 
-/// How long reaching another node may take: its name, its connection, both introductions.
+/// Timeout for connecting to a peer, including name resolution and the handshake.
 pub const PEER_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// How long somebody who calls may take to introduce himself, and how many may be at that at once.
+/// Timeout for the handshake of an incoming peer connection.
 pub const PEER_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(3);
+/// Concurrent incoming handshakes.
 pub const PEER_HANDSHAKES_MAX: usize = 256;
 
-/// Lanes of one core to others, lanes of others to one core, and connections to it that are there for a request only.
+/// Outgoing lanes per core.
 pub const PEER_LANES_MAX: usize = 8192;
+/// Incoming lanes per core.
 pub const PEER_CALLERS_MAX: usize = 8192;
+/// Incoming connections per core that carry only requests and are not lanes.
 pub const PEER_STRANGERS_MAX: usize = 64;
 
-/// How long a frame of another node may take once it began, and how long a connection may be silent.
+/// Timeout for the rest of a peer's frame after its first bytes.
 pub const PEER_FRAME_TIME_MAX: Duration = Duration::from_secs(30);
+/// Idle timeout of a lane.
 pub const PEER_IDLE_TIME_MAX: Duration = Duration::from_secs(600);
+/// Idle timeout of a peer connection that is not a lane.
 pub const PEER_QUESTION_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// How long another node may take nothing of what it is sent.
+/// How long a write to a peer may stall.
 pub const PEER_WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Requests to one core of another node that wait for an answer, and requests of one connection that are being answered.
+/// In-flight requests to one core of a peer.
 pub const PEER_QUESTIONS_MAX: usize = 4096;
+/// Requests handled concurrently per incoming connection.
 pub const PEER_ANSWERING_MAX: usize = 4096;
 
-/// A request of somebody who has no lane, an answer, and all answers that a connection does not take.
+/// Size of a request on a connection that is not a lane.
 pub const PEER_QUESTION_MAX_BYTES: usize = 1024 * 1024;
+/// Size of a response.
 pub const PEER_ANSWER_MAX_BYTES: usize = 32 * 1024 * 1024;
+/// Unsent responses per connection.
 pub const PEER_REPLIES_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 /// Memory of one core for large frames that are being received.
 pub const PEER_RECEIVE_MEMORY_BYTES: usize = 64 * 1024 * 1024;
 
-/// Bytes that wait to be sent to one core of another node, while it is connected and while it is not.
+/// Bytes queued for a connected lane.
 pub const PEER_LANE_MAX_BYTES: usize = 128 * 1024 * 1024;
+/// Bytes queued for a disconnected lane.
 pub const PEER_LANE_UNCONNECTED_MAX_BYTES: usize = 1024 * 1024;
 
-/// What a frame between nodes may have besides one entry of the largest size.
+/// Space in a peer frame in addition to one entry of the maximum size.
 pub const PEER_FRAME_EXTRA_BYTES: usize = 16 * 1024 * 1024;
 
 /// Entries in one message between nodes.
 pub const PEER_MESSAGE_ENTRIES_MAX: usize = 100_000;
 
-/// Bytes of an offer of a snapshot.
+/// Size of a snapshot offer.
 pub const PEER_SNAPSHOT_OFFER_MAX_BYTES: usize = 16 * 1024 * 1024;
 
-/// How long another node gets to answer a question.
+/// Timeout for a peer's response.
 pub const PEER_ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How long what leaders have to tell is gathered, and how much of it goes into one message.
+/// How long leadership notices are batched.
 pub const LEADER_NEWS_INTERVAL: Duration = Duration::from_millis(5);
+/// Leadership notices per message.
 pub const LEADER_NOTICES_MAX: usize = 2_000;
 
-/// How long the creation of topics waits until their leaders are known here.
+/// How long topic creation waits for this node to learn the new leaders, and its polling interval.
 pub const LEADERS_KNOWN_TIME_MAX: Duration = Duration::from_secs(3);
 pub const LEADERS_KNOWN_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a replica that was asked to lead gets to be elected, and how many may be at that at once of one core by itself.
+/// Timeout for one leadership transfer.
 pub const ELECTION_TIME_MAX: Duration = Duration::from_secs(2);
+/// Concurrent leadership transfers that a core starts on its own.
 pub const ELECTIONS_AT_ONCE_MAX: usize = 32;
 
-/// How often a node that is to lead nothing looks whether others can take over what they could not before.
+/// Retry interval of a node that must transfer all of its leaderships.
 pub const RELIEF_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often the balancer goes on while something is moving, how long it leaves alone what it moved, how many leaders it has moved
-/// at once, and how much of a plan it shows.
+/// Interval between balancer steps while reassignments are in flight.
 pub const BALANCE_STEP_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the balancer leaves a partition alone after it moved it.
 pub const BALANCE_REST_TIME: Duration = Duration::from_secs(600);
+/// Leadership transfers that the balancer starts at once.
 pub const BALANCE_LEADERS_AT_ONCE_MAX: usize = 20;
+/// Entries of a plan that the balancer shows.
 pub const BALANCE_PLANNED_MAX: usize = 1_000;
 
-/// Access rules that one request makes or deletes, as in Kafka, and that one entry of the controller's log does; and the longest name
-/// in one.
+/// ACLs that one request creates or deletes, as in Kafka.
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
+/// ACLs per command in the controller's log.
 pub const ACLS_PER_COMMAND_MAX: usize = 100;
+/// Length of a name in an ACL.
 pub const ACL_TEXT_LENGTH_MAX: usize = 1024;
 
-/// Access rules, credentials and entities with quotas of a cluster: every node has all of them in memory.
+/// ACLs, credentials and quota entities per cluster. Every node holds all of them in memory.
 pub const ACLS_MAX: usize = 100_000;
 pub const CREDENTIALS_MAX: usize = 100_000;
 pub const QUOTA_ENTITIES_MAX: usize = 50_000;
 
-/// How long a node gets to read what it lacks of the controller's log before it votes.
+/// Time for a node to catch up with the controller's log before it becomes a voter.
 pub const VOTER_TIME_MAX: Duration = Duration::from_secs(4);
 
-/// How long ElectLeaders tries, how often, and how many partitions it asks a leader about at once.
+/// Timeout and retry interval of ElectLeaders.
 pub const ELECTIONS_TIME_MAX: Duration = Duration::from_secs(5);
 pub const ELECTIONS_SETTLE_INTERVAL: Duration = Duration::from_millis(20);
+/// Partitions per election request to one leader.
 pub const ELECTIONS_PER_QUESTION_MAX: usize = 1_000;
 
-/// How often a group is looked at whose members are not what they should be: soon while something moves, rarely while it waits
-/// for others. And how much the controller is told of it at once.
+/// Interval between checks of a Raft group whose membership differs from its target. It is short while the group makes
+/// progress, and long while it waits for other nodes.
 pub const MEMBER_LOOK_INTERVAL_MIN: Duration = Duration::from_millis(20);
 pub const MEMBER_LOOK_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// Membership commands sent to the controller at once.
 pub const MEMBER_COMMANDS_MAX: usize = 500;
 
-/// How long a follower gets to answer to a snapshot before it is offered again.
+/// Time without a follower's response after which a snapshot is offered again.
 pub const SNAPSHOT_ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Shipments of segments that one core has packed, and those that it takes in at once.
+/// Outgoing shipments per core.
 pub const SHIPMENTS_PER_CORE_MAX: usize = 16;
+/// Concurrent incoming shipments per core.
 pub const DELIVERIES_PER_CORE_MAX: usize = 4;
 
-/// How long a shipment may go unasked for before its node is thought to have given up, and before its files are closed. As long as
-/// it is there, its log is not compacted: whoever took it in has this time to read on behind it.
+/// Time without a request after which the receiver is assumed to have abandoned a shipment.
 pub const SHIPMENT_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// Idle time after which a shipment's files are closed. The log is not compacted until then, so that the receiver can
+/// replicate the entries after the shipment.
 pub const SHIPMENT_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// For how long segments that were offered in vain are not offered again, so that their log is compacted: whoever needs them may have a full
-/// disk.
+/// Delay before a declined shipment is offered again, so that the log can be compacted. The receiver's drive may be
+/// full.
 pub const SHIPMENT_DECLINED_PAUSE: Duration = Duration::from_secs(300);
 
-/// What a shipment may say of itself: its files, and the producers of the partition.
+/// Size of a shipment's manifest: its files and the partition's producers.
 pub const SHIPMENT_CONTENTS_MAX_BYTES: u64 = 128 * 1024 * 1024;
 
-/// Pieces of a shipment's files: how large, how many are asked for at once, how long each may take, and how often it is tried.
+/// Size of the pieces in which a shipment's files are fetched.
 pub const PIECE_BYTES: u32 = 256 * 1024;
+/// Pieces requested concurrently.
 pub const PIECES_AT_ONCE_MAX: usize = 4;
+/// Timeout for one piece.
 pub const PIECE_ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
+/// Attempts per piece.
 pub const PIECE_TRIES_MAX: u32 = 20;
 pub const SHIPMENT_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Appends of one group that a throttled follower keeps back. What does not fit is sent again.
+/// Appends that a throttled follower holds back per group. The leader resends any excess.
 pub const HELD_APPENDS_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// How long segments that are here wait for a leader.
+/// How long a received shipment waits for its group to have a leader.
 pub const LEADER_AWAITED_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// How much is read at a time for a follower that is behind what is in memory.
+/// Read size for a follower that needs entries older than those in memory.
 pub const FOLLOWER_READ_BYTES: usize = 1024 * 1024;
 
-/// Raft messages of other nodes that are kept for groups which this node is about to create.
+/// Raft messages buffered for groups that this node is about to create.
 pub const EARLY_MESSAGES_MAX: usize = 20_000;
-/// Larger appends are not kept: they are sent again.
+/// Larger early appends are dropped. The leader resends them.
 pub const EARLY_MESSAGE_MAX_BYTES: usize = 4 * 1024;
 
 /// How often Raft's clock ticks.
 pub const RAFT_TICK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// After which it is looked whether a client is still there that waits for its answer. One that has only closed its side, and reads on, is
-/// taken for gone, too.
+/// Time after which a connection with a pending request is checked for a hang-up. A half-closed connection also counts
+/// as gone.
 pub const HANG_UP_NOTICED_AFTER: Duration = Duration::from_secs(5);
 
-/// What coordinators have to do at a time, as to end a session, may come so much later, so that it is done in groups.
+/// Coordinator deadlines, such as session expiry, may fire this much late, so that they are handled in batches.
 pub const DEADLINE_INTERVAL_MIN: Duration = Duration::from_millis(5);
 
-/// How often idle connections and fetch sessions are looked at.
+/// Interval between checks for idle connections and fetch sessions.
 pub const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Bytes that a Fetch may carry beyond its own limits in total: Kafka's `fetch.max.bytes` of a broker.
+/// Kafka's default for the broker setting `fetch.max.bytes`.
 pub const FETCH_SIZE_MAX_BYTES: i32 = 55 * 1024 * 1024;
 
 /// Share-partitions that one core keeps in memory.
 pub const SHARE_PARTITIONS_PER_CORE_MAX: usize = 100_000;
 
-/// Bytes that one core holds of dead letters on their way to their queues, and what is read at a time of the records to copy.
+/// Memory per core for in-flight dead letters.
 pub const DEAD_LETTERS_MEMORY_BYTES: usize = 32 * 1024 * 1024;
+/// Read size for records that are copied to a dead-letter queue.
 pub const DEAD_LETTERS_READ_BYTES: usize = 1024 * 1024;
 
-/// How large a batch may be once decompressed whose records are copied to a dead-letter queue: it is decompressed for each write there.
+/// Decompressed size of a batch whose records are copied to a dead-letter queue. Each write decompresses it again.
 pub const DEAD_LETTERS_DECOMPRESSED_MAX_BYTES: usize = 16 * 1024 * 1024;
 
-/// How long a dead-letter queue that takes nothing is tried, and how often: Kafka gives up after five attempts within 30 s.
+/// Timeout and retry interval for writes to a dead-letter queue. Kafka stops after five attempts within 30 s.
 pub const DEAD_LETTERS_TIME_MAX: Duration = Duration::from_secs(30);
 pub const DEAD_LETTERS_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Partitions of one share session.
 pub const SHARE_SESSION_PARTITIONS_MAX: usize = 20_000;
 
-/// Records that one ShareFetch is given at most, whatever it asks for.
+/// Records per ShareFetch response, even if the client requests more.
 pub const SHARE_FETCH_RECORDS_MAX: i64 = 100_000;
 
-/// Memory that a pattern of a client may take once compiled.
+/// Memory for one compiled regex from a client.
 pub const PATTERN_SIZE_MAX_BYTES: usize = 1024 * 1024;
 
-/// Producer ids that a node takes from the controller at a time, as Kafka's blocks.
+/// Producer ids that a node reserves from the controller at once, as in Kafka.
 pub const PRODUCER_ID_BLOCK_SIZE: i64 = 1000;
 
 /// Clients whose telemetry is kept (`ClientMetricsManager.CACHE_MAX_SIZE`).
 pub const TELEMETRY_CLIENTS_MAX: usize = 16_384;
 
-/// Metrics of one client that are kept, each with its labels.
+/// Series (a metric with its labels) kept per client.
 pub const TELEMETRY_SERIES_PER_CLIENT_MAX: usize = 2_000;
 
-/// The same of all clients together.
+/// Series kept across all clients.
 pub const TELEMETRY_SERIES_MAX: usize = 50_000;
 
-/// Points of one push that are looked at.
+/// Data points processed per push.
 pub const TELEMETRY_POINTS_MAX: usize = 2 * TELEMETRY_SERIES_PER_CLIENT_MAX;
 
 /// Bytes of a metric's name and labels.
 pub const TELEMETRY_SERIES_NAME_MAX_BYTES: usize = 1024;
 
-/// Clients whose use of quotas is counted each by himself, and addresses whose connections are.
+/// Clients with an individual quota account.
 pub const QUOTA_ACCOUNTS_MAX: usize = 50_000;
+/// Addresses whose connection rate is tracked individually.
 pub const QUOTA_ADDRESSES_MAX: usize = 50_000;
 
-/// Connections that came too fast, and are held until they are closed.
+/// Connections over their rate quota that are held open for a delayed close.
 pub const QUOTA_CONNECTIONS_HELD_MAX: usize = 1000;
 
 /// Quotas that one request changes, and the length of a name in them.

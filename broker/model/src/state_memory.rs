@@ -1,21 +1,21 @@
-//! Memory for what clients have this node remember: members of groups, offsets, transactional ids, producers, sessions.
+//! The memory budget for client state: group members, offsets, transactional ids, producers and sessions.
 //!
-//! All cores count against one limit, as most of it may belong to a single partition of an internal topic, and so to one core.
-//! No kind gets all of it. What the log says is taken in whatever it needs, since a coordinator must know its partition; who
-//! asks for more than there is gets an error, and operators a line in the log.
+//! All cores share one limit, because most state may belong to one partition of an internal topic, and so to one core.
+//! No kind may use the whole budget. State replayed from the log is always accepted, because a coordinator needs its
+//! complete partition. A request that exceeds the budget gets an error, and the refusal is logged.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// What is remembered.
+/// A kind of client state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// Members of groups of all kinds, and committed offsets.
     Groups,
     /// Transactional ids.
     Transactions,
-    /// What share groups have done with their partitions.
+    /// The delivery state of share-partitions.
     ShareGroups,
     /// Idempotent producers.
     Producers,
@@ -37,7 +37,7 @@ impl Kind {
         }
     }
 
-    /// The most that it gets, in eighths of the whole. Clients do without sessions.
+    /// This kind's limit, in eighths of the budget. Sessions get the least, because clients can work without them.
     const fn share(self) -> usize {
         match self {
             Self::Groups => 6,
@@ -47,17 +47,17 @@ impl Kind {
     }
 }
 
-/// There is no room for more.
+/// The budget is exhausted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Full;
 
-/// See the module. Shared by all cores.
+/// The budget and its usage, shared by all cores.
 #[derive(Debug)]
 pub struct StateMemory {
     limit_bytes: usize,
     /// By kind, in the order of [`Kind::ALL`].
     used: [AtomicUsize; 5],
-    /// How many things that is, likewise.
+    /// The number of [`Held`] values, by kind.
     holders: [AtomicUsize; 5],
     refusals: AtomicU64,
 }
@@ -84,7 +84,7 @@ impl StateMemory {
         self.refusals.load(Ordering::Relaxed)
     }
 
-    /// Prometheus text of what it is used for.
+    /// The budget's metrics as Prometheus text.
     pub fn render(&self) -> String {
         let limit_bytes = self.limit_bytes;
         let mut text = format!(
@@ -107,20 +107,20 @@ impl StateMemory {
         self.limit_bytes / 8 * kind.share()
     }
 
-    /// What each thing of a kind would have, and one more, if all had the same.
+    /// An equal share of the kind's limit among its holders plus one.
     pub fn fair_bytes(&self, kind: Kind) -> usize {
         let holders = self.holders.get(kind as usize).map_or(0, |holders| holders.load(Ordering::Relaxed));
         self.limit_of(kind) / (holders + 1)
     }
 
-    /// Whether there is room for so much more.
+    /// Whether `more_bytes` fit both the kind's limit and the total.
     pub fn has_room(&self, kind: Kind, more_bytes: usize) -> bool {
         let all: usize = Kind::ALL.iter().map(|kind| self.used_bytes(*kind)).sum();
         let left_of_kind = self.limit_of(kind).saturating_sub(self.used_bytes(kind));
         more_bytes <= left_of_kind.min(self.limit_bytes.saturating_sub(all))
     }
 
-    /// The same for somebody who is refused otherwise.
+    /// Like [`Self::has_room`], but counts a failure as a refusal.
     pub fn check(&self, kind: Kind, more_bytes: usize) -> Result<(), Full> {
         if self.has_room(kind, more_bytes) {
             return Ok(());
@@ -135,13 +135,13 @@ impl StateMemory {
         }
     }
 
-    /// Somebody is refused for want of memory.
+    /// Counts a request refused for lack of memory.
     pub fn note_refusal(&self) {
         self.refusals.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// What one thing takes of the memory, until it is dropped.
+/// One object's charge against the budget, released on drop.
 #[derive(Debug, Default)]
 pub struct Held {
     of: Option<(Arc<StateMemory>, Kind)>,
@@ -153,7 +153,7 @@ impl Held {
         self.bytes
     }
 
-    /// It takes so much from now on, whatever was before.
+    /// Replaces the charge with `bytes`, without checking the limit.
     pub fn set(&mut self, memory: &Arc<StateMemory>, kind: Kind, bytes: usize) {
         let (memory, kind) = self.of.get_or_insert_with(|| {
             memory.count_holder(kind, 1);

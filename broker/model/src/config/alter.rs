@@ -1,5 +1,6 @@
-//! AlterConfigs and IncrementalAlterConfigs, and the settings of CreateTopics, as pure functions over the tables
-//! (Kafka's `ConfigAdminManager` and `ConfigurationControlManager`, whose messages these are).
+//! AlterConfigs, IncrementalAlterConfigs and the settings of CreateTopics, as pure functions over the tables.
+//!
+//! The messages follow Kafka's `ConfigAdminManager` and `ConfigurationControlManager`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +12,14 @@ use super::scope::{self, Scope};
 use super::value::split_list;
 use super::{TopicConfig, tables};
 
-/// What to do with one key.
+/// The operation on one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AlterOp {
     Set,
     Delete,
     /// Adds elements to a list.
     Append,
-    /// Takes elements out of a list.
+    /// Removes elements from a list.
     Subtract,
 }
 
@@ -52,7 +53,7 @@ pub struct Alteration {
     pub value: Option<String>,
 }
 
-/// Why a resource stays as it is.
+/// The reason for rejecting a change to a resource.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AlterError {
     /// INVALID_REQUEST
@@ -73,16 +74,16 @@ impl AlterError {
     }
 }
 
-/// What is to be stored. Settings that stay as they are do not appear.
+/// The difference to store. Unchanged settings are omitted.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Change {
     pub set: Overrides,
     pub unset: Vec<String>,
-    /// Keys that were set but do nothing here, and why: worth a line in the log.
+    /// Keys that were set but have no effect, each with the reason to log.
     pub without_effect: Vec<(String, &'static str)>,
 }
 
-/// Which broker resource a request names.
+/// The broker resource that a request names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BrokerTarget {
     /// This broker.
@@ -92,7 +93,7 @@ pub enum BrokerTarget {
 }
 
 impl BrokerTarget {
-    /// Reads the resource's name; another broker's settings are that broker's affair.
+    /// Parses the resource name. Another broker's id is rejected, because each broker validates its own settings.
     pub fn parse(name: &str, config: &Config) -> Result<Self, AlterError> {
         if name.is_empty() {
             return Ok(Self::Default);
@@ -143,7 +144,7 @@ pub fn alter_topic(
     Ok(difference(current, after, tables::topic_key))
 }
 
-/// AlterConfigs of a topic: `entries` are all that it sets itself from now on.
+/// AlterConfigs of a topic: `entries` replace all of its overrides.
 pub fn replace_topic(
     current: &Overrides,
     entries: &[(String, Option<String>)],
@@ -189,7 +190,7 @@ pub(super) fn as_alterations(entries: &[(String, Option<String>)]) -> Vec<Altera
 
 pub(super) type Lookup = fn(&str) -> Option<&'static ConfigKey>;
 
-/// What kind of resource is changed.
+/// The kind of resource being altered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Of {
     Topic,
@@ -198,14 +199,14 @@ pub(super) enum Of {
     ClientMetrics,
 }
 
-/// What the settings are after `alterations`; nothing is checked but the form of the request.
+/// Returns the settings after `alterations`. Only the form of the request is validated.
 pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> Result<Overrides, AlterError> {
     check_form(alterations)?;
     let lookup: Lookup = match of {
         Of::Topic => tables::topic_key,
         Of::Broker => scope::row,
         Of::Group => tables::group_key,
-        // Kafka does not know their keys where it adds to lists and takes from them.
+        // Kafka's APPEND and SUBTRACT do not recognise these keys.
         Of::ClientMetrics => |_| None,
     };
     let mut after = current.clone();
@@ -226,7 +227,7 @@ pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> 
     Ok(after)
 }
 
-/// The text that is kept of a value. Of a topic's list, Kafka keeps each element once; it refuses a broker's that has one twice.
+/// The text to store for a value. Kafka removes duplicates from a topic's list, but rejects them in a broker's.
 fn set_value(key: Option<&ConfigKey>, text: &str, of: Of) -> Result<String, AlterError> {
     let Some(key) = key.filter(|key| is_checked_list(key)) else { return Ok(text.to_owned()) };
     let wrong = if of == Of::Broker { AlterError::InvalidRequest } else { AlterError::InvalidConfig };
@@ -244,7 +245,7 @@ fn is_checked_list(key: &ConfigKey) -> bool {
     key.is_list() && key.check != Check::ThrottledReplicas
 }
 
-/// Kafka's `ValidList`: no element is empty. An element before it that is wrong in itself is told by the key's own check.
+/// Rejects empty elements, like Kafka's `ValidList`. An earlier invalid element is left for the key's check to report.
 pub(super) fn check_elements(key: &ConfigKey, text: &str) -> Result<(), String> {
     let list = if is_checked_list(key) { split_list(text) } else { Vec::new() };
     match list.iter().find(|element| element.is_empty() || key.parse(element).is_err()) {
@@ -253,7 +254,7 @@ pub(super) fn check_elements(key: &ConfigKey, text: &str) -> Result<(), String> 
     }
 }
 
-/// Topics and groups are altered by Kafka's controller, brokers by themselves; each has its own words.
+/// Kafka has two messages: its controller alters topics and groups, and each broker alters itself.
 fn not_a_list(op: AlterOp, name: &str, of: Of) -> String {
     if of == Of::Broker {
         format!("Config value {} is not allowed for config key: {name}", op.name().to_lowercase())
@@ -262,7 +263,7 @@ fn not_a_list(op: AlterOp, name: &str, of: Of) -> String {
     }
 }
 
-/// What is wrong with a request whatever its values mean.
+/// Rejects duplicate keys and null values.
 pub(super) fn check_form(alterations: &[Alteration]) -> Result<(), AlterError> {
     let names: BTreeSet<&str> = alterations.iter().map(|alteration| alteration.name.as_str()).collect();
     if names.len() != alterations.len() {
@@ -276,7 +277,7 @@ pub(super) fn check_form(alterations: &[Alteration]) -> Result<(), AlterError> {
     Err(AlterError::request(format!("Null value not supported for : {}", nulls.join(","))))
 }
 
-/// Elements keep their order; one that is there already is not added again.
+/// Keeps the order of the elements and adds no duplicates.
 fn change_list(old: &str, op: AlterOp, value: &str) -> String {
     let parts = |text: &str| split_list(text).into_iter().filter(|part| !part.is_empty());
     let mut list: Vec<String> = parts(old).collect();
@@ -290,7 +291,7 @@ fn change_list(old: &str, op: AlterOp, value: &str) -> String {
     list.join(",")
 }
 
-/// Kafka's `LogConfig.validate`: names, then values, then what does not go together.
+/// Kafka's `LogConfig.validate`: names, then values, then conflicts between settings.
 fn check_topic(overrides: &Overrides, layers: &BrokerLayers) -> Result<(), AlterError> {
     for (name, text) in overrides {
         let Some(key) = tables::topic_key(name) else {
@@ -313,7 +314,7 @@ fn check_topic(overrides: &Overrides, layers: &BrokerLayers) -> Result<(), Alter
     Ok(())
 }
 
-/// Kafka's `DynamicBrokerConfig.validateConfigs`. Whatever is wrong is INVALID_REQUEST there (KAFKA-13609).
+/// Kafka's `DynamicBrokerConfig.validateConfigs`, which reports every error as INVALID_REQUEST (KAFKA-13609).
 fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) -> Result<(), AlterError> {
     for name in overrides.keys() {
         let (key, of) = scope::find(name).ok_or_else(|| AlterError::request(super::load::unknown(name)))?;
@@ -344,7 +345,7 @@ fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) ->
     checked.map_err(|invalid| AlterError::request(invalid.to_string()))
 }
 
-/// Refuses all keys that are `wrong`, with `message` before their list.
+/// Fails if any key is `wrong`. The error is `message` followed by those keys.
 fn none_of(overrides: &Overrides, message: &str, wrong: &dyn Fn(&ConfigKey, Scope) -> bool) -> Result<(), AlterError> {
     let names = overrides.keys().filter(|name| scope::find(name).is_some_and(|(key, of)| wrong(key, of)));
     let names: Vec<&str> = names.map(String::as_str).collect();

@@ -1,4 +1,4 @@
-//! What the balancer is told: the `thalweg.balance.` keys as the code reads them.
+//! The typed `thalweg.balance.` settings.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The settings of this broker as the code reads them: typed, in one struct.
+//! The typed settings of this broker.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -34,7 +34,7 @@ pub struct CleanerConfig {
     pub io_max_bytes_per_second: f64,
 }
 
-/// `group.consumer.*`; a group's own settings go before these.
+/// `group.consumer.*`. A group's own settings take precedence.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupConsumerConfig {
     pub session_timeout_ms: i32,
@@ -47,22 +47,23 @@ pub struct GroupConsumerConfig {
     pub migration_policy: String,
 }
 
-/// Fixed at start, except for what dynamic updates make a new `Config` for ([`Config::with_dynamic`]).
-/// Each field is the key of the same name; `thalweg.` keys go without their prefix.
+/// The broker's settings. A dynamic update creates a new `Config` ([`Config::with_dynamic`]).
+///
+/// Fields are named after their keys, without the `thalweg.` prefix.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Config {
     pub node_id: NodeId,
     pub broker_rack: Option<String>,
-    /// Where clients connect; never empty.
+    /// The client listeners; never empty.
     pub listeners: Vec<Listener>,
-    /// What clients are told. Port 0 stands for the port that the listener of the same name really got.
+    /// Port 0 means the port that the listener of the same name is bound to.
     pub advertised_listeners: Vec<Listener>,
-    /// `controller.quorum.bootstrap.servers`: rpc addresses of the nodes that first form the cluster.
+    /// `controller.quorum.bootstrap.servers`: the RPC addresses of the cluster's founders.
     pub bootstrap_servers: Vec<HostPort>,
     pub rpc_listener: Option<HostPort>,
     pub rpc_secret_file: Option<PathBuf>,
     pub rpc_secret_required: bool,
-    /// How nodes talk to each other there: in the clear, or with certificates on both sides.
+    /// The protocol of `rpc_listener`: plaintext or mutual TLS.
     pub inter_broker_protocol: SecurityProtocol,
     pub admin_listener: Option<HostPort>,
 
@@ -86,11 +87,11 @@ pub struct Config {
 
     /// Never empty.
     pub log_dirs: Vec<PathBuf>,
-    /// Others of `log.dirs`, whose drives were found dead at the start.
+    /// The entries of `log.dirs` whose drives were dead at startup.
     pub lost_dirs: Vec<PathBuf>,
     pub log_retention_check_interval: Duration,
     pub log_initial_task_delay: Duration,
-    /// For all cores together.
+    /// Sizes and rates are totals across all cores.
     pub log_cleaner: CleanerConfig,
 
     pub socket_request_max_bytes: usize,
@@ -100,7 +101,7 @@ pub struct Config {
     pub max_connections: usize,
     pub max_connections_per_ip: usize,
     pub max_connections_per_ip_overrides: HashMap<IpAddr, usize>,
-    /// `None`: `memory_bytes` alone decides.
+    /// `None` if only `memory_bytes` sets the limit.
     pub queued_max_request_bytes: Option<usize>,
     pub max_request_partition_size_limit: usize,
 
@@ -108,9 +109,9 @@ pub struct Config {
     /// `max.incremental.fetch.session.cache.slots`
     pub fetch_session_slots: usize,
 
-    /// `None`: everybody may do everything.
+    /// `None` allows all operations.
     pub authorizer: Option<Arc<Authorizer>>,
-    /// Also whose certificates are taken for those of nodes.
+    /// Also the principals whose certificates are accepted from peers.
     pub super_users: BTreeSet<Principal>,
 
     pub auto_create_topics_enable: bool,
@@ -134,7 +135,7 @@ pub struct Config {
     pub replica_lag_time_max: Duration,
     /// `quota.window.*`
     pub quota_windows: crate::quota::rate::Windows,
-    /// All of `controller.quota.window.*` together.
+    /// The total length of the samples in `controller.quota.window.*`.
     pub controller_quota_burst: Duration,
     pub max_connection_creation_rate: f64,
     /// `metadata.log.max.record.bytes.between.snapshots`
@@ -149,7 +150,7 @@ pub struct Config {
     pub transaction_partition_verification_enable: bool,
     /// `add.partitions.to.txn.retry.backoff.ms`
     pub add_partitions_retry_backoff: Duration,
-    /// `add.partitions.to.txn.retry.backoff.max.ms`: how long it is tried in all.
+    /// `add.partitions.to.txn.retry.backoff.max.ms`: the total time for retries.
     pub add_partitions_retry_backoff_max: Duration,
 
     pub sasl: SaslSettings,
@@ -171,46 +172,45 @@ pub struct Config {
     pub group_max_size: usize,
     pub group_consumer: GroupConsumerConfig,
 
-    /// What a topic has that sets nothing itself.
+    /// The settings of a topic without overrides.
     pub topic_defaults: TopicConfig,
-    /// Everything that was set, for DescribeConfigs and for topics' defaults.
+    /// The raw values, for DescribeConfigs and topic defaults.
     pub layers: BrokerLayers,
-    /// What this machine said of itself at start.
+    /// The host's properties, read at startup.
     pub machine: Machine,
 }
 
-/// How many replicas a topic of the broker's own gets.
+/// The replication factor of an internal topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicationFactor {
-    /// What the setting, or its default, says.
+    /// The configured or default value.
     pub wanted: u16,
-    /// Whether somebody set it. A default of 3 must not keep a single node from having consumer groups.
+    /// Whether the value was configured. The default of 3 must not prevent consumer groups on a single node.
     pub explicit: bool,
 }
 
 impl ReplicationFactor {
-    /// The replicas to make where `brokers` are known.
+    /// The number of replicas to create in a cluster of `brokers`.
     pub fn among(self, brokers: usize) -> usize {
         let wanted = usize::from(self.wanted);
         if self.explicit { wanted } else { wanted.min(brokers.max(1)) }
     }
 }
 
-/// Share of the memory budget that requests in progress may take; the rest is for what the cores keep of the log.
+/// Divisor of the memory budget for in-flight requests. The rest holds the in-memory part of the logs.
 const REQUEST_SHARE: usize = 2;
-/// Share of the memory budget that answers to fetches may take.
+/// Divisor of the memory budget for Fetch responses.
 const FETCH_SHARE: usize = 8;
-/// Share of the memory for state that requests may hold which wait for something to happen.
+/// Divisor of the state budget for waiting requests.
 const WAITING_SHARE: usize = 4;
-/// Share of the memory budget that may be waiting for the write-ahead log.
+/// Divisor of the memory budget for bytes queued for the write-ahead log.
 const UNWRITTEN_SHARE: usize = 8;
 
 /// Kafka's default of `max.connections`.
 const CONNECTIONS_UNLIMITED: usize = i32::MAX as usize;
 
 impl Config {
-    /// The settings of a topic that sets `overrides` itself. An override that is not valid (a newer version may have
-    /// let it in) counts as not set.
+    /// The settings of a topic with `overrides`. An invalid override is ignored: a newer version may have accepted it.
     pub fn topic_config(&self, overrides: &Overrides) -> TopicConfig {
         if overrides.is_empty() {
             return self.topic_defaults.clone();
@@ -218,12 +218,12 @@ impl Config {
         TopicConfig::resolve_leniently(overrides, &self.layers)
     }
 
-    /// The settings of a topic that sets nothing.
+    /// The settings of a topic without overrides.
     pub fn topic_config_default(&self) -> TopicConfig {
         self.topic_defaults.clone()
     }
 
-    /// What `__consumer_offsets` is created with, as Kafka's `GroupCoordinator.groupMetadataTopicConfigs`.
+    /// The initial settings of `__consumer_offsets`, as in Kafka's `GroupCoordinator.groupMetadataTopicConfigs`.
     pub fn offsets_topic_configs(&self) -> Overrides {
         let settings = [
             ("cleanup.policy", "compact".to_owned()),
@@ -233,13 +233,13 @@ impl Config {
         settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
-    /// Where a core's write-ahead log lies: cores take the directories in turn.
+    /// The directory of a core's write-ahead log. Cores are assigned to data directories round-robin.
     pub fn core_dir(&self, core: usize) -> PathBuf {
         let dir = self.log_dirs.get(core % self.log_dirs.len().max(1)).cloned().unwrap_or_default();
         dir.join("thalweg").join(format!("core-{core}"))
     }
 
-    /// Takes note of what the process may open. Whether that leaves clients with fewer connections than somebody asked for.
+    /// Records the open file limit. Returns whether it allows fewer connections than a configured `max.connections`.
     pub fn adopt_file_limit(&mut self, files: usize) -> bool {
         self.machine.open_files = Some(files);
         self.connections_max() < self.max_connections && self.max_connections < CONNECTIONS_UNLIMITED
@@ -249,12 +249,12 @@ impl Config {
         i64::try_from(self.producer_id_expiration.as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// The name of a listener, which it has on every broker.
+    /// The name of a listener, which is the same on every broker.
     pub fn listener_name(&self, index: usize) -> &str {
         self.listeners.get(index).map_or("", |listener| &listener.name)
     }
 
-    /// Replaces port 0, which means "any", by the ports that the listeners got.
+    /// Replaces port 0 with the ports that the listeners are bound to.
     pub fn adopt_ports(&mut self, bound: impl IntoIterator<Item = io::Result<SocketAddr>>) {
         for (listener, bound) in self.listeners.iter_mut().zip(bound) {
             let Ok(address) = bound else { continue };
@@ -265,65 +265,66 @@ impl Config {
         }
     }
 
-    /// The largest frame of another node that is read.
+    /// The largest frame accepted from a peer.
     pub fn peer_frame_max_bytes(&self) -> usize {
         self.socket_request_max_bytes.saturating_add(PEER_FRAME_EXTRA_BYTES)
     }
 
-    /// Where other nodes reach this one, if it listens for them.
+    /// The address at which peers reach this node, if it has an RPC listener.
     pub fn rpc_address(&self) -> Option<String> {
         let listener = self.rpc_listener.as_ref()?;
         let host = if listener.is_wildcard() { self.machine.host_name.clone() } else { listener.host.clone() };
         Some(HostPort { host, port: listener.port }.to_string())
     }
 
-    /// Whether this node is a cluster by itself until others join: nobody else is listed. Kafka's own file lists the one node's
-    /// controller listener.
+    /// Whether this node founds a single-node cluster, because the bootstrap list names no other node. In Kafka's
+    /// sample file, the only entry is the node's own controller listener.
     pub fn founds_alone(&self) -> bool {
         let Some(own) = self.rpc_address() else { return self.bootstrap_servers.len() <= 1 };
         self.bootstrap_servers.iter().all(|server| server.to_string() == own)
     }
 
-    /// How many connections there may be: half of what the process may open is for clients.
+    /// The connection limit. Clients get at most half of the open file limit.
     pub fn connections_max(&self) -> usize {
         self.max_connections.min(self.machine.open_files.map_or(usize::MAX, |files| files / 2))
     }
 
-    /// How many files of segments may be open: so that neither they nor clients take what the log itself needs.
+    /// The limit on open segment files. It leaves file descriptors for the write-ahead log even with the maximum number
+    /// of clients.
     pub fn segment_files_max(&self) -> usize {
         self.machine.open_files.map_or(usize::MAX, |files| files / 4)
     }
 
-    /// How many connections may come from `address`.
+    /// The connection limit for `address`.
     pub fn max_connections_from(&self, address: IpAddr) -> usize {
         // An IPv4 client of an IPv6 listener is the same client.
         let own = self.max_connections_per_ip_overrides.get(&address.to_canonical());
         own.copied().unwrap_or(self.max_connections_per_ip)
     }
 
-    /// Bytes of requests that each of `cores` may hold. A request larger than that is let in alone.
+    /// Bytes of requests that each core may hold. A larger request is admitted alone.
     pub fn request_memory_bytes_per_core(&self, cores: usize) -> usize {
         let budget = self.memory_bytes / REQUEST_SHARE;
         let budget = self.queued_max_request_bytes.map_or(budget, |queued| queued.min(budget));
         (budget / cores.max(1)).max(1)
     }
 
-    /// Bytes that requests of each of `cores` may hold while they wait for something to happen.
+    /// Bytes of waiting requests that each core may hold.
     pub fn waiting_memory_bytes_per_core(&self, cores: usize) -> usize {
         self.state_memory_bytes / WAITING_SHARE / cores.max(1)
     }
 
-    /// Bytes of all that clients have this node remember.
+    /// The budget for client state, excluding waiting requests.
     pub fn remembered_bytes(&self) -> usize {
         self.state_memory_bytes - self.state_memory_bytes / WAITING_SHARE
     }
 
-    /// Bytes of answers to fetches that each of `cores` may hold.
+    /// Bytes of Fetch responses that each core may hold.
     pub fn fetch_memory_bytes_per_core(&self, cores: usize) -> usize {
         self.memory_bytes / FETCH_SHARE / cores.max(1)
     }
 
-    /// Bytes that may wait for each core's write-ahead log before its connections are not read any more.
+    /// Bytes queued for a core's write-ahead log at which the core stops reading from its connections.
     pub fn unwritten_bytes_max_per_core(&self) -> usize {
         (self.memory_bytes / UNWRITTEN_SHARE / self.cores.max(1)).max(self.wal_block_bytes)
     }

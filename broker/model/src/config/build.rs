@@ -1,4 +1,4 @@
-//! From layers of text to [`Config`].
+//! Builds a [`Config`] from layers of text values.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -26,7 +26,6 @@ use crate::security::{Principal, SecurityProtocol};
 type Built<T> = Result<T, InvalidValue>;
 
 impl Config {
-    /// Makes the settings out of what is set in `layers`.
     pub fn build(layers: BrokerLayers, machine: Machine) -> Result<Self, InvalidValue> {
         let from = Reader { layers: &layers };
         let bound = from.listeners()?;
@@ -141,7 +140,7 @@ impl Config {
         })
     }
 
-    /// The same broker with other dynamic settings: of this broker, and of all.
+    /// Rebuilds the settings with new dynamic layers: this broker's and the cluster default.
     pub fn with_dynamic(&self, broker: Arc<Overrides>, default: Arc<Overrides>) -> Result<Self, InvalidValue> {
         let fixed = Arc::clone(&self.layers.fixed);
         let layers = BrokerLayers { dynamic_broker: broker, dynamic_default: default, fixed };
@@ -149,23 +148,23 @@ impl Config {
     }
 }
 
-/// The memory budget where nobody sets one.
+/// The default memory budget.
 const MEMORY_PER_CORE_BYTES: usize = 256 * 1024 * 1024;
 
 /// The values of `replica.selector.class`.
 const LEADER_SELECTOR: &str = "org.apache.kafka.common.replica.LeaderSelector";
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// Share of the memory that the process may use which keeps what was read, where nobody says how much.
+/// Divisor of the process's available memory for the default read cache.
 const READ_CACHE_SHARE: usize = 8;
 
-/// And that which clients may have it remember.
+/// Divisor of the process's available memory for the default state budget.
 const STATE_MEMORY_SHARE: usize = 8;
 
-/// Writes in flight where nobody sets or measured them.
+/// The default if no value is configured or measured.
 const WAL_WRITES_IN_FLIGHT: usize = 4;
 
-/// Reads rows of the broker table. A key that is missing there, or of another type, is a mistake in this file.
+/// Reads rows of the broker table. A missing key or a wrong type is a bug in this file and panics.
 struct Reader<'a> {
     layers: &'a BrokerLayers,
 }
@@ -218,7 +217,7 @@ impl Reader<'_> {
         }
     }
 
-    /// What a coordinator's topic wants, and whether somebody said so.
+    /// The replication factor of a coordinator's topic.
     fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
         Ok(ReplicationFactor { wanted: self.factor(name)?, explicit: self.layers.is_set(name) })
     }
@@ -298,7 +297,7 @@ impl Reader<'_> {
         Ok(Windows::new(count, Duration::from_secs(seconds as u64)))
     }
 
-    /// Others than Kafka's own two would be Java classes.
+    /// Only Kafka's two built-in selectors are supported, because Java classes cannot be loaded.
     fn selects_by_rack(&self) -> Built<bool> {
         let name = "replica.selector.class";
         match self.optional_text(name)?.as_deref() {
@@ -351,7 +350,7 @@ impl Reader<'_> {
         })
     }
 
-    /// `authorizer.class.name`, and what Kafka hands on to that class.
+    /// `authorizer.class.name` and the keys that Kafka passes to that class.
     fn authorizer(&self) -> Built<Option<Arc<Authorizer>>> {
         let (name, class) = ("authorizer.class.name", self.optional_text("authorizer.class.name")?.unwrap_or_default());
         match class.as_str() {

@@ -1,4 +1,4 @@
-//! Subscriptions to clients' metrics (KIP-714): the settings of CLIENT_METRICS resources, and what they mean.
+//! Subscriptions to client metrics (KIP-714): the settings of CLIENT_METRICS resources.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ const METRICS: &str = "metrics";
 const INTERVAL_MS: &str = "interval.ms";
 const MATCH: &str = "match";
 
-/// How often clients push that nobody asks for anything, in milliseconds.
+/// The default push interval, also for clients that match no subscription.
 pub const INTERVAL_MS_DEFAULT: i32 = 300_000;
 const INTERVAL_MS_RANGE: std::ops::RangeInclusive<i32> = 100..=3_600_000;
 
-/// Memory that one pattern may take.
+/// Memory limit of one compiled pattern.
 const PATTERN_SIZE_MAX_BYTES: usize = 1 << 20;
 
 static KEYS: &[ConfigKey] = keys! {
@@ -37,7 +37,7 @@ fn key(name: &str) -> Option<&'static ConfigKey> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// What a client is known by, in the words that `match` uses for it.
+/// A client property that `match` can select on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Property {
     InstanceId,
@@ -62,7 +62,7 @@ impl Property {
     }
 }
 
-/// Which metrics are wanted of which clients, and how often.
+/// The metrics that matching clients push, and their push interval.
 #[derive(Clone, Debug)]
 pub struct Subscription {
     pub metrics: Vec<String>,
@@ -71,10 +71,10 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// What the settings of a resource ask for (`ClientMetricsConfigs.validate`).
+    /// Parses the settings of a resource (`ClientMetricsConfigs.validate`).
     ///
     /// # Errors
-    /// With what is wrong with them.
+    /// If a key is unknown or a value is invalid.
     pub fn parse(settings: &Overrides) -> Result<Self, AlterError> {
         if let Some(unknown) = settings.keys().find(|name| key(name).is_none()) {
             return Err(AlterError::request(format!("Unknown client metrics configuration: {unknown}")));
@@ -84,7 +84,7 @@ impl Subscription {
         Ok(Self { metrics: list(METRICS), interval_ms: interval_ms(settings)?, patterns })
     }
 
-    /// Whether the client that `value_of` tells about is meant.
+    /// Whether a client matches all patterns. `value_of` returns its properties.
     pub fn matches<'a>(&self, value_of: impl Fn(Property) -> &'a str) -> bool {
         self.patterns.iter().all(|(property, pattern)| pattern.is_match(value_of(*property)))
     }
@@ -103,7 +103,7 @@ fn interval_ms(settings: &Overrides) -> Result<i32, AlterError> {
     })
 }
 
-/// `property=regular expression`, of which the whole value must be an example.
+/// Parses `property=regex`. The regex must match the whole value.
 fn parse_pattern(text: &str) -> Result<(Property, Regex), AlterError> {
     let illegal = || AlterError::config(format!("Illegal client matching pattern: {text}"));
     let (name, pattern) = text.split_once('=').ok_or_else(illegal)?;
@@ -118,14 +118,14 @@ fn parse_pattern(text: &str) -> Result<(Property, Regex), AlterError> {
 /// IncrementalAlterConfigs of a subscription whose settings are `current`.
 ///
 /// # Errors
-/// With what is wrong with the request, or with what the settings would be.
+/// If the request or the resulting settings are invalid.
 pub fn alter(name: &str, current: &Overrides, alterations: &[Alteration]) -> Result<Change, AlterError> {
     let after = alter::apply(current, alterations, Of::ClientMetrics)?;
     check(name, &after)?;
     Ok(alter::difference(current, after, key))
 }
 
-/// AlterConfigs: `entries` are all settings from now on.
+/// AlterConfigs: `entries` replace all settings.
 ///
 /// # Errors
 /// As [`alter`].
@@ -145,7 +145,7 @@ fn check(name: &str, settings: &Overrides) -> Result<(), AlterError> {
     Subscription::parse(settings).map(drop)
 }
 
-/// DescribeConfigs: all settings, those that nobody set included.
+/// DescribeConfigs: all settings, including defaults.
 pub fn describe(settings: &Overrides, wanted: Wanted<'_>) -> Vec<Described> {
     let entries = KEYS.iter().filter(|key| wanted.wants(key.name)).map(|key| {
         let own = settings.get(key.name);
@@ -158,7 +158,7 @@ pub fn describe(settings: &Overrides, wanted: Wanted<'_>) -> Vec<Described> {
     describe::sorted(entries.collect())
 }
 
-/// Subscriptions by name, as the cluster's image has them.
+/// Subscriptions by name, as stored in the image.
 pub type Subscriptions = imbl::OrdMap<std::sync::Arc<str>, std::sync::Arc<BTreeMap<String, String>>>;
 
 #[cfg(test)]

@@ -7,14 +7,14 @@ use super::layers::{BrokerLayers, Overrides, Source};
 use super::schema::{ConfigKey, UpdateMode, ValueKind};
 use super::{scope, tables};
 
-/// What the client wants to know.
+/// The options of a DescribeConfigs request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wanted<'a> {
-    /// Only these keys; `None` or none of them: all.
+    /// The keys to describe; `None` or empty means all.
     pub keys: Option<&'a [String]>,
-    /// Also where else each value is set.
+    /// Whether to include synonyms.
     pub synonyms: bool,
-    /// Also the sentence for people.
+    /// Whether to include the help text.
     pub documentation: bool,
 }
 
@@ -27,11 +27,11 @@ impl Wanted<'_> {
     }
 }
 
-/// One entry of the answer.
+/// One entry of the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Described {
     pub name: String,
-    /// `None` where it is null, and for secrets.
+    /// `None` for null values and secrets.
     pub value: Option<String>,
     pub source: Source,
     pub read_only: bool,
@@ -39,11 +39,11 @@ pub struct Described {
     /// `DescribeConfigsResponse.ConfigType`.
     pub config_type: i8,
     pub documentation: Option<&'static str>,
-    /// The one that counts first; empty unless asked for.
+    /// In order of precedence; empty unless requested.
     pub synonyms: Vec<DescribedSynonym>,
 }
 
-/// A place where a value, or one that stands in for it, is set.
+/// The value of a key, or of one of its synonyms, in one layer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DescribedSynonym {
     pub name: String,
@@ -52,10 +52,10 @@ pub struct DescribedSynonym {
     pub source: Source,
 }
 
-/// The settings of a topic that sets `overrides` itself. Sorted by name.
+/// The settings of a topic with `overrides`, sorted by name.
 ///
-/// All broker keys that a default may come from are listed. Kafka leaves out those before the first that has the
-/// main key's name, by which `segment.ms` would never show `log.roll.hours`.
+/// The synonyms include every broker key that can supply the default. Kafka omits the entries before the first one for
+/// the main key, so that `segment.ms` would never show `log.roll.hours`.
 pub fn topic(overrides: &Overrides, layers: &BrokerLayers, wanted: Wanted<'_>) -> Vec<Described> {
     let shown = |key: &&ConfigKey| !key.internal || overrides.contains_key(key.name);
     let keys = tables::topic_keys().filter(|key| wanted.wants(key.name)).filter(shown);
@@ -78,7 +78,7 @@ fn topic_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLa
     entry(key, value, false, synonyms, wanted)
 }
 
-/// The settings of a group that sets `overrides` itself. Sorted by name.
+/// The settings of a group with `overrides`, sorted by name.
 pub fn group(overrides: &Overrides, layers: &BrokerLayers, wanted: Wanted<'_>) -> Vec<Described> {
     let keys = tables::GROUP_KEYS.iter().filter(|key| wanted.wants(key.name));
     sorted(keys.map(|key| group_entry(key, overrides, layers, wanted)).collect())
@@ -101,7 +101,7 @@ pub fn broker(config: &Config, wanted: Wanted<'_>) -> Vec<Described> {
     sorted(entries.chain(listener_entries(&config.layers, wanted)).collect())
 }
 
-/// What listeners have of their own: only what somebody set.
+/// The per-listener settings that are set explicitly.
 fn listener_entries(layers: &BrokerLayers, wanted: Wanted<'_>) -> impl Iterator<Item = Described> {
     layers.of_listeners().into_iter().filter(move |(name, ..)| wanted.wants(name)).filter_map(
         move |(name, text, source)| {
@@ -116,7 +116,7 @@ fn listener_entries(layers: &BrokerLayers, wanted: Wanted<'_>) -> impl Iterator<
 
 fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) -> Described {
     let value = match key.name {
-        // One number, whichever of its names it was set by.
+        // Both names report the same id, whichever was set.
         "node.id" | "broker.id" => Some(config.node_id.to_string()),
         // Their defaults depend on the machine.
         "thalweg.cores" => Some(config.cores.to_string()),
@@ -126,13 +126,13 @@ fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) ->
         name => config.layers.text(name).map(|text| canonical(key, text)),
     };
     let names: Vec<&'static str> = std::iter::once(key.name).chain(tables::broker_synonyms(key.name)).collect();
-    // As Kafka: what is listed begins with the key itself, so that its source is where the key itself is set.
+    // As in Kafka, the list begins with the key itself, so the entry's source is that of the key, not of a synonym.
     let places = config.layers.all(&names).into_iter().skip_while(|(name, _, _)| *name != key.name);
     let synonyms = places.map(|place| synonym(key, place)).collect();
     entry(key, value, key.mode == UpdateMode::ReadOnly, synonyms, wanted)
 }
 
-/// What is set as the default of all brokers: only what somebody set. Sorted by name.
+/// The cluster-wide defaults that are set explicitly, sorted by name.
 pub fn broker_default(dynamic_default: &Overrides, wanted: Wanted<'_>) -> Vec<Described> {
     let set = dynamic_default.iter().filter(|(name, _)| wanted.wants(name));
     let entries = set.filter_map(|(name, text)| {
@@ -143,7 +143,7 @@ pub fn broker_default(dynamic_default: &Overrides, wanted: Wanted<'_>) -> Vec<De
     sorted(entries.collect())
 }
 
-/// The loggers of this broker and their levels, in Kafka's words (TRACE, DEBUG, INFO, WARN, ERROR).
+/// The loggers of this broker, with Kafka's level names (TRACE, DEBUG, INFO, WARN, ERROR).
 pub fn loggers(levels: &BTreeMap<String, String>, wanted: Wanted<'_>) -> Vec<Described> {
     let entry = |(name, level): (&String, &String)| Described {
         name: name.clone(),
@@ -182,7 +182,7 @@ pub(super) fn entry(
     }
 }
 
-/// As Kafka writes it after parsing: no space around list elements, `0.50` as `0.5`.
+/// Formats a value as Kafka does after parsing: no space around list elements, `0.50` as `0.5`.
 pub(super) fn canonical(key: &ConfigKey, text: &str) -> String {
     key.parse(text).map_or_else(|_| text.to_owned(), |value| value.to_string())
 }

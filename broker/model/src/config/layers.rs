@@ -1,4 +1,4 @@
-//! What is set for a broker and where: the layers that a value is looked up in (KIP-226).
+//! The layers in which a broker setting is looked up (KIP-226).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,24 +7,24 @@ use super::schema::ConfigKey;
 use super::tables::{self, Synonym};
 use super::value::{InvalidValue, Value};
 
-/// Keys and values that somebody set on one resource.
+/// The keys and values set explicitly on one resource.
 pub type Overrides = BTreeMap<String, String>;
 
-/// Where a value comes from; the numbers are those of DescribeConfigs.
+/// The source of a value, numbered as in DescribeConfigs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(i8)]
 pub enum Source {
     /// Set on the topic.
     DynamicTopic = 1,
-    /// Set on this broker while it ran.
+    /// Set for this broker at run time.
     DynamicBroker = 2,
-    /// Set as the default of all brokers while they ran.
+    /// Set as the default of all brokers at run time.
     DynamicDefaultBroker = 3,
     /// `server.properties` or `--override`.
     StaticBroker = 4,
-    /// Nobody set it.
+    /// Not set.
     Default = 5,
-    /// A logger's level, set while the broker ran.
+    /// A logger's level, set at run time.
     DynamicBrokerLogger = 6,
     /// Set on a subscription to clients' metrics.
     DynamicClientMetrics = 7,
@@ -32,19 +32,19 @@ pub enum Source {
     DynamicGroup = 8,
 }
 
-/// All that is set for one broker. Cheap to clone; shared by the cores.
+/// All explicit settings of one broker. Cheap to clone; shared by the cores.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BrokerLayers {
-    /// Dynamic, of this broker.
+    /// Dynamic settings of this broker.
     pub dynamic_broker: Arc<Overrides>,
-    /// Dynamic, the default of all brokers.
+    /// Dynamic defaults of all brokers.
     pub dynamic_default: Arc<Overrides>,
     /// The properties file and `--override`.
     pub fixed: Arc<Overrides>,
 }
 
 impl BrokerLayers {
-    /// The layers in which something can be set, the one that counts most first.
+    /// The layers in order of precedence.
     fn set(&self) -> [(Source, &Overrides); 3] {
         [
             (Source::DynamicBroker, &*self.dynamic_broker),
@@ -64,7 +64,7 @@ impl BrokerLayers {
         found
     }
 
-    /// What is set for single listeners, and what counts of it.
+    /// The effective values of all per-listener keys that are set.
     pub(super) fn of_listeners(&self) -> Vec<(&str, &str, Source)> {
         let mut found: BTreeMap<&str, (&str, Source)> = BTreeMap::new();
         for (source, layer) in self.set() {
@@ -75,19 +75,18 @@ impl BrokerLayers {
         found.into_iter().map(|(name, (text, source))| (name, text, source)).collect()
     }
 
-    /// Whether anybody set it.
+    /// Whether any layer sets the key.
     pub fn is_set(&self, name: &str) -> bool {
         self.set().iter().any(|(_, layer)| layer.contains_key(name))
     }
 
-    /// The value that counts, as text; `None` where it is null.
+    /// The effective value as text; `None` if it is null.
     pub fn text(&self, name: &str) -> Option<&str> {
         let set = self.set().into_iter().find_map(|(_, layer)| layer.get(name));
         set.map(String::as_str).or_else(|| tables::broker_key(name)?.default.text())
     }
 
-    /// The value that counts for a listener: its own (`listener.name.<listener>.<key>`, also with a SASL mechanism before the key), or
-    /// that of the broker.
+    /// The effective value for a listener: `listener.name.<listener>.[<mechanism>.]<key>`, or else the broker's.
     pub fn text_of_listener(&self, listener: &str, mechanism: Option<&str>, key: &str) -> Option<&str> {
         let listener = listener.to_ascii_lowercase();
         let name = match mechanism {
@@ -98,13 +97,13 @@ impl BrokerLayers {
         own.map(String::as_str).or_else(|| self.text(key))
     }
 
-    /// The value that counts, parsed by its row.
+    /// The effective value, parsed.
     pub(super) fn value(&self, key: &ConfigKey) -> Result<Option<Value>, InvalidValue> {
         self.text(key.name).map(|text| key.parse(text)).transpose()
     }
 
-    /// The default of a topic setting from this broker's settings: the broker key that says it, and the value in the
-    /// topic's own unit. `None` if no broker key says anything.
+    /// The broker key that supplies a topic setting's default, and its value in the topic setting's unit. `None` if no
+    /// synonym has a value.
     pub fn topic_default(&self, synonyms: &[Synonym]) -> Option<(&'static str, String)> {
         let names: Vec<&'static str> = synonyms.iter().map(|synonym| synonym.name).collect();
         let (name, text, _) = *self.all(&names).first()?;
@@ -113,7 +112,7 @@ impl BrokerLayers {
     }
 }
 
-/// Hours and minutes to milliseconds; too much is the most there can be.
+/// Converts hours and minutes to milliseconds, saturating on overflow.
 fn scale(text: &str, synonym: Synonym) -> String {
     match text.trim().parse::<i64>() {
         Ok(number) if number < 0 && synonym.negative_is_unlimited => "-1".to_owned(),

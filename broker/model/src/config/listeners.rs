@@ -1,4 +1,4 @@
-//! `listeners` and its relatives: names, protocols, addresses.
+//! Parsing of listener names, protocols and addresses.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use std::net::IpAddr;
 use super::value::InvalidValue;
 use crate::security::SecurityProtocol;
 
-/// A host and a port, of which nothing has been resolved yet.
+/// An unresolved host and port.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct HostPort {
     /// A name, an IPv4 address, or an IPv6 address without its brackets.
     pub host: String,
-    /// 0 where any free port will do.
+    /// 0 means any free port.
     pub port: u16,
 }
 
@@ -35,19 +35,19 @@ impl HostPort {
         Ok(Self { host: host.to_owned(), port })
     }
 
-    /// Writes "every address" out, as the socket calls want it.
+    /// Replaces an empty host with `0.0.0.0`, which the socket calls need.
     pub(super) fn bind_everywhere(&mut self) {
         if self.host.is_empty() {
             "0.0.0.0".clone_into(&mut self.host);
         }
     }
 
-    /// Whether it stands for every address, which no client can connect to.
+    /// Whether the host means all addresses. Clients cannot connect to a wildcard.
     pub fn is_wildcard(&self) -> bool {
         matches!(self.host.as_str(), "" | "0.0.0.0" | "::")
     }
 
-    /// Only programs on this host reach it.
+    /// Whether the address is reachable only from this host.
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
@@ -66,15 +66,15 @@ impl fmt::Display for HostPort {
 /// One listener, or one advertised listener.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listener {
-    /// Its name, in capitals.
+    /// In upper case.
     pub name: String,
-    /// Where it listens, or what is advertised.
+    /// The bound or advertised address.
     pub address: HostPort,
-    /// What `listener.security.protocol.map` says of it.
+    /// From `listener.security.protocol.map`.
     pub protocol: SecurityProtocol,
 }
 
-/// Reads a list of `NAME://host:port`, whose names differ.
+/// Parses a list of `NAME://host:port`. Names must be unique.
 pub(super) fn parse_listeners(key: &str, list: &[String]) -> Result<Vec<Listener>, InvalidValue> {
     let mut listeners: Vec<Listener> = Vec::new();
     for text in list {
@@ -101,7 +101,7 @@ fn parse_listener(text: &str) -> Result<Listener, String> {
     Ok(Listener { name: name.to_ascii_uppercase(), address, protocol: SecurityProtocol::default() })
 }
 
-/// Reads `listener.security.protocol.map`: `NAME:PROTOCOL` between commas.
+/// Parses `listener.security.protocol.map`: comma-separated `NAME:PROTOCOL` pairs.
 pub(super) fn parse_protocol_map(text: &str) -> Result<HashMap<String, SecurityProtocol>, InvalidValue> {
     let key = "listener.security.protocol.map";
     let mut protocols = HashMap::new();
@@ -117,8 +117,8 @@ pub(super) fn parse_protocol_map(text: &str) -> Result<HashMap<String, SecurityP
     Ok(protocols)
 }
 
-/// What clients are told: the advertised listeners, or the listeners themselves with this machine's name where they
-/// stand for every address (as Kafka's `getCanonicalHostName`).
+/// The listeners to advertise: `advertised` if set, or else `listeners`. The host name replaces wildcards, like Kafka's
+/// `getCanonicalHostName`.
 pub(super) fn advertise(
     listeners: &[Listener],
     advertised: Option<&[String]>,

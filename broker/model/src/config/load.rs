@@ -1,4 +1,4 @@
-//! From the command line to [`Config`]: the one place of this module that touches the world outside.
+//! Loads a [`Config`] from the properties file and the command line's overrides.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -15,29 +15,26 @@ use super::schema::Use;
 use super::scope::{Scope, find, is_kept_apart, why_not_apart};
 use super::tables;
 
-/// No properties file is larger; what is, was named by mistake.
+/// A larger file is assumed to be the wrong file.
 const FILE_SIZE_MAX_BYTES: u64 = 4 * 1024 * 1024;
 
-/// What the `server.properties` that Kafka ships sets for a first try, apart from what is the default here: a new group gets its partitions at once.
+/// The part of Kafka's sample `server.properties` that differs from the defaults here: a new group gets its partitions
+/// immediately.
 const WITHOUT_A_FILE: &str = "group.initial.rebalance.delay.ms=0";
 
-/// The settings, and what whoever set them should know.
+/// The loaded settings and the warnings about them.
 #[derive(Debug)]
 pub struct Loaded {
-    /// The settings.
     pub config: Config,
     /// To be logged once each.
     pub warnings: Vec<Warning>,
 }
 
-/// A setting that is accepted but does not do what it says.
+/// A setting that is accepted but has no effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Warning {
-    /// Where it was set.
     pub origin: Origin,
-    /// The key.
     pub key: String,
-    /// Why it has no effect.
     pub reason: String,
 }
 
@@ -47,7 +44,7 @@ impl fmt::Display for Warning {
     }
 }
 
-/// Why there are no settings. One line for each mistake, each with its place.
+/// A failure to load the settings. It prints one line per mistake, with its location.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error("cannot read {file}: {source}")]
@@ -61,9 +58,9 @@ pub enum ConfigError {
 /// One mistake in the settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Mistake {
-    /// Where it is; `None` where two settings that nobody set themselves do not fit this machine.
+    /// `None` if the key was not set, as when defaults do not fit this host.
     pub origin: Option<Origin>,
-    /// What is wrong, and what would be right.
+    /// The problem and the expected value.
     pub message: String,
 }
 
@@ -80,7 +77,7 @@ fn lines(mistakes: &[Mistake]) -> String {
     mistakes.iter().map(Mistake::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// One `key=value` that somebody set.
+/// One `key=value` from the file or the command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Setting {
     origin: Origin,
@@ -89,7 +86,7 @@ struct Setting {
 }
 
 impl Config {
-    /// Reads `path`, if there is one, then `overrides` (each `key=value`), which count more.
+    /// Reads `path`, if given, and then `overrides` (each `key=value`), which take precedence.
     pub fn load(path: Option<&Path>, overrides: &[String]) -> Result<Loaded, ConfigError> {
         let (file, text) = match path {
             Some(path) => (path.display().to_string(), read(path)?),
@@ -98,7 +95,7 @@ impl Config {
         Self::from_text(&file, &text, overrides, Machine::this())
     }
 
-    /// The same from text that has been read already; `file` is what errors call it.
+    /// Like [`Config::load`], from text in memory. `file` is the name used in errors.
     pub fn from_text(file: &str, text: &str, overrides: &[String], machine: Machine) -> Result<Loaded, ConfigError> {
         let mut mistakes = Vec::new();
         let mut settings = settings_of_file(file, text)?;
@@ -131,7 +128,7 @@ impl Config {
     }
 }
 
-/// A line of a file sorts by its number, overrides come behind.
+/// Sorts by line number, with overrides after the file.
 fn order(origin: &Option<Origin>) -> usize {
     match origin {
         Some(Origin::Line { line, .. }) => *line,
@@ -165,8 +162,8 @@ fn settings_of_file(file: &str, text: &str) -> Result<Vec<Setting>, ConfigError>
     Ok(properties.into_iter().map(setting).collect())
 }
 
-/// As in Java, the last line of a key counts. That an earlier line does not is worth a warning; an override may say
-/// again what the file says, that is what it is for.
+/// As in Java, the last line for a key wins. A line shadowed by another line gets a warning; one shadowed by an
+/// override does not.
 fn last_of_each(settings: Vec<Setting>, warnings: &mut Vec<Warning>) -> BTreeMap<String, Setting> {
     let mut last: BTreeMap<String, Setting> = BTreeMap::new();
     for setting in settings {
@@ -186,7 +183,7 @@ impl Setting {
     }
 }
 
-/// Whether a setting can be taken: with nothing to say, with a reason why it has no effect, or not at all.
+/// Validates a setting. Returns a reason if it is accepted but has no effect.
 fn judge(setting: &Setting) -> Result<Option<String>, String> {
     let Some((key, scope)) = find(&setting.key) else {
         return foreign(setting);
@@ -214,7 +211,7 @@ fn refusal(key: &str, value: &str, reason: &str) -> String {
     format!("{key}={value} cannot be honoured: {reason}; remove the setting to start without it")
 }
 
-/// Judges a key that no row has.
+/// Validates a key that is not in the tables.
 fn foreign(setting: &Setting) -> Result<Option<String>, String> {
     match tables::usage_of_foreign(&setting.key) {
         Some(Use::Used) => Ok(None),
@@ -224,7 +221,7 @@ fn foreign(setting: &Setting) -> Result<Option<String>, String> {
     }
 }
 
-/// Says what an unknown key might have been meant to be.
+/// The error message for an unknown key, with a suggestion if there is one.
 pub(super) fn unknown(name: &str) -> String {
     if let [synonym, ..] = tables::topic_synonyms(name) {
         return format!("{name} is a topic setting; its default for all topics is {}", synonym.name);
@@ -238,12 +235,12 @@ pub(super) fn unknown(name: &str) -> String {
     }
 }
 
-/// Builds the settings, and finds the place of what does not fit.
+/// Builds the settings and adds the location to any error.
 fn build(settings: &BTreeMap<String, Setting>, machine: Machine) -> Result<Config, ConfigError> {
     let known = settings.values().filter(|setting| {
         find(&setting.key).is_some_and(|(key, scope)| scope == Scope::Broker || is_kept_apart(key.name))
     });
-    // A listener's name is in small letters there, whatever `listeners` has.
+    // Listener prefixes are stored in lower case, regardless of the spelling in `listeners`.
     let known = known.map(|setting| match setting.key.strip_prefix("listener.name.") {
         Some(rest) => (format!("listener.name.{}", rest.to_ascii_lowercase()), setting),
         None => (setting.key.clone(), setting),

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use super::alter::{AlterError, AlterOp, Alteration, check_form};
 
-/// Kafka's name of the logger above all others.
+/// Kafka's name for the root logger.
 pub const ROOT_LOGGER: &str = "root";
 
-/// Kafka's levels. FATAL is what Log4j has beyond ERROR; here it is the same.
+/// Kafka's levels. Log4j's FATAL is treated as ERROR.
 const LEVELS: &[&str] = &["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
-/// The loggers whose level changes, with the new one; a logger whose level was deleted gets the root's.
-/// `levels` are all loggers there are, the root among them.
+/// Returns the altered loggers with their new levels. A deleted level falls back to the root's. `levels` holds all
+/// loggers, including the root.
 pub fn alter_loggers(
     levels: &BTreeMap<String, String>,
     alterations: &[Alteration],

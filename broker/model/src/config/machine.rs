@@ -1,4 +1,4 @@
-//! What defaults depend on: the CPUs, the memory and the name of the machine, read once at start.
+//! The host properties that defaults depend on: CPUs, memory and name. They are read once at startup.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -7,21 +7,21 @@ use std::path::Path;
 pub struct Machine {
     /// CPUs that the process may run on.
     pub cpus: usize,
-    /// What the process may use: the machine's memory, or the least that a control group of it allows.
+    /// Memory available to the process: the host's, or the lowest limit of its control groups.
     pub memory_bytes: usize,
-    /// What other machines call this one.
+    /// The name advertised for wildcard listeners.
     pub host_name: String,
-    /// How many writes in flight its drives do best with, where that was measured.
+    /// The best number of in-flight writes for the drives, if it was measured.
     pub wal_writes_in_flight: Option<usize>,
-    /// How many files the process may open, once it has asked for as many as it can have.
+    /// The open file limit, after the process has raised it.
     pub open_files: Option<usize>,
 }
 
-/// Taken where the kernel does not tell.
+/// The fallback if the kernel reports no memory size.
 const MEMORY_BYTES: usize = 1 << 30;
 
 impl Machine {
-    /// A machine without a name is reached as `localhost`, if at all.
+    /// Reads this host's properties. The name falls back to `localhost`.
     pub fn this() -> Self {
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let name = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
@@ -35,14 +35,15 @@ impl Machine {
     }
 }
 
-/// Of `/proc/meminfo`.
+/// Parses `/proc/meminfo`.
 fn total_memory(meminfo: &str) -> Option<usize> {
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
     kib.checked_mul(1024)
 }
 
-/// The least `memory.max` from the process' control group (v2) up to the root; `of_process` is `/proc/self/cgroup`.
+/// The lowest `memory.max` from the process's control group (v2) up to the root. `of_process` is the content of
+/// `/proc/self/cgroup`.
 fn control_group_memory(root: &Path, of_process: &str) -> Option<usize> {
     let path = of_process.lines().find_map(|line| line.strip_prefix("0::/"))?;
     let group = root.join(path);

@@ -1,9 +1,10 @@
-//! Configuration: one table of broker keys, one of topic settings, and what is made of them.
+//! Configuration: the tables of broker, topic and group settings, and the code that uses them.
 //!
-//! [`tables`] is the only place that knows a key's type, default, range and meaning. [`Config::load`] reads Kafka's
-//! `server.properties`; [`Config`] and [`TopicConfig`] are what the rest of the broker reads; [`describe`] and
-//! [`alter`] are DescribeConfigs and (Incremental)AlterConfigs as pure functions; [`reference`] writes
-//! `docs/configuration.md`.
+//! - [`tables`] defines each key's type, default, range and meaning.
+//! - [`Config::load`] reads Kafka's `server.properties`.
+//! - [`Config`] and [`TopicConfig`] hold the typed values that the broker reads.
+//! - [`describe`] and [`alter`] implement DescribeConfigs and (Incremental)AlterConfigs as pure functions.
+//! - [`reference`] generates `docs/configuration.md`.
 
 pub mod alter;
 pub mod balance;

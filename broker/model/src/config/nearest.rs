@@ -1,6 +1,6 @@
 //! "Did you mean": the known key that a misspelt one resembles most.
 
-/// The candidate nearest to `word`, if it is near enough to be what was meant.
+/// The candidate closest to `word`, if it is close enough for a typo.
 pub(super) fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let word = normalized(word);
     let enough = (word.len() / 4).max(2);
@@ -8,7 +8,7 @@ pub(super) fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>)
     scored.filter(|(distance, _)| *distance <= enough).min().map(|(_, candidate)| candidate)
 }
 
-/// Environment variables and YAML write keys with `_` or `-`; people write them in capitals.
+/// Ignores case and the separators `_` and `-`, which are common in environment variables and YAML.
 fn normalized(word: &str) -> String {
     word.chars().take(128).map(|c| if matches!(c, '_' | '-') { '.' } else { c.to_ascii_lowercase() }).collect()
 }

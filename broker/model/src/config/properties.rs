@@ -1,10 +1,10 @@
-//! Where settings come from. Files are in Java's properties syntax.
+//! The origin of settings. Files use Java's properties syntax.
 
 use std::fmt;
 
 pub use thalweg_protocol::java_text::{Property, decode, parse};
 
-/// Where a setting was made; errors and warnings begin with it.
+/// The location of a setting. Errors and warnings begin with it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Origin {
     /// A line of the properties file, counted from 1.

@@ -1,4 +1,4 @@
-//! Writes `docs/configuration.md` from the tables, so that it cannot say anything else than what the code does.
+//! Generates `docs/configuration.md` from the tables, which keeps the page in sync with the code.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Settings that are right each for itself but not together (Kafka's `KafkaConfig.validateValues`, and ours).
+//! Constraints between settings: those of Kafka's `KafkaConfig.validateValues`, and Thalweg's own.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::group::streams::STICKY_ASSIGNOR;
 use super::listeners::invalid;
 use super::value::InvalidValue;
 
-/// The first relation that does not hold, named by the key that should change.
+/// Returns the first violated constraint, attributed to the key that should change.
 pub(super) fn check(config: &Config) -> Result<(), InvalidValue> {
     let checks = [
         listeners_differ,
@@ -56,7 +56,7 @@ fn groups(config: &Config) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-/// Kafka's `GroupCoordinatorConfig`, and that there are no assignors but the two that are built in.
+/// The checks of Kafka's `GroupCoordinatorConfig`. Only the two built-in assignors are allowed.
 fn consumer_groups(config: &Config) -> Result<(), InvalidValue> {
     let assignors = &config.group_consumer.assignors;
     if assignors.is_empty() || assignors.iter().any(|name| !matches!(name.as_str(), "uniform" | "range")) {
@@ -103,13 +103,13 @@ fn streams_groups(config: &Config) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-/// Whether a list names something twice.
+/// Whether a list has duplicates.
 pub(super) fn has_twice(list: &str) -> bool {
     let mut seen = BTreeSet::new();
     !list.trim().is_empty() && !list.split(',').all(|item| seen.insert(item.trim()))
 }
 
-/// What groups have by default lies within what they may set, and a session is longer than the time between heartbeats.
+/// Checks that group defaults are within their bounds, and that the session timeout exceeds the heartbeat interval.
 fn within_bounds(config: &Config, kind: &str, rests: &[&str]) -> Result<(), InvalidValue> {
     let number = |name: &str| text(config, name).trim().parse::<i64>().unwrap_or(0);
     for rest in rests {
@@ -153,7 +153,7 @@ fn roles(config: &Config) -> Result<(), InvalidValue> {
     Err(invalid("process.roles", &roles, expected))
 }
 
-/// A node that was meant to be one of several must not start alone.
+/// A node configured for a multi-node cluster must not start alone.
 fn several_nodes(config: &Config) -> Result<(), InvalidValue> {
     let name = "controller.quorum.voters";
     let voters = text(config, name);
@@ -181,7 +181,7 @@ fn memory(config: &Config) -> Result<(), InvalidValue> {
     Err(invalid("thalweg.memory.bytes", &config.memory_bytes.to_string(), expected))
 }
 
-/// Kafka takes -1 for "forever", and nothing for "at once".
+/// Kafka accepts -1 for unlimited retention, but rejects 0.
 fn retention(config: &Config) -> Result<(), InvalidValue> {
     for name in ["log.retention.ms", "log.retention.minutes", "log.retention.hours"] {
         if text(config, name).trim() == "0" {

@@ -1,7 +1,6 @@
-//! The shape of one row of the configuration tables: what a key is called, what it may hold, and what it does here.
+//! The schema of a row in the configuration tables: a key's name, valid values and effect.
 //!
-//! The rows themselves are in [`super::tables`]; everything that parses, describes, alters or documents configuration
-//! reads them, and nothing else knows a key's default.
+//! The rows are in [`super::tables`]. Parsing, describing, altering and the reference page all read them.
 
 /// Kafka's `ConfigDef.Type`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,16 +17,16 @@ pub enum ValueKind {
     Long,
     /// A floating point number.
     Double,
-    /// Values between commas.
+    /// Comma-separated values.
     List,
-    /// The name of a Java class. Nothing here can load one.
+    /// The name of a Java class, which Thalweg cannot load.
     Class,
-    /// A secret: never shown, neither to clients nor in the log.
+    /// A secret, hidden from clients and from the log.
     Password,
 }
 
 impl ValueKind {
-    /// The number that DescribeConfigs answers with (KIP-569, `DescribeConfigsResponse.ConfigType`).
+    /// The type's number in DescribeConfigs (KIP-569, `DescribeConfigsResponse.ConfigType`).
     pub const fn wire_id(self) -> i8 {
         match self {
             Self::Boolean => 1,
@@ -42,7 +41,7 @@ impl ValueKind {
         }
     }
 
-    /// Kafka's name of it, as its documentation and its error messages write it.
+    /// The type's name in Kafka's documentation and error messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Boolean => "boolean",
@@ -58,20 +57,19 @@ impl ValueKind {
     }
 }
 
-/// What a value holds when nobody sets it.
+/// The value of a key that is not set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DefaultValue {
     /// The same as Kafka's (or, for `thalweg.` keys, simply the default).
     Is(&'static str),
     /// No default: null, as in Kafka.
     Unset,
-    /// Not Kafka's default, for a reason.
+    /// A default that deliberately differs from Kafka's.
     Differs {
-        /// What it is here.
+        /// Thalweg's default.
         ours: Option<&'static str>,
-        /// What it is in Kafka; `None` for null or "must be given".
+        /// Kafka's default; `None` if it is null or the key is required.
         kafka: Option<&'static str>,
-        /// Why they differ.
         why: &'static str,
     },
 }
@@ -87,22 +85,22 @@ impl DefaultValue {
     }
 }
 
-/// Which of the values of a [`ValueKind`] are allowed.
+/// The allowed values of a [`ValueKind`].
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Check {
     /// Every value of its type.
     Any,
-    /// A number not below this.
+    /// A number with an inclusive minimum.
     AtLeast(i64),
-    /// A number within these, both included.
+    /// A number in an inclusive range.
     Between(i64, i64),
-    /// A number within the first two, both included, or the third.
+    /// A number in an inclusive range, or equal to the third value.
     BetweenOr(i64, i64, i64),
-    /// A floating point number within these, both included.
+    /// A floating point number in an inclusive range.
     Fraction(f64, f64),
     /// One of these words (for a list: each element is one of them).
     OneOf(&'static [&'static str]),
-    /// One of these words in any case.
+    /// One of these words, ignoring case.
     OneOfAnyCase(&'static [&'static str]),
     /// Text or a list that is not empty.
     NonEmpty,
@@ -113,16 +111,16 @@ pub enum Check {
 /// Kafka's `ConfigDef.Importance`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Importance {
-    /// Look at it before production.
+    /// Review before production.
     High,
-    /// Look at it when tuning.
+    /// Review when tuning.
     Medium,
     /// Rarely touched.
     Low,
 }
 
 impl Importance {
-    /// In Kafka's words.
+    /// Kafka's name for the level.
     pub const fn name(self) -> &'static str {
         match self {
             Self::High => "high",
@@ -144,7 +142,7 @@ pub enum UpdateMode {
 }
 
 impl UpdateMode {
-    /// Kafka's `dynamicConfigUpdateModes` words.
+    /// The name in Kafka's `dynamicConfigUpdateModes`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::ReadOnly => "read-only",
@@ -154,48 +152,42 @@ impl UpdateMode {
     }
 }
 
-/// What a value does here.
+/// The effect of a key in Thalweg.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Use {
-    /// It does what Kafka's documentation promises.
+    /// Implemented as documented.
     Used,
-    /// Kept and shown, but without effect; the reason is logged once when somebody sets it.
+    /// Stored and described, but ignored. The reason is logged once when the key is set.
     NoEffect(&'static str),
-    /// Without effect, and a broker that went on regardless would do less than it was asked to: anything but the
-    /// default, empty or `false` is refused.
+    /// Not implemented, and unsafe to ignore. Only the default, an empty value or `false` is accepted.
     Refused(&'static str),
 }
 
 /// One row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ConfigKey {
-    /// The key, as `server.properties` or a topic has it.
     pub name: &'static str,
-    /// Its type.
     pub kind: ValueKind,
-    /// Its default.
     pub default: DefaultValue,
-    /// Its valid values.
     pub check: Check,
     /// Kafka's importance.
     pub importance: Importance,
     /// Whether it can be altered at run time.
     pub mode: UpdateMode,
-    /// What it does here.
     pub usage: Use,
-    /// Undocumented in Kafka: accepted, but neither described to clients nor in the reference page.
+    /// Undocumented in Kafka: accepted, omitted from the reference page, and described to clients only if set.
     pub internal: bool,
-    /// One or two sentences for people.
+    /// The help text.
     pub doc: &'static str,
 }
 
 impl ConfigKey {
-    /// A secret's value leaves this process in no answer and no log line.
+    /// Whether the value must be kept out of responses and logs.
     pub const fn is_sensitive(&self) -> bool {
         matches!(self.kind, ValueKind::Password)
     }
 
-    /// Whether a value of a [`Use::Refused`] row asks for nothing: the default, nothing, or "no".
+    /// Whether a [`Use::Refused`] row accepts this value: the default, an empty value or `false`.
     pub fn is_harmless(&self, value: &str) -> bool {
         let value = value.trim();
         value.is_empty() || value.eq_ignore_ascii_case("false") || self.default.text() == Some(value)
@@ -207,7 +199,7 @@ impl ConfigKey {
     }
 }
 
-/// Rows of a table, one or two lines each: name, type and default, valid values, importance, update mode, use; sentence.
+/// Defines table rows: `name: type = default, valid values, importance, update mode, use; help`.
 macro_rules! keys {
     ($($name:literal: $kind:ident = $default:expr, $check:expr, $importance:ident, $mode:ident, $usage:expr; $doc:literal)*) => {
         $crate::config::schema::keys!(internal = false; $($name: $kind = $default, $check, $importance, $mode, $usage; $doc)*)

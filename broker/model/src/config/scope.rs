@@ -1,4 +1,4 @@
-//! Whom a broker setting is for: all of it, or one listener, as `listener.name.<listener>.<key>`.
+//! The scope of a broker setting: the whole broker, or one listener (`listener.name.<listener>.<key>`).
 
 use super::schema::{ConfigKey, Use};
 use super::tables;
@@ -9,7 +9,7 @@ pub(super) enum Scope {
     Listener,
 }
 
-/// The row of a setting. A listener's own may have a SASL mechanism before the key, too.
+/// The row and scope of a setting. A per-listener name may have a SASL mechanism before the key.
 pub(super) fn find(name: &str) -> Option<(&'static ConfigKey, Scope)> {
     if let Some(key) = tables::broker_key(name) {
         return Some((key, Scope::Broker));
@@ -32,7 +32,7 @@ pub(super) fn is_kept_apart(key: &str) -> bool {
     key.starts_with("ssl.") || key.starts_with("sasl.") || key == "connections.max.reauth.ms"
 }
 
-/// Why a listener's own value of any other key does nothing.
+/// The reason why a per-listener value of any other key has no effect.
 pub(super) fn why_not_apart(key: &ConfigKey) -> &'static str {
     match key.usage {
         Use::NoEffect(reason) | Use::Refused(reason) => reason,

@@ -1,4 +1,4 @@
-//! The settings of a topic as the code reads them.
+//! The typed settings of a topic.
 
 use thalweg_protocol::records::{BatchRules, Codec, Compression, TimestampType, TopicCompression};
 
@@ -12,15 +12,10 @@ use super::{TopicConfig, tables};
 pub enum CompressionType {
     /// Batches stay as their producer compressed them.
     Producer,
-    /// No compression.
     Uncompressed,
-    /// gzip.
     Gzip,
-    /// Snappy.
     Snappy,
-    /// LZ4.
     Lz4,
-    /// Zstandard.
     Zstd,
 }
 
@@ -67,7 +62,7 @@ pub enum ThrottledReplicas {
 }
 
 impl Field<Vec<String>> for ThrottledReplicas {
-    /// Of a list whose form was checked. Numbers that no replica has are left out.
+    /// The list's syntax is already validated. Entries that overflow `i32` are skipped.
     fn new(list: Vec<String>) -> Self {
         if list.iter().any(|entry| entry == "*") {
             return Self::All;
@@ -91,15 +86,15 @@ impl ThrottledReplicas {
 }
 
 impl TopicConfig {
-    /// What `overrides` come to on a broker with `layers`.
+    /// The effective settings of a topic with `overrides` on a broker with `layers`.
     pub fn resolve(overrides: &Overrides, layers: &BrokerLayers) -> Result<Self, InvalidValue> {
         Self::build(&Lookup { overrides, layers, lenient: false })
     }
 
-    /// The same, but an override that is not valid counts as not set.
+    /// Like [`Self::resolve`], but ignores invalid overrides.
     ///
     /// # Panics
-    /// When `layers` hold a value that was let in unchecked.
+    /// If `layers` holds an invalid value.
     pub fn resolve_leniently(overrides: &Overrides, layers: &BrokerLayers) -> Self {
         let built = Self::build(&Lookup { overrides, layers, lenient: true });
         built.unwrap_or_else(|error| panic!("a broker setting was not checked: {error}"))
@@ -158,7 +153,7 @@ pub(super) struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// The topic's own value, else what its synonyms on the broker say, else its row's default.
+    /// The topic's override, else the value of a broker synonym, else the row's default.
     fn value(&self, name: &str) -> Result<Option<Value>, InvalidValue> {
         let Some(key) = tables::topic_key(name) else { panic!("{name} is not in the table of topic settings") };
         if let Some(text) = self.overrides.get(name) {

@@ -1,4 +1,4 @@
-//! What the transaction coordinator is told: the `transaction.` keys as the code reads them.
+//! The typed settings of the transaction coordinator.
 
 use super::broker::ReplicationFactor;
 use super::layers::Overrides;
@@ -25,7 +25,7 @@ pub struct TransactionSettings {
 }
 
 impl TransactionSettings {
-    /// What `__transaction_state` is created with, as Kafka's `TransactionStateManager.transactionTopicConfigs`.
+    /// The initial settings of `__transaction_state`, as in Kafka's `TransactionStateManager.transactionTopicConfigs`.
     pub fn topic_configs(&self) -> Overrides {
         let settings = [
             ("cleanup.policy", "compact".to_owned()),

@@ -1,10 +1,10 @@
-//! From text to a typed value, by the rules of Kafka's `ConfigDef.parseType` and its validators, and in their words.
+//! Parses values with the rules and messages of Kafka's `ConfigDef.parseType` and its validators.
 
 use std::fmt;
 
 use super::schema::{Check, ConfigKey, ValueKind};
 
-/// A value that has met its key's type and range.
+/// A value validated against its key's type and range.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Value {
     /// [`ValueKind::Boolean`].
@@ -19,15 +19,15 @@ pub enum Value {
     List(Vec<String>),
 }
 
-/// A value that its key cannot have. Reads like Kafka's `ConfigException`, so that tools which show it look familiar.
+/// An invalid value. The message has the format of Kafka's `ConfigException`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("Invalid value {given} for configuration {name}: {expected}")]
 pub struct InvalidValue {
     /// The key.
     pub name: String,
-    /// What was given; `[hidden]` for a secret.
+    /// The rejected value; `[hidden]` for a secret.
     pub given: String,
-    /// What would be right.
+    /// A description of the valid values.
     pub expected: String,
 }
 
@@ -85,7 +85,7 @@ fn parse_integer(text: &str, kind: &str, min: i64, max: i64) -> Result<Value, St
     }
 }
 
-/// Kafka's list syntax: commas with any space around them; nothing at all is the empty list.
+/// Splits a list as Kafka does: at commas, trimming whitespace. Empty text is the empty list.
 pub fn split_list(text: &str) -> Vec<String> {
     let text = text.trim();
     if text.is_empty() {
@@ -94,7 +94,7 @@ pub fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(|part| part.trim().to_owned()).collect()
 }
 
-/// The part of a value that its check names.
+/// The part of a value to quote in the error.
 fn at_fault(check: Check, value: &Value) -> String {
     match (check, value) {
         (Check::OneOf(words), Value::List(list)) => {
@@ -168,7 +168,7 @@ fn digits(text: &str) -> bool {
 }
 
 impl Check {
-    /// The valid values for people; empty where every value of the type is allowed.
+    /// A description of the valid values; empty if every value of the type is allowed.
     pub fn describe(self) -> String {
         match self {
             Self::Any => String::new(),
@@ -197,7 +197,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// `Double.toString`: with an exponent below a thousandth, and from ten million on.
+/// Java's `Double.toString`: uses an exponent below 1e-3 and from 1e7 up.
 fn double(value: f64) -> String {
     if value == 0.0 || !value.is_finite() || (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");

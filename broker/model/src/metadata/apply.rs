@@ -1,4 +1,4 @@
-//! What each command of the controller's log makes of the image.
+//! Applies the commands of the controller's log to the image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Rejection, Seat, Topic};
 
-/// The directory of replicas that are in none.
+/// The directory id of a lost replica.
 const LOST: Uuid = Uuid::max();
 
 impl ClusterImage {
@@ -135,7 +135,7 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    /// What is left at home moves to the new directory; the rest stays behind in the old one, and is replaced.
+    /// Assigns the surviving replicas to the node's new directory id. The others are marked [`LOST`] and get replaced.
     fn lose_cores(
         &mut self,
         node_id: i32,
@@ -170,7 +170,7 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    /// Whether those that stay are enough for every partition that this node, or another one that leaves, has a replica of.
+    /// Checks that enough nodes remain for every partition with a replica on this or another decommissioning node.
     fn check_leaving(&self, node: i32) -> Result<(), Rejection> {
         let leaves = |broker: &Broker| broker.node_id == node || broker.state == NodeState::Decommissioning;
         let left = self.brokers.values().filter(|broker| !leaves(broker)).count();
@@ -196,7 +196,7 @@ impl ClusterImage {
         configs: BTreeMap<String, String>,
     ) -> Result<Outcome, Rejection> {
         if let Some(there) = self.topics.get(name.as_str()) {
-            // The same command again: its proposer did not hear of the first.
+            // The same id means a retry: the proposer missed the first outcome.
             return if there.id == id { Ok(Outcome::Done) } else { Err(Rejection::TopicExists(name)) };
         }
         self.check_registered(&assignments)?;
@@ -208,8 +208,8 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    /// A node may have been unregistered since the replicas were chosen. Before [`ClusterLevel::SNAPSHOTS`] nobody looked, and a log means today
-    /// what it meant then.
+    /// A node may have been unregistered after the replicas were chosen. Levels below [`ClusterLevel::SNAPSHOTS`] skip
+    /// the check, so that their logs replay with the same result.
     fn check_registered(&self, assignments: &[Vec<i32>]) -> Result<(), Rejection> {
         let mut nodes = assignments.iter().flatten().filter(|_| self.level >= ClusterLevel::SNAPSHOTS);
         match nodes.find(|node| !self.brokers.contains_key(*node)) {
@@ -218,8 +218,8 @@ impl ClusterImage {
         }
     }
 
-    /// Partitions that have the same first replica get numbers in a row, from [`ClusterLevel::SNAPSHOTS`] on. Cores take the groups of their node
-    /// in turn: so what a node leads is spread over all of them, however many nodes there are.
+    /// From [`ClusterLevel::SNAPSHOTS`] on, partitions with the same preferred leader get consecutive group ids. Groups
+    /// map to cores round-robin, so a node's leaders spread over all its cores at any cluster size.
     fn place_all(&mut self, topic: &Arc<str>, first: usize, assignments: Vec<Vec<i32>>) -> Vec<PartitionInfo> {
         let mut assignments: Vec<_> = assignments.into_iter().enumerate().collect();
         if self.level >= ClusterLevel::SNAPSHOTS {
@@ -233,7 +233,7 @@ impl ClusterImage {
         placed.into_iter().map(|(_, partition)| partition).collect()
     }
 
-    /// Gives a partition its group. Numbers are never used twice; 0 is the controller's.
+    /// Assigns a Raft group to a partition. Group ids are never reused; 0 is the controller's.
     fn place(&mut self, topic: &Arc<str>, index: PartitionIndex, replicas: Vec<i32>) -> PartitionInfo {
         self.next_group += 1;
         let group = GroupId(self.next_group);
@@ -257,7 +257,7 @@ impl ClusterImage {
         self.brokers.get(&node).map(|broker| broker.directory_id).unwrap_or_default()
     }
 
-    /// When the target of a partition was set.
+    /// The image version at which the partition's target was set.
     fn assigned(&self, id: Uuid, partition: i32) -> Option<u64> {
         Some(self.topic_by_id(id)?.partition(PartitionIndex(partition))?.assigned)
     }
@@ -283,7 +283,7 @@ impl ClusterImage {
         })
     }
 
-    /// A seat that is no more is not changed.
+    /// Does nothing if the node has no replica of the partition.
     fn change_seat(
         &mut self,
         id: Uuid,

@@ -1,4 +1,4 @@
-//! What a newer image asks of the replicas of whoever holds the one before.
+//! The changes to local replicas that follow from the difference between two images.
 
 use std::sync::Arc;
 
@@ -8,19 +8,19 @@ use thalweg_raft_types::GroupId;
 
 use super::{ClusterImage, PartitionInfo, Topic};
 
-/// See the module. To be carried out in the order given: a new topic may have the name of one that goes.
+/// One change to the local replicas. Apply them in order: a new topic may reuse the name of a deleted one.
 pub enum Change {
     /// The topic was deleted, with all its partitions.
     Gone(Arc<Topic>),
-    /// This replica was moved to other nodes.
+    /// This replica was reassigned to another node.
     Unlisted(GroupId),
-    /// Settings, or the replicas that there shall be, are others.
+    /// The topic's settings or target replicas changed.
     Altered(Arc<Topic>),
-    /// A replica is to be here.
+    /// A replica must be created here.
     Wanted(Arc<Topic>, PartitionIndex),
 }
 
-/// `hosts` says whether a replica of a partition belongs here, `is_here` whether there is one.
+/// `hosts` returns whether a partition should have a replica here, and `is_here` whether it has one.
 pub fn changes(
     before: &ClusterImage,
     image: &ClusterImage,
@@ -42,7 +42,7 @@ pub fn changes(
                 found.extend(unlisted.map(|info| Change::Unlisted(info.group)));
                 found.push(Change::Altered(Arc::clone(topic)));
                 found.extend(topic.indexed(old.partitions.len(), &hosts).into_iter().map(wanted));
-                // Of partitions that were there before, those of which a replica is given to this node.
+                // Existing partitions that gain a replica on this node.
                 let given = topic.indexed(0, |info| hosts(info) && !is_here(info.group)).into_iter();
                 let is_old = |index: PartitionIndex| usize::try_from(index.0).is_ok_and(|at| at < old.partitions.len());
                 found.extend(given.filter(|(_, index)| is_old(*index)).map(wanted));
@@ -53,13 +53,13 @@ pub fn changes(
 }
 
 impl Topic {
-    /// The id alone does not tell: a creation that is repeated after a deletion has the same id, and other groups.
+    /// Comparing ids is not enough: a creation retried after a deletion has the same topic id but different groups.
     fn continues(&self, old: &Self) -> bool {
         let first_group = |topic: &Self| topic.partitions.first().map(|info| info.group);
         self.id == old.id && first_group(self) == first_group(old)
     }
 
-    /// Partitions from index `from` on that `is_meant`.
+    /// The partitions from index `from` on that satisfy `is_meant`.
     pub fn indexed(
         self: &Arc<Self>,
         from: usize,

@@ -1,4 +1,4 @@
-//! What the controller's log says: one command per record, as JSON, so that any tool that reads a Kafka log can show it.
+//! The commands of the controller's log. Each is one JSON record, so any tool that reads Kafka logs can show it.
 //!
 //! The format is documented in `docs/formats/controller-log.md`.
 
@@ -11,12 +11,12 @@ use uuid::Uuid;
 use crate::metadata::{ClusterLevel, Generation, SecurityChange};
 
 impl Command {
-    /// Changes nothing: whoever hears its outcome has everything that was decided before it was asked for.
+    /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
     pub fn nothing() -> Self {
         Self::SetFeatures { levels: BTreeMap::new() }
     }
 
-    /// The outcome of a command that may have been applied before: a rejection that its own effect explains is a success.
+    /// Adjusts the outcome of a retried command. A rejection that the first attempt explains counts as success.
     pub fn when_repeated(&self, outcome: Result<Outcome, Rejection>) -> Result<Outcome, Rejection> {
         let is_done = match (self, &outcome) {
             (Self::DeleteTopic { .. }, Err(Rejection::UnknownTopic))
@@ -30,44 +30,45 @@ impl Command {
     }
 }
 
-/// A change to the cluster's metadata. What it does is decided when it is applied, in log order.
+/// A change to the cluster's metadata. Its effect is decided when it is applied, in log order.
 ///
-/// **Invariant:** applying a command twice does no harm: its proposer repeats it when an answer is lost.
+/// **Invariant:** applying a command twice is harmless, because the proposer retries after a lost response.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// A broker came up (again) and says where it listens.
+    /// Registers a broker and its listeners at every start.
     RegisterBroker {
         node_id: i32,
         endpoints: Vec<Endpoint>,
         rack: Option<String>,
-        /// Where other nodes reach it; nowhere if it does not listen for them.
+        /// The address for peers; `None` without an RPC listener.
         #[serde(default)]
         rpc: Option<String>,
-        /// Of its first data directory: another one has another node's memory, or none.
+        /// The id of its first data directory. A different id means that the node does not have its earlier state.
         #[serde(default)]
         directory_id: Uuid,
     },
-    /// A broker that is gone for good; refused while it has replicas.
+    /// Removes a broker permanently. Rejected while it has replicas.
     UnregisterBroker {
         node_id: i32,
     },
-    /// What a node is to do from now on, also after it was started again.
+    /// Sets a node's state, which persists across restarts.
     SetNodeState {
         node_id: i32,
         state: NodeState,
     },
-    /// Whether a node has no room on its drives, as it says itself.
+    /// Records a node's own report of whether its drives are full.
     SetNodeFull {
         node_id: i32,
         is_full: bool,
     },
-    /// Whether a node that lost its data is to vote on the metadata again.
+    /// Records whether a node that lost its data must become a controller voter again.
     OweVote {
         node_id: i32,
         is_owed: bool,
     },
-    /// A node lost the write-ahead logs of some of its cores, and has another directory's id for that. Replicas of its other cores are whole.
+    /// A node lost the write-ahead logs of some cores and took a new directory id. The replicas on its other cores are
+    /// intact.
     LoseCores {
         node_id: i32,
         directory_id: Uuid,
@@ -78,14 +79,15 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         migrated: Vec<(u64, usize)>,
     },
-    /// Most replicas of a partition are lost: this one goes on without them. Nothing happens if the target is another one by now.
+    /// Keeps only this replica after the partition lost its majority. Ignored if the target changed after `assigned`.
     KeepReplica {
         id: Uuid,
         partition: i32,
         node_id: i32,
         assigned: u64,
     },
-    /// Most of those that voted on the metadata are lost: these are of one node, and go on without the others. Who voted is to vote again.
+    /// Continues from one node's metadata after the controller lost its majority. The nodes in `voted` become voters
+    /// again later.
     GoOnAlone {
         generation: Generation,
         voted: Vec<i32>,
@@ -101,22 +103,22 @@ pub enum Command {
     DeleteTopic {
         id: Uuid,
     },
-    /// New partitions behind the existing ones.
+    /// Appends partitions after the existing ones.
     AddPartitions {
         id: Uuid,
         existing: usize,
         assignments: Vec<Vec<i32>>,
     },
-    /// The replicas that a partition shall have; without any, those that it had before.
+    /// Sets a partition's target replicas. Without replicas, it cancels the reassignment.
     ReassignPartition {
         id: Uuid,
         partition: i32,
         replicas: Option<Vec<i32>>,
-        /// Nothing happens if another target than this one was set meanwhile.
+        /// The expected version of the current target. The command is ignored if it differs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         assigned: Option<u64>,
     },
-    /// The partition's group took a replica in: it may be made, and vote when it has read the log up to `index`.
+    /// The partition's Raft group admitted a replica. It may be created, and may vote after its log reaches `index`.
     AdmitReplica {
         id: Uuid,
         partition: i32,
@@ -124,14 +126,14 @@ pub enum Command {
         directory_id: Uuid,
         index: u64,
     },
-    /// The partition's group has no such member any more, and its node another directory: it gets a new replica there.
+    /// Gives a node a fresh replica in its new directory, after the Raft group removed the old member.
     ReseatReplica {
         id: Uuid,
         partition: i32,
         node_id: i32,
         directory_id: Uuid,
     },
-    /// The members of the partition's group are what they should be, as of the assignment of this version.
+    /// The Raft group's membership has reached the target that was set at version `assigned`.
     FinishReassignment {
         id: Uuid,
         partition: i32,
@@ -148,11 +150,11 @@ pub enum Command {
         set: BTreeMap<String, String>,
         unset: Vec<String>,
     },
-    /// Levels of features that everybody goes by from now on; 0 disables one.
+    /// Sets cluster-wide feature levels; 0 disables a feature.
     SetFeatures {
         levels: BTreeMap<String, i16>,
     },
-    /// All nodes know this level: what came with it may be used from here on. Understood from level 2 on.
+    /// Raises the cluster level to one that all nodes support. Only nodes that support level 2 can parse it.
     RaiseLevel {
         level: ClusterLevel,
     },
@@ -161,17 +163,17 @@ pub enum Command {
         set: BTreeMap<String, String>,
         unset: Vec<String>,
     },
-    /// A subscription to clients' metrics; one of which nothing is set is gone.
+    /// Alters a subscription to client metrics. A subscription without settings is removed.
     SetClientMetrics {
         name: String,
         set: BTreeMap<String, String>,
         unset: Vec<String>,
     },
-    /// Understood from level 3 on.
+    /// Requires cluster level 3.
     ChangeSecurity {
         change: SecurityChange,
     },
-    /// Hands out the next block of producer ids.
+    /// Allocates the next block of producer ids.
     AllocateProducerIds {
         node_id: i32,
         count: i64,
@@ -186,7 +188,7 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// What applying a command gave.
+/// The result of an applied command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Outcome {
     Done,
@@ -194,7 +196,7 @@ pub enum Outcome {
     ProducerIds(i64),
 }
 
-/// Why a command changed nothing.
+/// The reason why a command was rejected.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     #[error("Topic '{0}' already exists.")]

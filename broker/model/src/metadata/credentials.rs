@@ -23,7 +23,7 @@ impl DelegationToken {
         self.concerned().any(|concerned| *concerned == name)
     }
 
-    /// Who owns it, asked for it, or may renew it.
+    /// The token's owner, requester and renewers.
     pub fn concerned(&self) -> impl Iterator<Item = &String> {
         [&self.owner, &self.requester].into_iter().chain(&self.renewers)
     }

@@ -1,30 +1,30 @@
-//! The features of Kafka and their levels (KIP-584, KIP-1022).
+//! Kafka's features and their levels (KIP-584, KIP-1022).
 //!
-//! Only `group.version`, `transaction.version`, `share.version` and `streams.version` change what this broker does. The
-//! others say what a client may expect of a Kafka of this version; the APIs that are served are what ApiVersions lists.
+//! Only `group.version`, `transaction.version`, `share.version` and `streams.version` change the broker's behaviour.
+//! The others report the levels that clients expect from this Kafka version. ApiVersions lists the supported APIs.
 
 use std::collections::BTreeMap;
 
-/// What a client of transactions V2 looks for.
+/// Clients check it before they use transactions V2.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
-/// Whether groups of KIP-848 are served.
+/// Enables the consumer groups of KIP-848.
 pub const GROUP_VERSION: &str = "group.version";
-/// Whether share groups are served.
+/// Enables share groups.
 pub const SHARE_VERSION: &str = "share.version";
-/// Whether streams groups are served.
+/// Enables streams groups.
 pub const STREAMS_VERSION: &str = "streams.version";
 pub const METADATA_VERSION: &str = "metadata.version";
 pub const KRAFT_VERSION: &str = "kraft.version";
 
-/// A feature and the levels of it that this version knows.
+/// A feature and its supported levels.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Feature {
     pub name: &'static str,
     pub min: i16,
     pub max: i16,
-    /// The level where none was ever set: a cluster's first leader sets the newest ones, and those of older releases set none.
+    /// The level if none was ever set. A cluster's first leader sets the newest levels, but older releases set none.
     pub unset: i16,
-    /// What level 1 depends on.
+    /// The feature and level that level 1 requires.
     pub requires: Option<(&'static str, i16)>,
 }
 
@@ -35,7 +35,7 @@ const fn feature(name: &'static str, min: i16, max: i16) -> Feature {
 /// `metadata.version` 4.0-IV1, before which there were no eligible leader replicas.
 const ELIGIBLE_LEADER_REPLICAS_SINCE: i16 = 23;
 
-/// By name, with the levels that Kafka knows.
+/// Sorted by name, with the levels that Kafka supports.
 pub static SUPPORTED: &[Feature] = &[
     Feature {
         requires: Some((METADATA_VERSION, ELIGIBLE_LEADER_REPLICAS_SINCE)),
@@ -50,12 +50,11 @@ pub static SUPPORTED: &[Feature] = &[
     feature(TRANSACTION_VERSION, 0, 2),
 ];
 
-/// The feature of this name.
 pub fn find(name: &str) -> Option<&'static Feature> {
     SUPPORTED.iter().find(|feature| feature.name == name)
 }
 
-/// What a new cluster sets: the newest levels, where those are not what counts anyway.
+/// The levels that a new cluster sets: the newest of each feature, if it differs from [`Feature::unset`].
 pub fn of_new_cluster() -> BTreeMap<String, i16> {
     let newer = SUPPORTED.iter().filter(|feature| feature.unset != feature.max);
     newer.map(|feature| (feature.name.to_owned(), feature.max)).collect()

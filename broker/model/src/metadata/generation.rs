@@ -1,4 +1,4 @@
-//! How often the cluster's metadata went on without the majority that voted on them.
+//! Generations: forced recoveries of the metadata after a lost majority.
 
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::NodeId;
@@ -6,27 +6,29 @@ use thalweg_raft_types::GroupId;
 
 use super::{Broker, ClusterImage, Outcome, PartitionInfo};
 
-/// The default is that of a cluster whose metadata never went on alone. Of two the one with the larger number is higher, or else with the
-/// larger node id: so all nodes give way to the same one, whatever two operators did at once.
+/// The default is the generation of a cluster without any forced recovery.
+///
+/// Generations are ordered by number, then by node id. All nodes therefore adopt the same one, even after two
+/// concurrent recoveries.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
 pub struct Generation {
     pub number: u32,
-    /// The node whose metadata were kept.
+    /// The node whose metadata was kept.
     pub node: i32,
 }
 
 impl Generation {
-    /// That of before any recovery.
+    /// Whether no recovery has happened.
     pub fn is_first(&self) -> bool {
         self.number == 0
     }
 
-    /// Whether a node in order can say this of itself.
+    /// Whether a correct node can report this value.
     pub fn is_possible(&self) -> bool {
         self.node >= 0 && (self.number > 0 || self.node == 0)
     }
 
-    /// The next one, in which the metadata of `node` are kept.
+    /// The next generation, which keeps the metadata of `node`.
     pub fn next(self, node: NodeId) -> Self {
         Self { number: self.number.saturating_add(1), node: node.0 }
     }
@@ -38,7 +40,7 @@ impl Generation {
         (parsed.number > 0 && parsed.is_possible()).then_some(parsed)
     }
 
-    /// As one number, which is higher where the generation is.
+    /// Encodes the generation as one number with the same ordering.
     pub fn pack(self) -> u64 {
         u64::from(self.number) << 32 | u64::from(self.node.cast_unsigned())
     }
@@ -55,11 +57,11 @@ impl std::fmt::Display for Generation {
     }
 }
 
-/// Nodes that were lost may have seen this many commands, partitions and producer ids more than the one whose metadata were kept. None of those
-/// numbers is to mean something else.
+/// Upper bound on the versions, group ids and producer ids that only the lost nodes may have seen. A recovery skips
+/// this many, so that none is reused.
 const UNSEEN_MAX: u32 = u32::MAX;
 
-/// Where the metadata of one node went on. Lost nodes may have decided more: that is not in them.
+/// The point from which a recovery continued. Commands that the lost nodes committed after it are missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fork {
@@ -68,15 +70,15 @@ pub struct Fork {
 }
 
 impl Fork {
-    /// Whether a partition came to be only in what was lost.
+    /// Whether the group can only have been created in the lost history.
     fn lost(&self, group: GroupId) -> bool {
         (self.group + 1..=self.group + u64::from(UNSEEN_MAX)).contains(&group.0)
     }
 }
 
 impl ClusterImage {
-    /// Whether a replica that a node has, and is not to have, may be there because of what only lost nodes decided: its records may be the only
-    /// ones that are left.
+    /// Whether an unassigned replica on `node` may result from commands that only the lost nodes had. It may then hold
+    /// the only remaining copy of its records.
     pub fn may_be_lost_history(&self, group: GroupId, node: i32) -> bool {
         let is_moved = |info: &PartitionInfo| {
             !info.replicas.contains(&node) && self.forks.last().is_some_and(|fork| info.assigned <= fork.version)
@@ -84,7 +86,7 @@ impl ClusterImage {
         self.forks.iter().any(|fork| fork.lost(group)) || self.partition_of_group(group).is_some_and(is_moved)
     }
 
-    /// The metadata of one node went on without the majority of those that voted on them.
+    /// Starts a new generation after the controller lost its majority.
     pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32]) -> Outcome {
         if generation > self.generation {
             self.generation = generation;

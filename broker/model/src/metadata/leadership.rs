@@ -1,17 +1,17 @@
-//! Who leads a partition, and which replicas are in sync, as this node knows it. The one thing in an image that changes, so
-//! that Metadata is answered from any core without asking anybody.
+//! This node's view of a partition's leader and in-sync replicas.
 //!
-//! Not part of what the controller decided: Raft elects, and leaders tell it to all nodes. A larger epoch is newer.
+//! It is the only mutable part of an image, so that any core can serve Metadata requests locally. It is not in the
+//! controller's log: Raft elects leaders, and they notify all nodes. A larger epoch is newer.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 
 use thalweg_protocol::{LeaderEpoch, NodeId};
 
-/// Who leads, and since which epoch.
+/// A partition's leader and its epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Leader {
-    /// `None` while nobody is known to lead in this epoch.
+    /// `None` while no leader is known for this epoch.
     pub node: Option<NodeId>,
     pub epoch: LeaderEpoch,
 }
@@ -21,7 +21,7 @@ pub struct Leader {
 pub struct Leadership {
     /// The epoch, and the leader's node id; each as the bits of an `i32`.
     leader: AtomicU64,
-    /// Replicas that are in sync. Written where that changes, which is rare, and held for no longer than a copy takes.
+    /// Written only on a change, which is rare. The lock is held only to copy the list.
     in_sync: RwLock<Vec<i32>>,
 }
 
@@ -43,14 +43,14 @@ impl Leadership {
         self.leader().epoch
     }
 
-    /// Takes over what is newer: a larger epoch, or the leader of one that had none yet. Says whether that changed anything.
+    /// Adopts a larger epoch, or the leader of a current epoch that has none. Returns whether anything changed.
     pub fn learn(&self, told: Leader) -> bool {
         let newer = |known: Leader| told.epoch > known.epoch || told.epoch == known.epoch && known.node.is_none();
         let update = |bits: u64| (newer(unpack(bits)) && bits != pack(told)).then(|| pack(told));
         self.leader.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
     }
 
-    /// The leader of this epoch went away; who comes next is not known.
+    /// Clears the leader if it is `lost`, and keeps the epoch.
     pub fn lose(&self, lost: NodeId) -> bool {
         let update = |bits: u64| {
             let known = unpack(bits);

@@ -1,27 +1,31 @@
-//! The cluster's level: which commands, formats and behaviours all of its nodes know.
+//! The cluster level: the commands, formats and behaviours that all nodes support.
 //!
-//! A release that adds something that an older one would not understand adds a level here, and uses the new thing only where
-//! [`ClusterImage::level`](super::ClusterImage::level) is at least that. So nodes of two releases form one cluster, and an upgrade goes
-//! node by node: each says which levels it knows, and the controller raises the cluster to what all know. It never falls.
+//! A change that older releases cannot understand adds a level here. It is used only after
+//! [`ClusterImage::level`](super::ClusterImage::level) reaches that level, which allows rolling upgrades. Each node
+//! reports its supported levels, and the controller raises the cluster to the highest common one. The level never
+//! falls.
 
 use serde::{Deserialize, Serialize};
 
-/// What all nodes of a cluster can rely on.
+/// A version of the commands and formats.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterLevel(pub u16);
 
 impl ClusterLevel {
-    /// Of every new cluster, and of those from before there were levels.
+    /// The level of every new cluster, and of clusters that predate levels.
     pub const FIRST: Self = Self(1);
-    /// The controller's log may begin behind a snapshot, and knows the commands `raise_level` and `set_node_state`, and `assigned` of
-    /// `reassign_partition`. Topics get the numbers of their groups in the order of who leads them, and no replicas on nodes that are gone.
+    /// Adds controller snapshots, the commands `raise_level` and `set_node_state`, and the field `assigned` of
+    /// `reassign_partition`. Group ids are assigned in order of preferred leader. New replicas on unregistered nodes
+    /// are rejected.
     pub const SNAPSHOTS: Self = Self(2);
-    /// The controller's log knows the command `change_security`, and snapshots the record `security`.
+    /// Adds the command `change_security` and the snapshot record `security`.
     pub const SECURITY: Self = Self(3);
-    /// The controller's log knows the commands `set_node_full`, `owe_vote`, `keep_replica` and `go_on_alone`, and snapshots what they say. Nodes
-    /// hear of each other's generations of the metadata, and give way to the highest. They know records that wait for their copy in a
-    /// dead-letter queue, and take each other's. Streams groups have static members.
+    /// Adds:
+    /// - the commands `set_node_full`, `owe_vote`, `keep_replica` and `go_on_alone`, and their state in snapshots;
+    /// - the exchange of metadata generations, of which nodes adopt the highest;
+    /// - the state of records that await their dead letter, and dead-letter writes between nodes;
+    /// - static members in streams groups.
     pub const FULL_NODES: Self = Self(4);
 }
 
@@ -37,7 +41,7 @@ impl std::fmt::Display for ClusterLevel {
     }
 }
 
-/// The levels at which a node can be in a cluster.
+/// The range of cluster levels that a node supports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KnownLevels {
     pub oldest: ClusterLevel,
@@ -45,14 +49,14 @@ pub struct KnownLevels {
 }
 
 impl KnownLevels {
-    /// Of this release.
+    /// The levels of this release.
     pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::FULL_NODES };
 
     pub fn contains(self, level: ClusterLevel) -> bool {
         (self.oldest..=self.newest).contains(&level)
     }
 
-    /// `1-2`, as tests say it.
+    /// Parses a range such as `1-2`, for tests.
     pub fn parse(text: &str) -> Option<Self> {
         let (oldest, newest) = text.split_once('-')?;
         let known = Self { oldest: ClusterLevel(oldest.parse().ok()?), newest: ClusterLevel(newest.parse().ok()?) };
@@ -61,7 +65,7 @@ impl KnownLevels {
 }
 
 impl Default for KnownLevels {
-    /// Of a node that says nothing of levels.
+    /// The levels assumed for a node that reports none.
     fn default() -> Self {
         Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::FIRST }
     }

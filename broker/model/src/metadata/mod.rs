@@ -1,7 +1,7 @@
-//! The immutable image of the cluster that every core holds: topics, partitions, brokers, their configuration.
+//! The immutable image of the cluster that every core holds: topics, partitions, brokers and their configuration.
 //!
-//! The controller makes a new one from each command; cores replace the one they have. Big maps are persistent, so a new
-//! image shares all that did not change with the old one.
+//! The controller creates a new image for each command, and the cores swap it in. Large maps are persistent, so
+//! consecutive images share their unchanged parts.
 
 mod apply;
 mod changes;
@@ -34,7 +34,7 @@ use uuid::Uuid;
 
 use crate::config::client_metrics::Subscriptions;
 
-/// What the cluster is, as of one point of the controller's log.
+/// The cluster's metadata at one point of the controller's log.
 #[derive(Clone, Default)]
 pub struct ClusterImage {
     /// Counts the commands applied: a larger version is newer.
@@ -45,34 +45,34 @@ pub struct ClusterImage {
     pub brokers: OrdMap<i32, Arc<Broker>>,
     /// Dynamic broker configuration; the key is absent for the default of all brokers.
     pub broker_configs: OrdMap<Option<i32>, Arc<BTreeMap<String, String>>>,
-    /// What all nodes know.
+    /// The level that all nodes support.
     pub level: ClusterLevel,
-    /// How often all of this went on without the majority that voted on it.
+    /// Counts forced recoveries after a lost majority.
     pub generation: Generation,
     forks: Vec<Fork>,
-    /// Levels of features that were set; others are as in a new cluster.
+    /// Explicit feature levels. Other features are at [`features::Feature::unset`].
     features: BTreeMap<String, i16>,
     /// Subscriptions to clients' metrics, by name.
     pub client_metrics: Subscriptions,
-    /// What was set for groups (KIP-848), by group id.
+    /// Group overrides (KIP-848), by group id.
     pub group_configs: OrdMap<Arc<str>, Arc<BTreeMap<String, String>>>,
     pub security: SecurityImage,
     /// The topic and the index of each partition's group.
     pub groups: HashMap<GroupId, (Arc<str>, PartitionIndex)>,
-    /// The version at which a topic last came, grew or went.
+    /// The version at which a topic was last created, extended or deleted.
     pub topics_version: u64,
     next_group: u64,
     next_producer_id: i64,
 }
 
-/// A topic; replaced as a whole when anything of it changes.
+/// A topic. Any change replaces the whole value.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Topic {
     pub id: Uuid,
     pub name: Arc<str>,
     pub internal: bool,
     pub partitions: Vec<PartitionInfo>,
-    /// What was set for this topic; all else follows the broker's defaults.
+    /// The topic's overrides. Other settings follow the broker's defaults.
     pub configs: BTreeMap<String, String>,
 }
 
@@ -81,13 +81,13 @@ pub struct Broker {
     pub node_id: i32,
     pub endpoints: Vec<Endpoint>,
     pub rack: Option<String>,
-    /// Where other nodes reach it.
+    /// The address for peers.
     pub rpc: Option<String>,
     pub directory_id: Uuid,
     pub state: NodeState,
-    /// There is no room on its drives.
+    /// The node's drives are full.
     pub is_full: bool,
-    /// It voted on the metadata before it lost its data, and is to vote again.
+    /// The node was a controller voter before it lost its data, and must become one again.
     pub is_owed_vote: bool,
 }
 
@@ -100,7 +100,7 @@ impl ClusterImage {
         self.topics.get(self.names.get(&id)?)
     }
 
-    /// The level of a feature that everybody goes by; 0 for one that is disabled or unknown.
+    /// The cluster-wide level of a feature; 0 if it is disabled or unknown.
     pub fn feature(&self, name: &str) -> i16 {
         let set = self.features.get(name).copied();
         set.or_else(|| features::find(name).map(|feature| feature.unset)).unwrap_or(0)
@@ -112,19 +112,19 @@ impl ClusterImage {
         self.topics.get(topic)?.partition(*index)
     }
 
-    /// Replicas that a node has, or shall have.
+    /// The number of replicas assigned to a node, including those being added.
     pub fn replica_count(&self, node: i32) -> usize {
         let all = self.topics.values().flat_map(|topic| &topic.partitions);
         all.filter(|info| info.replicas.contains(&node)).count()
     }
 
-    /// Whether a node has another data directory now than the one that its replica was given to.
+    /// Whether a node's directory id differs from the one that its replica was assigned to.
     pub fn is_lost(&self, info: &PartitionInfo, node: NodeId) -> bool {
         let now = self.brokers.get(&node.0).map(|broker| broker.directory_id);
         now.is_some_and(|now| info.seat(node.0).is_some_and(|seat| !seat.is_home(now)))
     }
 
-    /// Whether a node may be given leadership: not one in maintenance, nor one that leaves or has no room.
+    /// Whether a node may receive leadership: it is not in maintenance, decommissioning or full.
     pub fn may_lead(&self, node: NodeId) -> bool {
         self.brokers.get(&node.0).is_none_or(|broker| broker.state == NodeState::Active && !broker.is_full)
     }
@@ -135,7 +135,7 @@ impl ClusterImage {
 }
 
 impl Broker {
-    /// What clients of the listener with this name are told.
+    /// The advertised address of a listener.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.name == listener)
     }

@@ -1,4 +1,4 @@
-//! Where a partition is, and where it shall be.
+//! A partition's current and target replicas.
 
 use std::sync::Arc;
 
@@ -7,21 +7,21 @@ use uuid::Uuid;
 
 use super::Leadership;
 
-/// A partition's replicas as the controller decided them. Who votes in its group follows, step by step, by its leader.
+/// A partition's replicas as assigned by the controller. Its leader changes the Raft membership to match, step by step.
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     pub group: GroupId,
-    /// All that there are or shall be: those of the target, the preferred leader first, then those that shall go.
+    /// The target replicas, with the preferred leader first, followed by those being removed.
     pub replicas: Vec<i32>,
-    /// What each replica was given, in the order of `replicas`.
+    /// One per replica, in the order of `replicas`.
     pub seats: Vec<Seat>,
-    /// Replicas that a reassignment brings.
+    /// Replicas that the reassignment adds.
     pub adding: Vec<i32>,
-    /// Replicas that go when it is finished.
+    /// Replicas that are removed when the reassignment finishes.
     pub removing: Vec<i32>,
-    /// The replicas of before everything that is under way: what calling it off goes back to. Empty where nothing is.
+    /// The replicas before the reassignment began, which a cancellation restores. Empty without a reassignment.
     pub settled: Vec<i32>,
-    /// The replicas of before all but one were given up; empty otherwise. They are made again.
+    /// The replicas before a recovery discarded all but one, which are to be rebuilt. Empty otherwise.
     pub kept_of: Vec<i32>,
     /// The replicas that the group began with.
     pub founders: Vec<i32>,
@@ -30,27 +30,28 @@ pub struct PartitionInfo {
     pub leadership: Arc<Leadership>,
 }
 
-/// What a replica was given when it came.
+/// A replica's directory id and the point from which it may vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Seat {
-    /// The data directory of its node: one that came later has forgotten what the first promised.
+    /// The node's directory id at assignment. With a different id, the node has lost the replica's votes and log.
     pub home: Uuid,
-    /// The entry that it must have read before it votes; `None` until the group has taken it in.
+    /// The log index that the replica must reach before it votes; `None` until the group admits it.
     pub votes_from: Option<RaftIndex>,
 }
 
 impl Seat {
-    /// Of a replica that is there from the beginning.
+    /// The seat of a founding replica, which votes immediately.
     pub fn founder(home: Uuid) -> Self {
         Self { home, votes_from: Some(RaftIndex::ZERO) }
     }
 
-    /// Of one that the group is still to take in.
+    /// The seat of a replica that the group has not admitted yet.
     pub fn latecomer(home: Uuid) -> Self {
         Self { home, votes_from: None }
     }
 
-    /// Whether a node with this directory remembers what its replica promised. Images of before clusters name none.
+    /// Whether a node with this directory id still has the replica's Raft state. Images that predate multi-node
+    /// clusters have a nil id.
     pub fn is_home(&self, directory: Uuid) -> bool {
         self.home == directory || self.home.is_nil()
     }
@@ -67,12 +68,12 @@ impl PartitionInfo {
         self.seats.get_mut(at)
     }
 
-    /// The replicas that there shall be.
+    /// The replicas after the current reassignment, if any, finishes.
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().filter(|node| !self.removing.contains(node)).copied().collect()
     }
 
-    /// How many replicas there shall be. Those that a recovery gave up count: they are made again.
+    /// The target replica count, including replicas that a recovery discarded and that will be rebuilt.
     pub fn replication_factor(&self) -> usize {
         self.target().len().max(self.kept_of.len())
     }
@@ -81,12 +82,13 @@ impl PartitionInfo {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// From where on the node, with this directory, may vote if it makes its replica anew; `None` if it may not make one.
+    /// The index from which a newly created replica on this node and directory may vote; `None` if the node must not
+    /// create one.
     pub fn may_open(&self, node: i32, directory: Uuid) -> Option<RaftIndex> {
         self.seat(node).filter(|seat| seat.home == directory)?.votes_from
     }
 
-    /// Gives up all replicas but one.
+    /// Discards all replicas but one.
     pub(super) fn keep_only(&mut self, node: i32, version: u64) {
         let Some(seat) = self.seat(node).copied() else { return };
         self.kept_of = if self.is_reassigning() { self.settled.clone() } else { self.replicas.clone() };
@@ -94,7 +96,7 @@ impl PartitionInfo {
         (self.adding, self.removing, self.settled) = (Vec::new(), Vec::new(), Vec::new());
     }
 
-    /// Makes `target` what there shall be. What is there besides, wholly or in part, goes when that is reached (KIP-455).
+    /// Sets the target. All other replicas, complete or not, are removed when it is reached (KIP-455).
     pub(super) fn reassign(&mut self, target: Vec<i32>, version: u64, home: impl Fn(i32) -> Uuid) {
         self.kept_of.clear();
         if !self.is_reassigning() {
@@ -112,13 +114,13 @@ impl PartitionInfo {
         }
     }
 
-    /// Makes the replicas of before what there shall be.
+    /// Cancels the reassignment by making the original replicas the target.
     pub(super) fn call_off(&mut self, version: u64) {
         let former = self.replicas.iter().filter(|node| self.settled.contains(node)).copied().collect();
         self.reassign(former, version, |_| Uuid::nil());
     }
 
-    /// The group's members are the target, if that is still the one of `assigned`.
+    /// Completes the reassignment, unless the target changed after version `assigned`.
     pub(super) fn finish(&mut self, assigned: u64) {
         if self.assigned == assigned {
             let target = self.target();
@@ -129,7 +131,7 @@ impl PartitionInfo {
 }
 
 impl PartialEq for PartitionInfo {
-    /// Who leads is not part of what the controller decided.
+    /// Ignores leadership, which the controller does not decide.
     fn eq(&self, other: &Self) -> bool {
         let Self { group, replicas, seats, adding, removing, settled, kept_of, founders, assigned, leadership: _ } =
             self;

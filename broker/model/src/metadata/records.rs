@@ -1,4 +1,4 @@
-//! An image as records, and back: what a snapshot of the controller's log is made of.
+//! Converts an image to and from the records of a controller snapshot.
 //!
 //! The format is documented in `docs/formats/controller-snapshot.md`.
 
@@ -17,18 +17,18 @@ use super::{
 
 type Configs = BTreeMap<String, String>;
 
-/// One thing that an image holds.
+/// One record of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "record", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ImageRecord {
-    /// What counts, and is not in any of the others.
+    /// Counters and other cluster-wide values.
     Counters {
         version: u64,
         topics_version: u64,
         next_group: u64,
         next_producer_id: i64,
         level: ClusterLevel,
-        /// Of Kafka's features, by name.
+        /// The levels of Kafka's features, by name.
         features: BTreeMap<String, i16>,
         #[serde(default, skip_serializing_if = "Generation::is_first")]
         generation: Generation,
@@ -42,7 +42,7 @@ pub enum ImageRecord {
         rack: Option<String>,
         rpc: Option<String>,
         directory_id: Uuid,
-        /// Absent for one that does all.
+        /// Absent for an active node.
         #[serde(default, skip_serializing_if = "is_active")]
         state: NodeState,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -70,7 +70,7 @@ pub enum ImageRecord {
         name: String,
         configs: Configs,
     },
-    /// What made a part of it. There is none below [`ClusterLevel::SECURITY`].
+    /// A change that recreates part of the security image. Absent below [`ClusterLevel::SECURITY`].
     Security {
         change: SecurityChange,
     },
@@ -98,7 +98,7 @@ pub struct PartitionRecord {
 struct ReplicaRecord {
     node: i32,
     home: Uuid,
-    /// Absent until the group has taken it in.
+    /// Absent until the group admits the replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     votes_from: Option<u64>,
 }
@@ -108,9 +108,9 @@ fn is_active(state: &NodeState) -> bool {
 }
 
 impl ClusterImage {
-    /// Everything that the controller's log made, in an order that is the same on every node. Who leads is not part of it.
+    /// The image as records, in the same order on every node. Leadership is not included.
     pub fn records(&self) -> impl Iterator<Item = ImageRecord> {
-        // By name, so that nothing that is added is forgotten here.
+        // Exhaustive, so that a new field does not compile until it is handled here.
         let Self {
             version,
             topics,
@@ -169,7 +169,7 @@ impl ClusterImage {
             .chain(security.records())
     }
 
-    /// Puts one record into an image that is being built from all of them.
+    /// Adds one snapshot record to an image being restored.
     pub fn restore(&mut self, record: ImageRecord) {
         match record {
             ImageRecord::Counters {
@@ -208,7 +208,7 @@ impl ClusterImage {
                 self.group_configs.insert(group.into(), Arc::new(configs));
             }
             ImageRecord::Security { change } => {
-                // What is in an image was possible once.
+                // The change was valid when it first entered the image.
                 let _ = self.security.apply(change);
             }
             ImageRecord::ClientMetrics { name, configs } => {
@@ -217,8 +217,7 @@ impl ClusterImage {
         }
     }
 
-    /// Who leads, and who is in sync, is not in the controller's log: what this node knows of it goes over into an image that
-    /// did not come from the one it has.
+    /// Carries leaders and in-sync replicas over into a restored image, because the controller's log lacks them.
     pub fn keep_leadership_of(&mut self, known: &Self) {
         let kept = |topic: &Arc<Topic>| {
             let mut topic = Topic::clone(topic);

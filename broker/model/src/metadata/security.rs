@@ -1,4 +1,4 @@
-//! Credentials, access rules, quotas and delegation tokens, as the controller's log made them.
+//! The credentials, ACLs, quotas and delegation tokens in the image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use crate::limits::ACLS_PER_COMMAND_MAX;
 use crate::quota::find::QuotaEntity;
 use crate::security::acl::{Acl, AclIndex};
 
-/// What security has in the image; all of it is empty in a new cluster.
+/// The security part of the image; empty in a new cluster.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct SecurityImage {
     pub acls: OrdSet<Arc<Acl>>,
-    /// The same rules, as they are looked for.
+    /// The same ACLs, indexed for authorization.
     pub acl_index: AclIndex,
     /// By user and mechanism.
     pub scram: OrdMap<(Arc<str>, ScramMechanism), Arc<ScramCredential>>,
-    /// By whom they are for; values are Kafka's numbers as text.
+    /// By entity. Values are Kafka's numbers as text.
     pub quotas: OrdMap<QuotaEntity, Arc<BTreeMap<String, String>>>,
     /// By token id.
     pub tokens: OrdMap<Arc<str>, Arc<DelegationToken>>,
@@ -35,7 +35,7 @@ pub enum ScramMechanism {
     Sha512 = 2,
 }
 
-/// What proves that a client knows a password (RFC 5802). Bytes are in base64.
+/// The stored verifier of a password (RFC 5802). Bytes are in base64.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScramCredential {
@@ -45,7 +45,7 @@ pub struct ScramCredential {
     pub iterations: i32,
 }
 
-/// A delegation token (KIP-48); its secret follows from its id and `delegation.token.secret.key`.
+/// A delegation token (KIP-48). Its secret is derived from its id and `delegation.token.secret.key`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelegationToken {
@@ -59,11 +59,11 @@ pub struct DelegationToken {
     pub expiry_timestamp_ms: i64,
 }
 
-/// A change to what is here; part of [`Command`].
+/// A change to the [`SecurityImage`]; part of [`Command`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "snake_case", deny_unknown_fields)]
 pub enum SecurityChange {
-    /// Rules that are there already stay as they are.
+    /// ACLs that already exist are ignored.
     CreateAcls {
         acls: Vec<Acl>,
     },
@@ -79,7 +79,7 @@ pub enum SecurityChange {
         user: String,
         mechanism: ScramMechanism,
     },
-    /// An entity of which nothing is set any more is gone.
+    /// An entity without any remaining quota is removed.
     SetQuotas {
         entity: QuotaEntity,
         set: BTreeMap<String, String>,
@@ -88,7 +88,7 @@ pub enum SecurityChange {
     SetToken {
         token: DelegationToken,
     },
-    /// One that is gone meanwhile stays so.
+    /// Ignored if the token has been deleted.
     RenewToken {
         token_id: String,
         expiry_timestamp_ms: i64,
@@ -160,10 +160,10 @@ impl SecurityImage {
         }
     }
 
-    /// The changes that make this out of nothing.
+    /// The changes that rebuild this image from an empty one.
     pub(super) fn records(&self) -> impl Iterator<Item = ImageRecord> {
         let Self { acls, acl_index: _, scram, quotas, tokens } = self;
-        // A part of the rules in each record: one that is too long cannot be read again.
+        // ACLs are split across records, because an oversized record could not be read back.
         let mut acls = acls.iter();
         let acls = std::iter::from_fn(move || {
             let part: Vec<Acl> = acls.by_ref().take(ACLS_PER_COMMAND_MAX).map(|acl| Acl::clone(acl)).collect();

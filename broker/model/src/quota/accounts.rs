@@ -1,4 +1,6 @@
-//! What clients used, by who shares it. All cores write here; the lock is taken when a connection first asks, or quotas changed.
+//! Quota usage by holder, shared by all cores.
+//!
+//! A connection takes the lock only on its first lookup and after quotas change.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,19 +11,19 @@ use super::rate::{Rate, Windows};
 use super::tokens::Tokens;
 use crate::limits::{QUOTA_ACCOUNTS_MAX, QUOTA_NAME_MAX_BYTES};
 
-/// The clock begins with this, so that what is full at first has had time to be.
+/// The clock's initial value, so that token buckets start full.
 const HEAD_START: Duration = Duration::from_secs(7 * 86_400);
 
-/// What a holder used of one kind of quota.
+/// A holder's usage of one kind of quota.
 pub struct Account {
-    /// Of all kinds but changes to topics, which have tokens.
+    /// Used by all kinds except controller mutations, which use `tokens`.
     pub rate: Rate,
     pub tokens: Tokens,
 }
 
 pub struct Accounts {
     pub windows: Windows,
-    /// `controller.quota.window.*`, in all.
+    /// The total length of the samples in `controller.quota.window.*`.
     pub burst: Duration,
     began: Instant,
     open: Mutex<Open>,
@@ -30,7 +32,7 @@ pub struct Accounts {
 #[derive(Default)]
 struct Open {
     accounts: HashMap<Holder, Arc<Account>>,
-    /// When it was last looked for idle ones.
+    /// The time of the last sweep for idle accounts.
     swept: Duration,
 }
 
@@ -39,13 +41,16 @@ impl Accounts {
         Self { windows, burst, began: Instant::now(), open: Mutex::default() }
     }
 
-    /// The clock that all cores count by.
+    /// The clock shared by all cores.
     pub fn now(&self) -> Duration {
         self.began.elapsed() + HEAD_START
     }
 
-    /// The account of whom a quota counts for. Made-up client ids neither take more memory nor get away: where there are too many, or one
-    /// is so long that no quota can be set for it, those of a user share one, and where users are too many, those whom one quota is for.
+    /// The account of a quota's holder.
+    ///
+    /// Invented client ids must neither exhaust memory nor evade the quota. A user's clients therefore share one
+    /// account if there are too many accounts, or if an id is too long to have a quota. With too many users as well,
+    /// all clients under one quota entity share an account.
     pub fn of(&self, now: Duration, found: &Found) -> Arc<Account> {
         let mut open = self.lock();
         if let Some(account) = open.accounts.get(&found.holder) {
@@ -65,7 +70,7 @@ impl Accounts {
         Arc::clone(open.accounts.entry(holder.clone()).or_insert_with(new))
     }
 
-    /// Forgets those that no connection has and that used nothing for so long that it would not count.
+    /// Drops accounts that no connection holds and whose usage has expired.
     pub fn forget_idle(&self, now: Duration) {
         self.sweep(&mut self.lock(), now);
     }
@@ -87,7 +92,7 @@ impl Accounts {
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
-        // A panic on another thread ends the process; accounts are still whole.
+        // A panic on another thread ends the process. The accounts stay consistent until then.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

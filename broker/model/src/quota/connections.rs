@@ -1,4 +1,4 @@
-//! How fast connections may come: from each address, and in all (KIP-612). On the core that accepts them.
+//! Connection rate limits, per address and in total (KIP-612). They run on the core that accepts connections.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -10,12 +10,12 @@ use crate::limits::QUOTA_ADDRESSES_MAX;
 
 pub const KEY: &str = "connection_creation_rate";
 
-/// What is to come of a connection.
+/// The decision on a new connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// It is served, after this time, in which no other is accepted.
+    /// Serve it after this delay, and accept no other connection meanwhile.
     After(Duration),
-    /// Its address has too many: it is closed after this time, unread.
+    /// Its address is over quota: close it unread after this delay.
     CloseAfter(Duration),
 }
 
@@ -25,10 +25,10 @@ pub struct ConnectionRates {
     windows: Windows,
     all: Rate,
     by_address: HashMap<IpAddr, Rate>,
-    /// The window in which idle ones were last looked for: until it is over, there are no others.
+    /// The window of the last sweep. No further address becomes idle within that window.
     swept: Option<u64>,
     quotas: QuotaTable,
-    /// The quotas of addresses, read.
+    /// The parsed per-address quotas.
     limits: HashMap<IpAddr, f64>,
     default: Option<f64>,
 }
@@ -47,7 +47,8 @@ impl ConnectionRates {
         }
     }
 
-    /// Judges a connection that was just accepted; `per_second` is `max.connection.creation.rate`. Nobody waits for longer than a window.
+    /// Decides on a newly accepted connection. `per_second` is `max.connection.creation.rate`. The delay is at most one
+    /// window.
     pub fn judge(&mut self, now: Duration, address: IpAddr, per_second: f64, quotas: &QuotaTable) -> Verdict {
         self.read(quotas);
         let wait = self.all.record(now, 1, per_second).min(self.windows.size());
@@ -64,13 +65,13 @@ impl ConnectionRates {
         if excess.is_zero() {
             return Verdict::After(wait);
         }
-        // It does not come about, for nobody's count.
+        // A rejected connection counts against neither rate.
         rate.take_back(1);
         self.all.take_back(1);
         Verdict::CloseAfter(excess)
     }
 
-    /// Whether it had to look.
+    /// Returns whether a sweep ran.
     pub(crate) fn forget_idle(&mut self, now: Duration) -> bool {
         let window = Some(self.windows.at(now));
         let looks = self.swept != window;

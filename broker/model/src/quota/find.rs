@@ -1,4 +1,4 @@
-//! Which quota counts for a client: Kafka's order of precedence, for each kind of quota by itself.
+//! Quota lookup for a client, in Kafka's order of precedence and separately for each kind.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,27 +7,27 @@ use imbl::OrdMap;
 
 use super::Kind;
 
-/// Whom a quota is for: names by entity type (`user`, `client-id`, `ip`); null is the default of a type.
+/// The subject of a quota: names by entity type (`user`, `client-id`, `ip`). Null is the type's default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
-/// Quotas as they are in the cluster's metadata.
+/// Quotas as stored in the image.
 pub type QuotaTable = OrdMap<QuotaEntity, Arc<BTreeMap<String, String>>>;
 
 pub const USER: &str = "user";
 pub const CLIENT_ID: &str = "client-id";
 pub const IP: &str = "ip";
 
-/// One half of whom a quota is for.
+/// The user or client id field of a quota entity.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Name {
-    /// Everybody together: it does not matter.
+    /// The quota ignores this field.
     Any,
-    /// Each for himself, who has no quota of his own.
+    /// The quota applies separately to each name without a quota of its own.
     Default,
     Is(String),
 }
 
-/// Who shares what is used: a quota's entity, with names in the place of defaults.
+/// The clients that share an account: a quota's entity, with actual names in place of defaults.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Holder {
     pub kind: Kind,
@@ -35,7 +35,7 @@ pub struct Holder {
     pub client_id: Name,
 }
 
-/// A quota that counts for a client.
+/// A quota that applies to a client.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Found {
     pub per_second: f64,
@@ -44,7 +44,8 @@ pub struct Found {
     pub entity: Holder,
 }
 
-/// The most specific quota of a kind, a user's before a client id's. A client without an id has quotas of its user only.
+/// The most specific quota of a kind. User quotas take precedence over client id quotas. Only user quotas apply to a
+/// client without an id.
 pub fn find(quotas: &QuotaTable, kind: Kind, user: &str, client_id: &str) -> Option<Found> {
     let (is_user, is_client) = (Name::Is(user.to_owned()), Name::Is(client_id.to_owned()));
     let order = [
@@ -92,7 +93,7 @@ mod tests {
         Name::Is(name.to_owned())
     }
 
-    /// The order that Kafka documents, from the last on: each quota that is more specific takes the place of the one before.
+    /// Kafka's documented order, in reverse: each more specific quota replaces the previous one.
     #[test]
     fn the_most_specific_quota_counts() {
         let order = [

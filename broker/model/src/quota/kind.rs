@@ -46,7 +46,7 @@ pub enum Unit {
     Bytes,
     /// Per second.
     Events,
-    /// Of one core's time. Costs are in nanoseconds.
+    /// Percent of one core's time. Costs are in nanoseconds.
     CorePercent,
 }
 

@@ -18,13 +18,13 @@ use self::find::QuotaTable;
 pub use self::kind::{Kind, Unit, Usage};
 use crate::security::Principal;
 
-/// One quota and what was used of it.
+/// One quota and its usage.
 pub struct Quota {
     pub per_second: f64,
     pub account: Arc<Account>,
 }
 
-/// The quotas that count for a client: found once for each connection, until something changes.
+/// The quotas that apply to a client, cached per connection until the quotas, principal or client id change.
 pub struct ClientQuotas {
     pub generation: u64,
     principal: Arc<Principal>,
@@ -42,7 +42,7 @@ impl ClientQuotas {
         client_id: Option<StrBytes>,
     ) -> Self {
         let now = accounts.now();
-        // What is kept must not pin the frame that it came in.
+        // Copied, so that the cached id does not pin the request's frame.
         let client_id = client_id.map(|id| StrBytes::from_string(id.to_string()));
         let quotas = Kind::ALL.map(|kind| {
             let found = find::find(table, kind, &principal.name, client_id.as_deref().unwrap_or_default())?;
@@ -64,7 +64,7 @@ impl ClientQuotas {
         Kind::ALL.into_iter().filter_map(move |kind| Some((kind, self.of(kind)?, kind.cost(usage)?)))
     }
 
-    /// Whether any counts.
+    /// Whether any quota applies.
     pub fn any(&self) -> bool {
         self.quotas.iter().any(Option::is_some)
     }

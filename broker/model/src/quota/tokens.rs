@@ -1,21 +1,22 @@
-//! Changes to topics and partitions, counted by a bucket of tokens (KIP-599, Kafka's `TokenBucket`): a large request is not held against a
-//! client longer than it takes to earn it.
+//! The token bucket for topic and partition mutations (KIP-599, Kafka's `TokenBucket`).
+//!
+//! A large request throttles a client only until the bucket has refilled by its cost.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// The bucket has `per_second` tokens for each second since `empty_at`, and at most those of `burst`. `now` is since any moment that
-/// all cores agree on.
+/// The bucket gains `per_second` tokens for each second after `empty_at`, for at most `burst`. `now` is relative to an
+/// origin shared by all cores.
 #[derive(Default)]
 pub struct Tokens {
-    /// Microseconds; in the future where tokens are owed.
+    /// In microseconds. It is in the future while the bucket is in debt.
     empty_at: AtomicU64,
 }
 
 impl Tokens {
-    /// Takes tokens, and says how long it takes to earn what is owed then. A strict bucket gives none where any are owed before, and
-    /// else as many as are wanted.
+    /// Takes tokens and returns the time needed to repay any debt. With `strict`, it fails if the bucket is already in
+    /// debt, and otherwise grants any count without delay.
     pub fn take(
         &self,
         now: Duration,

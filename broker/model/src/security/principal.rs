@@ -1,11 +1,11 @@
-//! The name that a connection goes by.
+//! The identity of a connection.
 
 use std::fmt;
 
 /// Kafka's `KafkaPrincipal`: `User:alice`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Principal {
-    /// `User`, as everything that this broker authenticates is; rules may name other kinds.
+    /// `User` for every authenticated client. ACLs may name other types.
     pub kind: String,
     pub name: String,
 }
@@ -17,12 +17,12 @@ impl Principal {
         Self { kind: Self::USER.to_owned(), name: name.into() }
     }
 
-    /// Of a connection that proved nothing.
+    /// The principal of an unauthenticated connection.
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }
 
-    /// `User:*`, which rules have for whoever it may be.
+    /// `User:*`, the wildcard principal of ACLs.
     pub fn everybody() -> Self {
         Self::user("*")
     }

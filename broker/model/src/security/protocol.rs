@@ -1,4 +1,4 @@
-//! How a listener talks: in the clear or not, and whether clients say who they are.
+//! A listener's security protocol: with or without TLS, with or without SASL.
 
 /// Kafka's `SecurityProtocol`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

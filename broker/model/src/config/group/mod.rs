@@ -1,5 +1,6 @@
-//! The settings of groups (the `GROUP` resources of KIP-848): changing them, as pure functions over the table. What Kafka's
-//! `GroupConfig.validate` looks at, in its words.
+//! Altering group settings (the `GROUP` resources of KIP-848), as pure functions over the table.
+//!
+//! The checks and messages follow Kafka's `GroupConfig.validate`.
 
 pub mod share;
 pub mod share_reset;
@@ -13,11 +14,11 @@ use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
 use super::tables;
 
-/// The broker's limits for the numbers that groups set. They may have been narrowed after a group set its own.
+/// The broker's bounds for numeric group settings. They may have been narrowed after a group set its value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupBounds(Arc<[(&'static str, Bounds)]>);
 
-/// The least and the most.
+/// Minimum and maximum.
 type Bounds = (Option<i64>, Option<i64>);
 
 impl GroupBounds {
@@ -25,7 +26,7 @@ impl GroupBounds {
         Self(tables::GROUP_KEYS.iter().map(|key| (key.name, bounds(key.name, layers))).collect())
     }
 
-    /// A group's own number, or the nearest one within the limits.
+    /// A group's override, clamped to the bounds.
     pub fn number<T: TryFrom<i64>>(&self, own: &Overrides, name: &str) -> Option<T> {
         let value: i64 = own.get(name)?.trim().parse().ok()?;
         let (min, max) = self.0.iter().find(|(key, _)| *key == name).map(|(_, bounds)| *bounds).unwrap_or_default();
@@ -50,7 +51,7 @@ pub fn alter_group(
     Ok(alter::difference(current, after, tables::group_key))
 }
 
-/// AlterConfigs of a group: `entries` are all that it sets itself from now on.
+/// AlterConfigs of a group: `entries` replace all of its overrides.
 pub fn replace_group(
     current: &Overrides,
     entries: &[(String, Option<String>)],
@@ -81,7 +82,7 @@ fn check(overrides: &Overrides, layers: &BrokerLayers) -> Result<(), AlterError>
     Ok(())
 }
 
-/// How the tasks of a streams group are given out.
+/// Validates the task assignment settings of a streams group.
 fn check_assignor(name: &str, text: &str, layers: &BrokerLayers) -> Result<(), AlterError> {
     match name {
         "streams.rack.aware.assignment.tags" if has_twice(text) => {
@@ -103,7 +104,7 @@ fn check_assignor(name: &str, text: &str, layers: &BrokerLayers) -> Result<(), A
     }
 }
 
-/// What Kafka's `ShareGroupAutoOffsetResetStrategy` reads.
+/// Accepts the values of Kafka's `ShareGroupAutoOffsetResetStrategy`.
 fn check_reset(name: &str, text: &str) -> Result<(), AlterError> {
     if name != "share.auto.offset.reset" || ShareReset::parse(text).is_some() {
         return Ok(());
@@ -114,7 +115,7 @@ fn check_reset(name: &str, text: &str) -> Result<(), AlterError> {
     Err(AlterError::config(format!("Invalid value {text} for configuration {name}: {message}")))
 }
 
-/// Whether there is such a topic, and whether it may be one, is looked at when the first record is given up.
+/// Checks only the name. The topic's existence and eligibility are checked when the first dead letter is written.
 fn check_dead_letter_queue(name: &str, text: &str) -> Result<(), AlterError> {
     if name != "errors.deadletterqueue.topic.name" || !text.trim().starts_with("__") {
         return Ok(());
@@ -122,7 +123,7 @@ fn check_dead_letter_queue(name: &str, text: &str) -> Result<(), AlterError> {
     Err(AlterError::config(format!("{name}: DLQ topic name must not start with '__'")))
 }
 
-/// The broker says how far a group may go.
+/// Checks a numeric value against the broker's bounds.
 fn check_bounds(name: &str, text: &str, layers: &BrokerLayers) -> Result<(), AlterError> {
     let Ok(value) = text.trim().parse::<i64>() else { return Ok(()) };
     let (min, max) = bounds(name, layers);
@@ -137,7 +138,7 @@ fn check_bounds(name: &str, text: &str, layers: &BrokerLayers) -> Result<(), Alt
     Err(AlterError::config(message))
 }
 
-/// The group's own value, or what it gets from the broker.
+/// The group's override, or else the broker's value.
 fn number(name: &str, overrides: &Overrides, layers: &BrokerLayers) -> Option<i64> {
     let own = overrides.get(name).map(String::as_str);
     own.or_else(|| layers.text(tables::group_synonyms(name).default?))?.trim().parse().ok()

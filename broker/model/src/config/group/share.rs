@@ -1,10 +1,9 @@
-//! What the broker is told of share groups: the `group.share.`, `share.coordinator.` and
-//! `errors.deadletterqueue.` keys as the code reads them.
+//! The typed `group.share.`, `share.coordinator.` and `errors.deadletterqueue.` settings.
 
 use crate::config::broker::ReplicationFactor;
 use crate::config::layers::Overrides;
 
-/// Each field is the key of the same name; see `tables/share.rs`. A group's own settings go before those of `group.share.`.
+/// See `tables/share.rs`. A group's own settings take precedence over the `group.share.` keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareSettings {
     /// `group.share.session.timeout.ms`
@@ -44,8 +43,8 @@ pub struct ShareSettings {
 }
 
 impl ShareSettings {
-    /// What `__share_group_state` is created with, as Kafka's `ShareCoordinatorService.shareGroupStateTopicConfigs`. An update
-    /// says only what changed, so no record may be compacted away.
+    /// The initial settings of `__share_group_state`, as in Kafka's
+    /// `ShareCoordinatorService.shareGroupStateTopicConfigs`. Updates are deltas, so the topic must not be compacted.
     pub fn topic_configs(&self) -> Overrides {
         let settings = [
             ("cleanup.policy", "delete".to_owned()),

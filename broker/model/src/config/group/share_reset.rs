@@ -1,12 +1,12 @@
-//! Where a share group begins in a partition that it never read: `share.auto.offset.reset`.
+//! `share.auto.offset.reset`: a share group's initial offset in a partition.
 
-/// The group's choice.
+/// The reset strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ShareReset {
     Earliest,
     #[default]
     Latest,
-    /// At the records of this long ago.
+    /// Starts at the records of this age.
     ByDurationMs(i64),
 }
 
@@ -22,7 +22,7 @@ impl ShareReset {
     }
 }
 
-/// What Java's `Duration.parse` reads, but for signs: a share group does not begin in the future.
+/// Parses the syntax of Java's `Duration.parse`, without signs: a share group cannot start in the future.
 fn duration_ms(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase();
     let text = text.strip_prefix('P')?;
@@ -47,7 +47,7 @@ fn duration_ms(text: &str) -> Option<i64> {
     whole.then_some((total * 1_000.0) as i64)
 }
 
-/// The number before `unit`, if the text goes on with it; 0 otherwise.
+/// Consumes the number before `unit`. Returns 0 if the unit is absent.
 fn take(rest: &mut &str, unit: char) -> Option<f64> {
     let Some((number, after)) = rest.split_once(unit) else { return Some(0.0) };
     let fraction = unit == 'S';

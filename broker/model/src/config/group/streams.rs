@@ -1,9 +1,9 @@
-//! What the broker is told of streams groups: the `group.streams.` keys as the code reads them.
+//! The typed `group.streams.` settings.
 
-/// Kafka's only assignor of tasks that is built in.
+/// Kafka's only built-in task assignor.
 pub const STICKY_ASSIGNOR: &str = "sticky";
 
-/// Each field is the key of the same name; see `tables/groups_modern.rs`. A group's own settings go before these.
+/// See `tables/groups_modern.rs`. A group's own settings take precedence.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StreamsSettings {
     /// `group.streams.session.timeout.ms`

@@ -1,4 +1,4 @@
-//! `sasl.oauthbearer.*`: whose tokens a listener believes.
+//! `sasl.oauthbearer.*`: the tokens that a listener accepts.
 
 use std::time::Duration;
 
@@ -15,20 +15,20 @@ const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 const UNVERIFIED_ISSUER: &str = "sasl.oauthbearer.allow.unverified.issuer";
 const UNVERIFIED_AUDIENCE: &str = "sasl.oauthbearer.allow.unverified.audience";
-/// What Kafka's brokers check signed tokens with; the same is done here.
+/// Kafka's handler for signed tokens. Thalweg performs the same checks.
 const SIGNED: &str = "OAuthBearerValidatorCallbackHandler";
-/// What takes tokens that nobody signed, as Kafka's brokers do where nothing is said.
+/// Kafka's default handler, which accepts unsigned tokens.
 const UNSIGNED: &str = "internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 const VALIDATORS: [&str; 2] = ["DefaultJwtValidator", "BrokerJwtValidator"];
 
-/// The class without Kafka's package for such things, one of which was called `secured`.
+/// Strips Kafka's OAuth package, and its older subpackage `secured`, from a class name.
 fn class_of_kafka(class: &str) -> Option<&str> {
     let rest = class.strip_prefix(PACKAGE)?;
     Some(rest.strip_prefix("secured.").unwrap_or(rest))
 }
 
 impl Own<'_> {
-    /// Kafka needs its own class to be named where tokens are signed. Here the keys are enough.
+    /// Accepts Kafka's two handlers. Kafka requires the class for signed tokens; here the JWKS URL is enough.
     pub(super) fn check_token_handler(key: &str, class: &str) -> Result<(), InvalidValue> {
         match class_of_kafka(class) {
             Some(SIGNED | UNSIGNED) => Ok(()),
@@ -36,7 +36,7 @@ impl Own<'_> {
         }
     }
 
-    /// What makes a token good that somebody signed; nothing where others are asked for.
+    /// The rules for signed tokens; `None` if the listener is configured for unsigned tokens.
     pub(super) fn signed_tokens(&self) -> Result<Option<BearerRules>, InvalidValue> {
         let (key, url) = self.bearer_text(URL);
         let (handler, class) = self.bearer_text(HANDLER);
@@ -86,7 +86,7 @@ impl Own<'_> {
         }))
     }
 
-    /// A provider signs the tokens of all its customers and services with the same keys, so that a signature alone lets in others, too.
+    /// A provider signs the tokens of all its tenants and services with the same keys, so a signature is not enough.
     fn check_expected(&self, expected: &str, unverified: &str) -> Result<(), InvalidValue> {
         let (flag, text) = self.bearer_text(unverified);
         let may_be_any = value::parse_boolean(text).map_err(|why| invalid(&flag, text, why))?;
@@ -101,7 +101,7 @@ impl Own<'_> {
         Err(invalid(&key, url, what))
     }
 
-    /// Tokens without a signature say whatever their owner likes: who asks for more must not get them.
+    /// Rejects settings that need signed tokens. The claims of an unsigned token can be forged.
     fn refuse_conditions(&self) -> Result<(), InvalidValue> {
         for condition in [HANDLER, ISSUER, AUDIENCE] {
             let (key, text) = self.bearer_text(condition);
@@ -112,7 +112,7 @@ impl Own<'_> {
         Ok(())
     }
 
-    /// The key that says it, and what it says; nothing is the same as empty.
+    /// The effective key and its value. An unset value is empty.
     fn bearer_text(&self, key: &str) -> (String, &str) {
         let (key, text) = self.text(Some(Mechanism::OAuthBearer), key);
         (key, text.unwrap_or_default().trim())

@@ -1,4 +1,4 @@
-//! `sasl.*`, `connections.max.reauth.ms` and `delegation.token.*`: for each listener its own value, or that of the broker.
+//! Reads `sasl.*`, `connections.max.reauth.ms` and `delegation.token.*`. A listener's value overrides the broker's.
 
 pub(super) mod bearer;
 
@@ -55,7 +55,7 @@ pub(super) struct Own<'a> {
 }
 
 impl Own<'_> {
-    /// The value that counts and the key that says it: the mechanism's own, the listener's, the broker's.
+    /// The effective key and its value. The precedence is mechanism, listener, broker.
     pub(super) fn text(&self, mechanism: Option<Mechanism>, key: &str) -> (String, Option<&str>) {
         let listener = self.listener.to_ascii_lowercase();
         let of_mechanism = mechanism
@@ -71,13 +71,13 @@ impl Own<'_> {
             let session = self.session(mechanism)?;
             sasl.mechanisms.push((mechanism, session));
             self.refuse_handlers(mechanism)?;
-            // The login module says nothing of signed tokens; of others, it says what is left to say.
+            // The login module's options apply only to unsigned tokens.
             let signed = if mechanism == Mechanism::OAuthBearer { self.signed_tokens()? } else { None };
             let (key, text) = self.text(Some(mechanism), JAAS);
             match text {
                 Some(text) => {
                     let module = LoginModule::parse(text);
-                    // Brokers of Kafka authenticate to each other with it; here nothing depends on it.
+                    // Kafka uses the SCRAM module for inter-broker logins. It is unused here.
                     if matches!(mechanism, Mechanism::Scram(_)) {
                         continue;
                     }
@@ -122,7 +122,7 @@ impl Own<'_> {
         names.iter().map(parse).collect()
     }
 
-    /// How long a session lasts; 0 is for good.
+    /// The session lifetime; `None` (configured as 0) is unlimited.
     fn session(&self, mechanism: Mechanism) -> Result<Option<Duration>, InvalidValue> {
         let millis = self.long(mechanism, "connections.max.reauth.ms")?;
         Ok(u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis))
@@ -134,8 +134,8 @@ impl Own<'_> {
         text.trim().parse().map_err(|_| invalid(&name, text, "Not a number of type LONG".to_owned()))
     }
 
-    /// Somebody who has credentials checked by a class of their own must not get our checks in its place; least of all unsigned tokens
-    /// where signatures were asked for.
+    /// Rejects custom handler classes. The built-in checks must not silently replace them: that could accept unsigned
+    /// tokens where signatures were required.
     fn refuse_handlers(&self, mechanism: Mechanism) -> Result<(), InvalidValue> {
         let (key, class) = self.text(Some(mechanism), HANDLER);
         match class.filter(|class| !class.is_empty()) {

@@ -1,4 +1,4 @@
-//! What Kafka hands on to its `StandardAuthorizer`: no keys of the broker itself.
+//! Keys that Kafka passes to its `StandardAuthorizer`. They are not in Kafka's own table of broker keys.
 
 use crate::config::schema::Check::Any;
 use crate::config::schema::DefaultValue::{Is, Unset};

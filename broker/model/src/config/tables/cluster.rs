@@ -1,4 +1,4 @@
-//! Who this node is and how it finds the others; Kafka's KRaft settings, of which few mean anything here.
+//! Node identity and discovery, and Kafka's KRaft settings, most of which have no effect.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, OneOf};

@@ -1,4 +1,4 @@
-//! What can be set for one group (KIP-848, KIP-932, KIP-1071): all of Kafka's `GroupConfig`.
+//! Per-group settings (KIP-848, KIP-932, KIP-1071): all of Kafka's `GroupConfig`.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, OneOf};
@@ -6,7 +6,7 @@ use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::{NoEffect, Used};
 use crate::config::schema::{ConfigKey, keys};
 
-/// The broker's keys begin with this where the group's do not.
+/// The prefix that turns a group key into its broker key.
 const BROKER_PREFIX: &str = "group.";
 
 pub const GROUP_KEYS: &[ConfigKey] = keys! {
@@ -72,7 +72,7 @@ pub fn group_key(name: &str) -> Option<&'static ConfigKey> {
     GROUP_KEYS.iter().find(|key| key.name == name)
 }
 
-/// Broker keys that go with a group's key: what it defaults to, and the least and the most that it may be.
+/// The broker keys that give a group setting its default and its bounds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GroupSynonyms {
     pub default: Option<&'static str>,
@@ -80,8 +80,8 @@ pub struct GroupSynonyms {
     pub max: Option<&'static str>,
 }
 
-/// The broker keys of a group's key. `consumer.x` goes with `group.consumer.x`, and with `group.consumer.min.x` and
-/// `group.consumer.max.x` where there are such; the bound of `streams.num.x` is `group.streams.max.x`.
+/// `consumer.x` maps to `group.consumer.x`, and to `group.consumer.min.x` and `group.consumer.max.x` if they exist. The
+/// bound of `streams.num.x` is `group.streams.max.x`.
 pub fn group_synonyms(name: &str) -> GroupSynonyms {
     let (kind, rest) = name.split_once('.').unwrap_or((name, ""));
     let broker = |rest: &str| super::broker_key(&format!("{BROKER_PREFIX}{kind}.{rest}")).map(|key| key.name);

@@ -1,4 +1,4 @@
-//! Keys that Kafka keeps undocumented. A file that carries them is not refused.
+//! Kafka's undocumented keys. They are accepted in a properties file.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, Fraction};

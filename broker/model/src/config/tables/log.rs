@@ -1,4 +1,4 @@
-//! Where records are kept, and for how long. Most rows are the defaults of a topic setting.
+//! Log location, retention and compaction. Most rows are the defaults of topic settings.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, Fraction, OneOf};

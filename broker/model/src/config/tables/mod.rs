@@ -1,4 +1,4 @@
-//! The tables, by area; and finding a row in them.
+//! The tables of settings, by area, and row lookup.
 
 mod authorizer;
 mod cluster;
@@ -36,13 +36,11 @@ use super::schema::ConfigKey;
 /// The keys of one area of the reference page.
 #[derive(Debug)]
 pub struct Area {
-    /// Its heading.
     pub title: &'static str,
-    /// Its rows.
     pub keys: &'static [ConfigKey],
 }
 
-/// Everything a `server.properties` may carry.
+/// All keys of `server.properties`.
 pub const BROKER_AREAS: &[Area] = &[
     Area { title: "Thalweg settings", keys: thalweg::KEYS },
     Area { title: "Node and cluster", keys: cluster::KEYS },
@@ -62,10 +60,10 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "Internal", keys: internal::KEYS },
 ];
 
-/// Everything a group may carry.
+/// All group settings.
 pub const GROUP_AREAS: &[Area] = &[Area { title: "Group settings", keys: GROUP_KEYS }];
 
-/// Everything a topic may carry.
+/// All topic settings.
 pub const TOPIC_AREAS: &[Area] = &[
     Area { title: "Topic settings", keys: topic::KEYS },
     Area { title: "Internal topic settings", keys: topic_internal::KEYS },

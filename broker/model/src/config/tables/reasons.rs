@@ -1,4 +1,6 @@
-//! Why a key of Kafka's has no effect here, or another default. Logged once when somebody sets such a key.
+//! The reasons why a Kafka key has no effect, is refused or has a different default.
+//!
+//! They appear in the reference page. A key without effect logs its reason once when it is set.
 
 pub(super) const CHECKPOINT: &str = "these offsets are kept in the write-ahead log and its checkpoints";
 pub(super) const CLEANER: &str = "each core compacts its own partitions";

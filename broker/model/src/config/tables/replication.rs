@@ -1,4 +1,4 @@
-//! Copies of partitions. Kafka's followers fetch from leaders; here each partition is a Raft group.
+//! Replication. Kafka's followers fetch from leaders; here each partition is a Raft group.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast};

@@ -1,5 +1,4 @@
-//! Keys that are not Kafka 4's but that its users' files carry: those of older versions, and those that Kafka hands
-//! on to plug-ins. Kafka itself only logs a line about them.
+//! Keys of older Kafka versions and of plug-ins, which existing files still contain. Kafka 4 only logs them.
 
 use crate::config::schema::Use::{self, NoEffect};
 
@@ -9,7 +8,7 @@ const PLUGIN: &str = "it is a plug-in's setting, and Java classes cannot be load
 const LISTENERS: &str = "it was removed in Kafka 3; use listeners or advertised.listeners";
 const DOWNCONVERSION: &str = "messages of format 0 and 1 are neither stored nor served, as in Kafka 4";
 
-/// Key, and what it does. A name that ends in `.` stands for every key that begins with it.
+/// A name that ends in `.` matches every key with that prefix.
 pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
     ("zookeeper.", NoEffect(ZOOKEEPER)),
     ("rsm.config.", NoEffect(PLUGIN)),
@@ -43,7 +42,7 @@ pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
     ("unstable.metadata.versions.enable", NoEffect(GONE)),
 ];
 
-/// What a key outside the tables does, if it is known at all.
+/// The effect of a key outside the tables; `None` if the key is unknown.
 pub(in crate::config) fn usage_of_foreign(key: &str) -> Option<Use> {
     let known = |name: &str| {
         if name.ends_with('.') { key.starts_with(name) } else { key == name }

@@ -1,4 +1,4 @@
-//! SASL and delegation tokens. What Kafka's brokers need to log in to others has no effect: nodes have their own connections.
+//! SASL and delegation tokens. Kafka's inter-broker login keys have no effect, because peers do not use SASL.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, Between, OneOfAnyCase};

@@ -1,12 +1,11 @@
-//! Which broker keys a topic setting's default comes from, first the one that counts most
-//! (Kafka's `ServerTopicConfigSynonyms`), and the broker keys that stand in for each other.
+//! The broker keys that give a topic setting its default, in order of precedence (Kafka's `ServerTopicConfigSynonyms`).
 
 use super::topic::TOPIC_SYNONYMS;
 
 const MINUTE_MS: i64 = 60 * 1000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-/// A broker key and how many of the topic setting's units one of its units is.
+/// A broker key and the factor that converts its unit to the topic setting's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Synonym {
     /// The broker key.
@@ -39,13 +38,13 @@ pub(super) const RETENTION: &[Synonym] = &[
     retention(hours("log.retention.hours")),
 ];
 
-/// Where a topic setting's default comes from; empty if only from its own row.
+/// The broker keys that give a topic setting its default; empty if the default is in its own row.
 pub fn topic_synonyms(name: &str) -> &'static [Synonym] {
     TOPIC_SYNONYMS.iter().find(|(topic, _)| *topic == name).map_or(&[], |(_, synonyms)| synonyms)
 }
 
-/// The broker keys that a description of the broker key `name` lists after it
-/// (`DynamicBrokerConfig.brokerConfigSynonyms`, less those that stand before it).
+/// The synonyms that DescribeConfigs lists after the broker key `name`: `DynamicBrokerConfig.brokerConfigSynonyms`
+/// without those of higher precedence.
 pub fn broker_synonyms(name: &str) -> impl Iterator<Item = &'static str> {
     let chain = TOPIC_SYNONYMS.iter().map(|(_, chain)| *chain).find(|chain| chain.iter().any(|it| it.name == name));
     chain.unwrap_or_default().iter().map(|synonym| synonym.name).skip_while(move |it| *it != name).skip(1)

@@ -1,4 +1,4 @@
-//! Our own keys.
+//! The `thalweg.` keys.
 
 use crate::config::schema::Check::{Any, AtLeast, Between};
 use crate::config::schema::DefaultValue::{Is, Unset};

@@ -1,5 +1,6 @@
-//! TLS: for the clients of listeners that have it, and between nodes. Each key may stand behind `listener.name.<listener>.`, where
-//! `rpc` is the port of the nodes.
+//! TLS for clients and between nodes.
+//!
+//! Each key may have the prefix `listener.name.<listener>.`. The listener between nodes is named `rpc`.
 
 use super::reasons;
 use crate::config::schema::Check::{Any, OneOf};

@@ -1,6 +1,6 @@
 //! Topic settings: all of Kafka's `TopicConfig`.
 //!
-//! A row is all there is to a setting: its validation, its help, the broker keys that give its `defaults`, and its `field` in
+//! One row defines a setting: its validation, its help, the broker keys that give its `defaults`, and its `field` in
 //! [`TopicConfig`]. A `Used` row without a field, or with a field of the wrong type, does not compile.
 
 use thalweg_protocol::records::TimestampType;

@@ -1,4 +1,4 @@
-//! Kafka's `StandardAuthorizer` (KIP-801): the rules of the cluster's image, and who is above them.
+//! Kafka's `StandardAuthorizer` (KIP-801): the ACLs of the image, and super users.
 
 use std::collections::BTreeSet;
 
@@ -6,17 +6,17 @@ use super::index::{AclIndex, Subject};
 use super::names::{Operation, ResourceType};
 use crate::security::Principal;
 
-/// As it is configured; the same on every core.
+/// The authorizer's settings, the same on every core.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Authorizer {
-    /// `super.users`: may do everything.
+    /// `super.users`: principals that bypass all ACLs.
     pub super_users: BTreeSet<Principal>,
-    /// `allow.everyone.if.no.acl.found`: what no rule is about is everybody's.
+    /// `allow.everyone.if.no.acl.found`: a resource without ACLs is open to all principals.
     pub allows_without_rules: bool,
 }
 
 impl Authorizer {
-    /// The only value of `authorizer.class.name` that there is, but for none.
+    /// The only supported non-empty value of `authorizer.class.name`.
     pub const CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
     pub fn allows(
@@ -31,7 +31,7 @@ impl Authorizer {
             || rules.judge(subject, operation, resource, name).unwrap_or(self.allows_without_rules)
     }
 
-    /// Whether there may be a resource of the type that it allows this with.
+    /// Whether the operation is allowed on at least one possible resource of this type.
     pub fn allows_some(
         &self,
         rules: &AclIndex,
@@ -39,7 +39,7 @@ impl Authorizer {
         operation: Operation,
         resource: ResourceType,
     ) -> bool {
-        // Kafka asks about a name that nobody has a rule for.
+        // Kafka first probes with this name, which is assumed to have no ACL.
         self.allows(rules, subject, operation, resource, "hardcode") || rules.allows_some(subject, operation, resource)
     }
 }

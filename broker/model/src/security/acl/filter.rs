@@ -1,4 +1,4 @@
-//! What DescribeAcls and DeleteAcls look for: Kafka's `AclBindingFilter`.
+//! The filter of DescribeAcls and DeleteAcls: Kafka's `AclBindingFilter`.
 
 use thalweg_protocol::messages::DescribeAclsRequest;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -6,7 +6,7 @@ use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use super::Acl;
 use super::names::{ANY, Operation, ResourceType, pattern, permission};
 
-/// Fields that are null, or [`ANY`], match all rules.
+/// A field that is null or [`ANY`] matches all ACLs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AclFilter<'a> {
     pub resource_type: i8,
@@ -19,7 +19,7 @@ pub struct AclFilter<'a> {
 }
 
 impl AclFilter<'_> {
-    /// What matches no rule that there can be is a mistake where rules are deleted (Kafka's `AclControlManager.validateFilter`).
+    /// Rejects unknown enum values in a deletion filter (Kafka's `AclControlManager.validateFilter`).
     pub fn check(&self) -> Result<(), &'static str> {
         let is = |given: i8, last: i8| (ANY..=last).contains(&given);
         if !is(self.resource_type, ResourceType::LAST) || !is(self.pattern_type, pattern::PREFIXED) {

@@ -1,5 +1,6 @@
-//! The rules by what they are about, so that a decision looks at those alone that can speak of a resource. Changes with each
-//! rule that comes or goes; what did not change is shared with the image before.
+//! ACLs indexed by resource pattern, so that a decision checks only those that can match.
+//!
+//! The index is updated incrementally and shares its unchanged parts with the previous image.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub struct AclIndex {
     types: OrdMap<i8, OfType>,
 }
 
-/// Who wants to do something.
+/// The client to authorize.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a> {
     pub principal: &'a Principal,
@@ -29,9 +30,9 @@ pub struct Subject<'a> {
 struct OfType {
     literal: HashMap<Arc<str>, OfPattern>,
     prefixed: HashMap<Arc<str>, OfPattern>,
-    /// How many prefixes there are of each length: no others are looked for.
+    /// The number of prefixes of each length. Lookups try only these lengths.
     prefix_lengths: OrdMap<usize, usize>,
-    /// The patterns that have rules for a principal: nobody is looked for among the rules of all others.
+    /// The patterns with ACLs for each principal, which avoids scanning those of other principals.
     patterns_of: HashMap<Principal, SmallMap<Pattern, ()>>,
 }
 
@@ -47,14 +48,14 @@ impl Pattern {
     }
 }
 
-/// The rules of one pattern, by whom they are for.
+/// The ACLs of one pattern, by principal.
 #[derive(Clone, Default, PartialEq, Debug)]
 struct OfPattern {
     everybody: Arc<Vec<Entry>>,
     single: SmallMap<Principal, Arc<Vec<Entry>>>,
 }
 
-/// What is left of a rule where its resource and its principal are known.
+/// An ACL without its resource and principal.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct Entry {
     host: Host,
@@ -66,7 +67,7 @@ struct Entry {
 enum Host {
     Any,
     Address(IpAddr),
-    /// No address: nobody comes from there.
+    /// Not an IP address, so it matches no client.
     Nowhere,
 }
 
@@ -87,7 +88,7 @@ impl AclIndex {
         of_type.patterns_of.entry(principal).or_default().entry(pattern);
     }
 
-    /// Takes a rule out that was put in.
+    /// Removes a previously inserted ACL.
     pub fn remove(&mut self, acl: &Acl) {
         let Some(of_type) = self.types.get_mut(&acl.resource_type) else { return };
         let (principal, pattern) = (principal(acl), Pattern::of(acl));
@@ -105,7 +106,7 @@ impl AclIndex {
         }
     }
 
-    /// What the rules say: one that denies counts more than all that allow. `None` where none is about the resource.
+    /// Whether the ACLs allow the operation. DENY overrides ALLOW. `None` if no ACL matches the resource.
     pub fn judge(
         &self,
         subject: Subject<'_>,
@@ -127,7 +128,8 @@ impl AclIndex {
         is_spoken_of.then_some(is_allowed)
     }
 
-    /// Whether some resource of the type can be thought of that the rules allow this with (Kafka's `authorizeByResourceType`).
+    /// Whether the operation is allowed on at least one possible resource of this type (Kafka's
+    /// `authorizeByResourceType`).
     pub fn allows_some(&self, subject: Subject<'_>, operation: Operation, resource: ResourceType) -> bool {
         let Some(of_type) = self.types.get(&(resource as i8)) else { return false };
         let is = |pattern: &OfPattern, verdict: fn(&Entry, Operation) -> bool| {
@@ -168,7 +170,7 @@ impl OfType {
         }
     }
 
-    /// The patterns that are this very name, or every name.
+    /// The literal patterns for this name and for the wildcard.
     fn literally(&self, name: &str) -> impl Iterator<Item = &OfPattern> {
         let all = (name != pattern::WILDCARD).then(|| self.literal.get(pattern::WILDCARD)).flatten();
         self.literal.get(name).into_iter().chain(all)
@@ -176,7 +178,7 @@ impl OfType {
 
     fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a OfPattern> {
         let lengths = self.prefix_lengths.range(..=name.len()).map(|(length, _)| *length);
-        // Within a character no prefix ends.
+        // A length that splits a UTF-8 character matches no prefix.
         lengths.filter_map(|length| self.prefixed.get(name.get(..length)?))
     }
 }
@@ -189,7 +191,7 @@ impl OfPattern {
         self.single.entry(principal.clone())
     }
 
-    /// Whether others are left for the principal.
+    /// Returns whether the principal has entries left.
     fn remove(&mut self, principal: &Principal, entry: Entry) -> bool {
         let entries = Arc::make_mut(self.entries(principal));
         if let Some(at) = entries.iter().position(|other| *other == entry) {
@@ -226,7 +228,7 @@ impl Entry {
         Self { host, operation: acl.operation, permission: acl.permission }
     }
 
-    /// A rule that denies one thing denies nothing that it implies.
+    /// DENY does not extend to implied operations.
     const fn denies(&self, operation: Operation) -> bool {
         self.permission == permission::DENY && operation.is_named_by(self.operation)
     }
@@ -236,7 +238,7 @@ impl Entry {
     }
 }
 
-/// Without a kind, it is nobody's.
+/// A principal without a type matches no client.
 fn principal(acl: &Acl) -> Principal {
     let nobody = || Principal { kind: String::new(), name: acl.principal.clone() };
     Principal::parse(&acl.principal).unwrap_or_else(nobody)

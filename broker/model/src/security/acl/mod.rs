@@ -1,4 +1,4 @@
-//! Who may do what: Kafka's access rules. `docs/security-acls.md` says what each API asks for.
+//! Kafka's ACLs. `docs/security-acls.md` lists the permissions that each API requires.
 
 mod authorizer;
 mod filter;
@@ -16,14 +16,14 @@ pub use names::{ANY, Operation, ResourceType, pattern, permission};
 pub use rights::Rights;
 use serde::{Deserialize, Serialize};
 
-/// One access rule: Kafka's `AclBinding`. The numbers are those of Kafka's protocol.
+/// One ACL: Kafka's `AclBinding`. The numbers are those of Kafka's protocol.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Acl {
     pub resource_type: i8,
     pub resource_name: String,
     pub pattern_type: i8,
-    /// `User:alice`, or `User:*` for everybody.
+    /// `User:alice`, or `User:*` for all users.
     pub principal: String,
     pub host: String,
     pub operation: i8,

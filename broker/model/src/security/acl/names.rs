@@ -1,8 +1,8 @@
-//! What access rules speak of. The numbers are those of Kafka's protocol.
+//! Operations, resource types, pattern types and permissions, numbered as in Kafka's protocol.
 
 use thalweg_protocol::error::ErrorCode;
 
-/// What a filter has in place of a number, to match all of them.
+/// The filter value that matches any number.
 pub const ANY: i8 = 1;
 
 /// Kafka's `AclOperation`.
@@ -26,10 +26,10 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// The largest number there is.
+    /// The highest valid number.
     pub const LAST: i8 = Self::TwoPhaseCommit as i8;
 
-    /// Whether who may do `granted` may do this: some operations imply others.
+    /// Whether permission for `granted` implies this operation.
     pub const fn is_implied_by(self, granted: i8) -> bool {
         const READ: i8 = Operation::Read as i8;
         const WRITE: i8 = Operation::Write as i8;
@@ -60,12 +60,12 @@ pub enum ResourceType {
 }
 
 impl ResourceType {
-    /// The name of the one cluster, in rules.
+    /// The name of the cluster resource in ACLs.
     pub const CLUSTER_NAME: &str = "kafka-cluster";
-    /// The largest number there is.
+    /// The highest valid number.
     pub const LAST: i8 = Self::User as i8;
 
-    /// What a client is answered that may not do what it asks for.
+    /// The error code for a denied operation on this type.
     pub const fn refusal(self) -> ErrorCode {
         match self {
             Self::Topic => ErrorCode::TopicAuthorizationFailed,
@@ -76,7 +76,7 @@ impl ResourceType {
         }
     }
 
-    /// What can be done with such a resource: what "authorized operations" may name (Kafka's `AclEntry`).
+    /// The operations of this type that "authorized operations" may report (Kafka's `AclEntry`).
     pub const fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -90,14 +90,14 @@ impl ResourceType {
     }
 }
 
-/// Kafka's `PatternType`: which names a rule is about. The first two are for filters.
+/// Kafka's `PatternType`. `ANY` and `MATCH` are valid only in filters.
 pub mod pattern {
     pub use super::ANY;
-    /// All rules that are about a name, however they say so.
+    /// Selects all ACLs that apply to a name: literal, wildcard and prefixed.
     pub const MATCH: i8 = 2;
     pub const LITERAL: i8 = 3;
     pub const PREFIXED: i8 = 4;
-    /// As the name of a literal rule: every name.
+    /// The literal name that matches every resource.
     pub const WILDCARD: &str = "*";
 }
 

@@ -1,4 +1,4 @@
-//! What a client may do, for cores that do not have its connection.
+//! A client's permissions, for cores that do not hold its connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{AclIndex, Authorizer, Operation, ResourceType, Subject};
 use crate::security::Principal;
 
-/// As of when it was asked for; by default, everything.
+/// A snapshot of a client's permissions. The default allows everything.
 #[derive(Clone, Default, Debug)]
 pub struct Rights(Option<Arc<Known>>);
 

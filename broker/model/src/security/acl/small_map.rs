@@ -1,17 +1,19 @@
-//! A persistent map that takes little while it is small. Most patterns have rules for a few principals, and most principals for a few patterns,
-//! while a map of `imbl` takes two kilobytes from its first entry on.
+//! A persistent map that uses little memory while it is small.
+//!
+//! Most patterns have ACLs for few principals, and most principals for few patterns. An `imbl` map takes 2 KB even for
+//! one entry.
 
 use std::mem;
 
 use imbl::OrdMap;
 
-/// As many as are looked at one by one.
+/// The largest map that is searched linearly.
 const FEW_MAX: usize = 16;
 
-/// How many there are says which it is: equal maps are the same.
+/// The entry count determines the variant, so equal maps have the same representation.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum SmallMap<K: Ord, V> {
-    /// In order.
+    /// Sorted by key.
     Few(Vec<(K, V)>),
     Many(OrdMap<K, V>),
 }
@@ -42,7 +44,7 @@ impl<K: Ord + Clone, V: Clone + Default> SmallMap<K, V> {
         few.into_iter().flatten().map(|(key, _)| key).chain(many.into_iter().flat_map(OrdMap::keys))
     }
 
-    /// The value of a key, which is made where there is none.
+    /// The value of a key. A missing key is inserted with the default value.
     pub(super) fn entry(&mut self, key: K) -> &mut V {
         if let Self::Few(few) = self
             && few.len() == FEW_MAX

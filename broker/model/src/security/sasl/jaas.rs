@@ -1,4 +1,4 @@
-//! The value of `sasl.jaas.config`: one login module of Java's, by which Kafka's operators name users and options.
+//! Parses `sasl.jaas.config`: one Java login module, whose options hold users and settings.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -23,7 +23,7 @@ enum Token {
 }
 
 impl LoginModule {
-    /// The error says what is missing, in Kafka's words, and repeats no value.
+    /// Errors follow Kafka's messages and never include an option's value.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut tokens = tokens(text)?.into_iter();
         let Some(Token::Text(class)) = tokens.next() else {

@@ -14,7 +14,7 @@ pub use self::oauthbearer::{BearerRules, KeySource, Provider};
 pub use self::plain::Users;
 pub use self::settings::{ListenerSasl, SaslSettings, TokenSettings};
 
-/// A way to authenticate that this broker knows.
+/// A supported SASL mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Mechanism {
     Plain,
@@ -39,18 +39,18 @@ impl Mechanism {
     }
 }
 
-/// Why a client is not authenticated.
+/// The reason for a failed authentication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// The client may read this.
+    /// A message that is safe to send to the client.
     Told(String),
-    /// It is only told that its credentials are wrong: more would say, for example, which users there are.
+    /// Reported only as invalid credentials. Details could reveal, for example, which users exist.
     Credentials,
-    /// It is told nothing and its connection ends, so that it tries again: whether its credentials are good cannot be said.
+    /// The credentials cannot be verified now. The connection closes without a response, so that the client retries.
     NotNow(&'static str),
 }
 
-/// Text that no log and no answer shows.
+/// Text that is hidden from logs and responses.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 

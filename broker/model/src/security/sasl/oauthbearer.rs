@@ -6,7 +6,7 @@ use super::LoginModule;
 
 pub(super) const LOGIN_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 
-/// What a token must say. Without a provider these are the options `unsecuredValidator…` of the login module.
+/// The requirements for a token. Without a provider, they come from the login module's `unsecuredValidator…` options.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BearerRules {
     pub principal_claim: String,
@@ -16,13 +16,13 @@ pub struct BearerRules {
     pub provider: Option<Provider>,
 }
 
-/// Whose tokens are believed.
+/// A trusted token provider.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Provider {
     pub keys: KeySource,
-    /// A token must be meant for one of these; where there are none, it may be for anybody.
+    /// The accepted audiences; empty accepts any.
     pub audiences: Vec<String>,
-    /// What the provider must call itself.
+    /// The required issuer.
     pub issuer: Option<String>,
 }
 
@@ -58,12 +58,12 @@ impl BearerRules {
     }
 }
 
-/// Where keys are, and how often they are fetched.
+/// The location and refresh schedule of a provider's keys.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct KeySource {
     pub url: String,
     pub refresh_interval: Duration,
-    /// After a failure; doubled at each further one.
+    /// The backoff after a failure. It doubles with each further failure.
     pub retry_pause: Duration,
     pub retry_pause_max: Duration,
 }

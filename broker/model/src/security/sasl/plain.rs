@@ -1,4 +1,4 @@
-//! PLAIN (RFC 4616): name and password in the clear, held against the users in the broker's own settings.
+//! PLAIN (RFC 4616): a cleartext name and password, compared with the users in the broker's settings.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{LoginModule, Refusal};
 /// Kafka's `PlainLoginModule`, as `sasl.jaas.config` names it.
 pub(crate) const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
-/// Who may come in, with a digest of each password.
+/// The configured users, with a digest of each password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Users(BTreeMap<String, Vec<u8>>);
 
@@ -20,7 +20,7 @@ impl std::fmt::Debug for Users {
     }
 }
 
-/// Of equal length for all passwords, so that a comparison takes equally long.
+/// Digests have a fixed length, so they can be compared in constant time.
 fn digest(password: &str) -> Vec<u8> {
     scram::Mechanism::Sha256.hmac(b"PLAIN", password.as_bytes())
 }
@@ -38,12 +38,12 @@ impl Users {
     fn knows(&self, user: &str, password: &str) -> bool {
         let given = digest(password);
         let expected = self.0.get(user);
-        // A stranger is compared too: it takes as long.
+        // An unknown user is compared too, so that timing does not reveal which users exist.
         let is_equal: bool = expected.unwrap_or(&digest("")).ct_eq(&given).into();
         expected.is_some() && is_equal
     }
 
-    /// Reads a client's one message; gives the user's name. The messages are Kafka's.
+    /// Verifies the client's single message and returns the user name. The error messages are Kafka's.
     pub fn authenticate(&self, message: &[u8]) -> Result<String, Refusal> {
         let told = |why: &str| Refusal::Told(why.to_owned());
         let text = String::from_utf8_lossy(message);

@@ -1,4 +1,4 @@
-//! What the settings say of SASL and of delegation tokens. `config/sasl.rs` reads them.
+//! The typed settings of SASL and delegation tokens. `config/sasl/` reads them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,23 +10,23 @@ use thalweg_protocol::scram;
 
 use super::{BearerRules, KeySource, LoginModule, Mechanism, Secret, Users, oauthbearer, plain};
 
-/// What holds for all listeners, and each listener's own.
+/// Broker-wide and per-listener SASL settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SaslSettings {
-    /// `sasl.server.max.receive.size`: the largest request of a client that has not said who it is.
+    /// `sasl.server.max.receive.size`: the largest request from an unauthenticated client.
     pub receive_size_max_bytes: usize,
-    /// `connection.failed.authentication.delay.ms`: slows down those who guess.
+    /// `connection.failed.authentication.delay.ms`: slows down password guessing.
     pub failure_delay: Duration,
     /// In the order of `listeners`; `None` where a listener has no SASL.
     pub listeners: Vec<Option<Arc<ListenerSasl>>>,
-    /// Nothing without `delegation.token.secret.key`.
+    /// `None` without `delegation.token.secret.key`.
     pub tokens: Option<TokenSettings>,
 }
 
-/// What clients of one listener may authenticate with.
+/// The SASL settings of one listener.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct ListenerSasl {
-    /// With how long a session lasts (`connections.max.reauth.ms`), where it ends at all; in the order in which clients are told.
+    /// In the order offered to clients, each with its session lifetime (`connections.max.reauth.ms`), if limited.
     pub mechanisms: Vec<(Mechanism, Option<Duration>)>,
     pub users: Users,
     pub bearer: BearerRules,
@@ -46,22 +46,22 @@ impl SaslSettings {
         self.listeners.get(listener)?.as_ref()
     }
 
-    /// Where the keys are that tokens must be signed with.
+    /// The sources of the keys that verify token signatures.
     pub fn key_sources(&self) -> impl Iterator<Item = &KeySource> {
         self.listeners.iter().flatten().filter_map(|sasl| Some(&sasl.bearer.provider.as_ref()?.keys))
     }
 }
 
 impl ListenerSasl {
-    /// How long a session by this mechanism lasts; `None` if the mechanism is not offered.
+    /// The session lifetime of a mechanism; `None` if the mechanism is not offered.
     pub fn session_of(&self, mechanism: Mechanism) -> Option<Option<Duration>> {
         self.mechanisms.iter().find(|(offered, _)| *offered == mechanism).map(|(_, session)| *session)
     }
 
-    /// Takes over what the login module of a mechanism says. The error says what would be right.
+    /// Applies the options of a mechanism's login module. The error describes the expected value.
     pub fn configure(&mut self, mechanism: Mechanism, module: &LoginModule) -> Result<(), String> {
         let expected = match mechanism {
-            // Its users are in the cluster's metadata; the module is for Kafka's brokers as clients of each other.
+            // SCRAM users are in the cluster's metadata. Kafka uses the module only for inter-broker logins.
             Mechanism::Scram(_) => return Ok(()),
             Mechanism::Plain => plain::LOGIN_MODULE,
             Mechanism::OAuthBearer => oauthbearer::LOGIN_MODULE,
@@ -78,17 +78,17 @@ impl ListenerSasl {
 }
 
 impl TokenSettings {
-    /// A token's secret, which only this key and its id make.
+    /// A token's secret, derived from the key and the token id.
     pub fn hmac(&self, token_id: &str) -> Vec<u8> {
         scram::Mechanism::Sha512.hmac(self.secret.reveal().as_bytes(), token_id.as_bytes())
     }
 
-    /// Whether this is the token's secret; how long it takes does not say how much of it is right.
+    /// Compares `hmac` with the token's secret in constant time.
     pub fn is_secret_of(&self, token_id: &str, hmac: &[u8]) -> bool {
         self.hmac(token_id).ct_eq(hmac).into()
     }
 
-    /// What a client gives as its password.
+    /// The password with which a client presents the token.
     pub fn password(&self, token_id: &str) -> String {
         STANDARD.encode(self.hmac(token_id))
     }
