@@ -1,4 +1,4 @@
-//! A node's first start: asking the bootstrap servers until it is known which cluster it belongs to, and writing that down.
+//! A node's first start: polls the bootstrap servers until its cluster is known, then persists the result.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -17,14 +17,14 @@ use crate::cores::{Core, Shared};
 use crate::errors::fatal;
 use crate::preflight;
 
-/// How often the bootstrap servers are asked.
+/// The interval between polls of the bootstrap servers.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often the log says what is waited for.
+/// The reason for waiting is logged once per this many rounds.
 const ROUNDS_BETWEEN_LINES: usize = 50;
 
 impl Shared {
-    /// What this node says of itself.
+    /// This node's response to [`Question::Hello`].
     pub(crate) fn hello(&self) -> Hello {
         let mut bootstrap: Vec<String> = self.config.bootstrap_servers.iter().map(ToString::to_string).collect();
         bootstrap.sort();
@@ -59,7 +59,7 @@ impl Core {
         }
     }
 
-    /// Where all nodes listen: as they registered, and before that as they founded.
+    /// Updates the peer addresses. A registered address overrides a founder's original one.
     pub(crate) fn refresh_directory(&self) {
         let mut addresses = BTreeMap::new();
         if let Some(cluster) = self.shared.cluster.get() {
@@ -74,7 +74,7 @@ impl Core {
         self.shared.directory.set(addresses);
     }
 
-    /// One round; an error is what is waited for.
+    /// Polls once. The error is the reason to keep waiting.
     async fn look_for_cluster(self: &Rc<Self>) -> Result<ClusterIdentity, String> {
         let me = self.shared.hello();
         let servers: Vec<HostPort> = self.shared.config.bootstrap_servers.clone();
@@ -93,7 +93,7 @@ impl Core {
         let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().collect();
         match decide(&me, &answers) {
             Decision::Wait(why) => Err(why),
-            Decision::Refuse(why) => fatal(&format!("this node cannot be in the cluster: {why}")),
+            Decision::Refuse(why) => fatal(&format!("this node cannot join the cluster: {why}")),
             Decision::Found(_) if self.shared.was_in.is_some() => {
                 Err("this node lost the cluster's metadata with a drive, and none of controller.quorum.bootstrap.servers has it".to_owned())
             }
@@ -107,7 +107,7 @@ impl Core {
         }
     }
 
-    /// Why a server does not answer is said in the log where somebody has to do something about it.
+    /// Drops errors: the peer layer logs those that need an operator.
     pub(super) async fn ask_hello(self: &Rc<Self>, server: HostPort) -> Option<Hello> {
         match self.ask_question_at(server, Question::Hello, PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Hello(hello)) => Some(hello),
@@ -120,13 +120,13 @@ impl Core {
         let joining = Joining::of(me, Generation::default());
         match self.ask_question_at(server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Joined(cluster)) => Ok(cluster),
-            Ok(Reply::Refused(why)) => Err(format!("{via} does not take this node in: {why}")),
-            Ok(_) => Err(format!("{via} knows no controller that could take this node in")),
+            Ok(Reply::Refused(why)) => Err(format!("{via} refused the join request: {why}")),
+            Ok(_) => Err(format!("{via} knows no controller to handle the join request")),
             Err(error) => Err(format!("{via}: {error}")),
         }
     }
 
-    /// What was decided is on the disk before anybody hears of it.
+    /// Makes the cluster identity durable before other nodes can see it.
     fn settle_in(&self, cluster: ClusterIdentity) {
         if let Some(before) = self.shared.was_in.as_ref().filter(|before| **before != cluster.id) {
             let other = &cluster.id;
@@ -139,7 +139,7 @@ impl Core {
         }
         tracing::info!(cluster = cluster.id, joined = cluster.joined_at > 0, "this node is in a cluster");
         self.shared.generations.take(&cluster);
-        // Set once: this is the only place that does, and it returns at once if it is set.
+        // Cannot fail: this is the only writer, and `begin_cluster` returns early if it is set.
         let _ = self.shared.cluster.set(cluster);
     }
 }

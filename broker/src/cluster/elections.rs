@@ -1,8 +1,8 @@
-//! Moving leadership: because somebody asks for it (ElectLeaders), or because a preferred replica is back.
+//! Leadership transfers, for ElectLeaders and for preferred replicas that return.
 //!
-//! Only the leader of a partition can give it away, by Raft's transfer: the successor gets what it lacks, and stands for election at
-//! once. Meanwhile, for about as long as one write takes, the partition takes no records. Nothing of it goes through the
-//! controller.
+//! The partition's leader runs a Raft transfer: it brings the successor up to date, and the successor campaigns at
+//! once. The partition accepts no records meanwhile, for about the duration of one write. The controller is not
+//! involved.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -21,7 +21,7 @@ use super::question::{Question, Reply};
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-/// A partition, and who shall lead it.
+/// A partition and its intended leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Election {
     pub group: u64,
@@ -29,8 +29,8 @@ pub struct Election {
 }
 
 impl Core {
-    /// Has another node, or this one, give partitions away that it leads; the answers are in their order. Those that it does not
-    /// lead, and all if it is not reached, are NOT_LEADER_OR_FOLLOWER: ask again.
+    /// Requests leadership transfers from `node`, which may be this node. Returns one code per election, in order. The
+    /// code is the retriable NOT_LEADER_OR_FOLLOWER if the node is unreachable or does not lead the partition.
     pub(crate) async fn ask_to_elect(self: &Rc<Self>, node: NodeId, elections: Vec<Election>) -> Vec<ErrorCode> {
         if node == self.shared.config.node_id {
             return self.elect(elections).await;
@@ -52,7 +52,7 @@ impl Core {
         join_all(moved).await.into_iter().map(|moved| moved.unwrap_or(ErrorCode::NotLeaderOrFollower)).collect()
     }
 
-    /// On the owner's core: gives a partition that it leads to another replica, and waits until that one leads.
+    /// Transfers leadership to another replica and waits until it leads. Runs on the owner.
     async fn give_leadership(self: &Rc<Self>, group: GroupId, to: NodeId) -> ErrorCode {
         if self.with_partition(group, |partition| partition.leads()) != Some(true) {
             return ErrorCode::NotLeaderOrFollower;
@@ -64,7 +64,7 @@ impl Core {
             return ErrorCode::PreferredLeaderNotAvailable;
         }
         if let Err(error) = self.replicas.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
-            tracing::debug!(%group, %error, "leadership stays here");
+            tracing::debug!(%group, %error, "leadership transfer failed");
             return ErrorCode::NotLeaderOrFollower;
         }
         self.replicas.turn.raise();
@@ -81,7 +81,7 @@ impl Core {
         }
     }
 
-    /// Whether a replica is another node's that is up and may lead, has what this leader has, and votes.
+    /// Whether `to` is another node that is up, allowed to lead, in sync and a voter.
     pub(super) fn may_take_over(&self, group: GroupId, to: NodeId) -> bool {
         let votes = || {
             let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
@@ -95,13 +95,13 @@ impl Core {
         if group != GROUP {
             return self.with_partition(group, |partition| partition.in_sync().contains(&node.0)) == Some(true);
         }
-        // Nobody reads from the controller's group, so nobody keeps who is in sync there.
+        // The controller's group has no consumers, so it tracks no ISR.
         let raft = self.replicas.raft.borrow();
         let committed = raft.status(group).map(|status| status.commit).unwrap_or_default();
         raft.matched(group).iter().any(|(id, matched)| *id == raft_id(node) && *matched >= committed)
     }
 
-    /// `auto.leader.rebalance.enable`: each leader looks by itself whether the preferred replicas of what it leads are back.
+    /// `auto.leader.rebalance.enable`: each leader checks whether its preferred replica can take over.
     pub(crate) async fn run_rebalance(self: Rc<Self>) {
         let Some(interval) = self.shared.config.leader_rebalance_interval else { return };
         let mut seen = 0;
@@ -115,7 +115,7 @@ impl Core {
         self.give_all(self.led_for_others()).await;
     }
 
-    /// Gives away what this core leads, so many at a time.
+    /// Transfers these leaderships, up to `ELECTIONS_AT_ONCE_MAX` at a time.
     pub(super) async fn give_all(self: &Rc<Self>, wanted: Vec<(GroupId, NodeId)>) {
         if wanted.is_empty() {
             return;
@@ -124,10 +124,10 @@ impl Core {
         let moved = stream::iter(wanted).map(|(group, to)| async move { self.give_leadership(group, to).await });
         let codes: Vec<ErrorCode> = moved.buffer_unordered(ELECTIONS_AT_ONCE_MAX).collect().await;
         let given = codes.iter().filter(|code| **code == ErrorCode::None).count();
-        tracing::info!(given, of = count, took = ?began.elapsed(), "leadership goes to other replicas");
+        tracing::info!(given, of = count, took = ?began.elapsed(), "transferred leadership to other replicas");
     }
 
-    /// What this core leads although its preferred replica could.
+    /// The partitions that this core leads although their preferred replica could.
     fn led_for_others(&self) -> Vec<(GroupId, NodeId)> {
         let partitions = self.replicas.partitions.borrow();
         let preferred = partitions.iter().filter_map(|(group, partition)| {

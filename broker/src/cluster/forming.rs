@@ -1,9 +1,8 @@
-//! Forming a cluster exactly once: what a blank node does, given what the bootstrap servers answer. Sans-IO.
+//! Cluster formation: decides what a blank node does, from the bootstrap servers' responses. Sans-IO.
 //!
-//! A blank node that meets a cluster belongs to it. A new cluster comes into being only when **every** bootstrap server
-//! answers, is blank, and lists the same servers; then the one with the lowest node id founds it, and the others learn of it
-//! by asking again. So two clusters cannot be born: a founder that was wiped meets those that remember, or meets nobody and
-//! waits.
+//! A blank node joins an existing cluster if it finds one. A new cluster forms only when **every** bootstrap server
+//! responds, is blank and lists the same servers. The node with the lowest id then founds it, and the others find it at
+//! their next poll. A wiped founder therefore cannot form a second cluster: it either finds the first or waits.
 
 use std::collections::BTreeMap;
 
@@ -12,30 +11,30 @@ use uuid::Uuid;
 
 use super::identity::{ClusterIdentity, Founder};
 
-/// What a node says of itself to one that asks. Asked by address, as ids are not known yet.
+/// A node's description of itself. It is requested by address, because node ids are not known yet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hello {
     pub node_id: i32,
     pub directory_id: Uuid,
-    /// As others reach it.
+    /// The advertised peer address.
     pub address: String,
-    /// Of `controller.quorum.bootstrap.servers`, sorted.
+    /// The entries of `controller.quorum.bootstrap.servers`, sorted.
     pub bootstrap: Vec<String>,
     pub cluster: Option<ClusterIdentity>,
 }
 
-/// What a blank node is to do.
+/// The next action of a blank node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// Ask again later; why, for the log.
+    /// Poll again later. Holds the reason, for the log.
     Wait(String),
-    /// Make a cluster of these.
+    /// Found a cluster with these nodes.
     Found(Vec<Founder>),
-    /// This node is one of the founders, and takes its seat.
+    /// This node is a founder of the existing cluster.
     Sit(ClusterIdentity),
-    /// Ask to be taken in, at this address.
+    /// Send a join request to `via`.
     Join { cluster: ClusterIdentity, via: String },
-    /// Nothing that waiting would mend.
+    /// A configuration error that waiting cannot fix.
     Refuse(String),
 }
 
@@ -45,7 +44,7 @@ impl Hello {
     }
 }
 
-/// Decides for the blank node `me`. `answers` has one for each bootstrap server, by address; `None` for those that did not.
+/// Decides for the blank node `me`. `answers` maps each bootstrap server's address to its response, if any.
 pub fn decide(me: &Hello, answers: &BTreeMap<String, Option<Hello>>) -> Decision {
     let answered: Vec<(&String, &Hello)> =
         answers.iter().filter_map(|(address, answer)| Some((address, answer.as_ref()?))).collect();
@@ -58,7 +57,7 @@ pub fn decide(me: &Hello, answers: &BTreeMap<String, Option<Hello>>) -> Decision
     let silent: Vec<&str> =
         answers.iter().filter(|(_, answer)| answer.is_none()).map(|(address, _)| address.as_str()).collect();
     if !silent.is_empty() {
-        return Decision::Wait(format!("no answer from {}", silent.join(", ")));
+        return Decision::Wait(format!("no response from {}", silent.join(", ")));
     }
     if let Some((address, other)) = answered.iter().find(|(_, other)| other.bootstrap != me.bootstrap) {
         return Decision::Wait(format!(
@@ -71,12 +70,12 @@ pub fn decide(me: &Hello, answers: &BTreeMap<String, Option<Hello>>) -> Decision
     founders.sort_by_key(|founder| founder.node_id);
     match founders.first() {
         Some(first) if first.directory_id == me.directory_id => Decision::Found(founders),
-        Some(first) => Decision::Wait(format!("node {} is to found the cluster", first.node_id)),
+        Some(first) => Decision::Wait(format!("waiting for node {} to found the cluster", first.node_id)),
         None => Decision::Wait("no bootstrap server is listed".to_owned()),
     }
 }
 
-/// Two nodes of one id would each undo what the other promised.
+/// Detects duplicate node ids, which would break Raft's guarantees.
 fn same_id(me: &Hello, answered: &[(&String, &Hello)]) -> Option<String> {
     for (at, (address, one)) in answered.iter().enumerate() {
         if one.node_id == me.node_id && one.directory_id != me.directory_id {
@@ -94,7 +93,7 @@ fn same_id(me: &Hello, answered: &[(&String, &Hello)]) -> Option<String> {
     None
 }
 
-/// A cluster exists: whoever is blank belongs to it. Where its metadata went on without some nodes, those may not know yet.
+/// Decides for an existing cluster. Picks the highest generation, because some nodes may have missed a recovery.
 fn met_cluster(me: &Hello, answered: &[(&String, &Hello)]) -> Option<Decision> {
     let clusters = answered.iter().filter_map(|(address, answer)| Some((*address, answer.cluster.as_ref()?)));
     let newest = clusters.clone().reduce(|best, one| if one.1.generation > best.1.generation { one } else { best });
@@ -106,7 +105,7 @@ fn met_cluster(me: &Hello, answered: &[(&String, &Hello)]) -> Option<Decision> {
         )));
     }
     let cluster = ClusterIdentity { joined_at: 0, ..cluster.clone() };
-    // What founders had is over with the first generation of the metadata.
+    // Founder status holds only in the first generation.
     Some(if cluster.generation.is_first() && cluster.founders.contains(&me.founder()) {
         Decision::Sit(cluster)
     } else {
@@ -157,7 +156,7 @@ mod tests {
             some.remove(missing);
             for node in 1..=3 {
                 assert!(
-                    matches!(decide(&hello(node), &answers(&some)), Decision::Wait(why) if why.contains("no answer"))
+                    matches!(decide(&hello(node), &answers(&some)), Decision::Wait(why) if why.contains("no response"))
                 );
             }
         }

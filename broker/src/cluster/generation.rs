@@ -1,7 +1,7 @@
-//! How often the cluster's metadata went on without the majority that voted on them, and how a node knows that they did so without it.
+//! Metadata generations, which let a node detect that it missed a forced recovery.
 //!
-//! Each time there is a higher generation. Nodes say theirs when they introduce themselves, and keep it in `meta.properties`. One that meets a
-//! higher one than its own hears nothing of the controller's group any more, and is taken in anew (`outlived`).
+//! Each recovery from a lost majority starts a higher generation. Nodes store theirs in `meta.properties` and send it
+//! in the handshake. A node that sees a higher one ignores its controller group and rejoins the cluster (`outlived`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -13,15 +13,15 @@ use thalweg_raft_types::RaftIndex;
 
 use super::identity::ClusterIdentity;
 
-/// For so long a node that agreed to one recovery agrees to no other.
+/// After agreeing to one recovery, a node refuses others for this long.
 pub(super) const PROMISE_TIME: Duration = Duration::from_secs(30);
 
-/// What of a node's place in its cluster changes while it runs. Written by the first core, read by all.
+/// The part of the cluster identity that changes at run time. Written by the first core, read by all.
 #[derive(Default)]
 pub struct Generations {
-    /// That of the metadata here.
+    /// The generation of the local metadata.
     own: AtomicU64,
-    /// The highest that any node told of.
+    /// The highest generation that any node has reported.
     heard: AtomicU64,
     /// See [`ClusterIdentity::joined_at`].
     joined_at: AtomicU64,
@@ -37,7 +37,7 @@ impl Generations {
         generations
     }
 
-    /// This node is in the cluster in this way from now on.
+    /// Adopts a new identity.
     pub(crate) fn take(&self, identity: &ClusterIdentity) {
         self.joined_at.store(identity.joined_at, Ordering::Relaxed);
         self.heard.fetch_max(identity.generation.max(identity.outlived_by).pack(), Ordering::Relaxed);
@@ -52,12 +52,12 @@ impl Generations {
         Generation::unpack(self.heard.load(Ordering::Relaxed))
     }
 
-    /// Another node has metadata of this generation. Says whether no higher one was known.
+    /// Records a peer's generation. Returns whether it exceeds all known ones.
     pub(crate) fn hear(&self, generation: Generation) -> bool {
         self.heard.fetch_max(generation.pack(), Ordering::Relaxed) < generation.pack()
     }
 
-    /// Whether the cluster's metadata went on without this node.
+    /// Whether the metadata was recovered without this node.
     pub(crate) fn is_outlived(&self) -> bool {
         self.heard() > self.own()
     }
@@ -71,15 +71,15 @@ impl Generations {
         self.joined_at.load(Ordering::Relaxed)
     }
 
-    /// The index in the controller's log up to which this node must not vote: before it, it has forgotten something. Where its own metadata
-    /// were kept, nobody else has promises of it.
+    /// The controller log index before which this node must not vote, because it lost earlier state. Zero if the
+    /// metadata was recovered from this node: no peer relies on its earlier votes.
     pub(crate) fn votes_from(&self, me: NodeId) -> RaftIndex {
         let own = self.own();
         let is_kept = !own.is_first() && own.node == me.0;
         RaftIndex(if is_kept { 0 } else { self.joined_at() })
     }
 
-    /// Agrees to a recovery. An error is the other one that is under way.
+    /// Agrees to a recovery. The error is the generation of a competing one.
     pub(super) fn promise(&self, generation: Generation, now: Instant) -> Result<(), Generation> {
         let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
         let other = promised

@@ -1,4 +1,4 @@
-//! What a node knows of its cluster from the first start on, kept in `meta.properties`.
+//! A node's cluster identity, stored in `meta.properties` from its first start.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,19 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use uuid::Uuid;
 
-/// A cluster, and how this node came to be in it.
+/// A cluster, and how this node entered it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClusterIdentity {
     pub id: String,
     /// The first voters of the controller's group, in order of their node ids.
     pub founders: Vec<Founder>,
-    /// Where the controller's log takes this node in; zero for a founder, who was always in.
+    /// The index of the controller log entry that added this node; zero for a founder.
     #[serde(default)]
     pub joined_at: u64,
-    /// Of the cluster's metadata on this node.
+    /// The generation of this node's metadata.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub generation: Generation,
-    /// A higher one, where the metadata went on without this node and it has yet to give up its own. That concerns nobody else.
+    /// The generation of a recovery that this node missed, until it discards its own metadata. Never sent to peers.
     #[serde(skip)]
     pub outlived_by: Generation,
 }
@@ -30,9 +30,9 @@ pub struct ClusterIdentity {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Founder {
     pub node_id: i32,
-    /// Of the directory in which it founded: a node of the same id with another one has forgotten what it promised.
+    /// The directory id at founding. The same node id with another directory id has lost its Raft state.
     pub directory_id: Uuid,
-    /// `thalweg.rpc.listener`, as others reach it.
+    /// The advertised address of `thalweg.rpc.listener`.
     pub address: String,
 }
 
@@ -43,10 +43,10 @@ const OUTLIVED_BY: &str = "thalweg.outlived.by";
 
 impl ClusterIdentity {
     pub const ID: &str = "cluster.id";
-    /// Those of its lines in `meta.properties`.
+    /// The identity's keys in `meta.properties`.
     pub const KEYS: [&str; 5] = [Self::ID, FOUNDERS, JOINED_AT, GENERATION, OUTLIVED_BY];
 
-    /// Of a cluster that begins now.
+    /// The identity of a newly founded cluster.
     pub fn founded(id: String, founders: Vec<Founder>) -> Self {
         Self { id, founders, joined_at: 0, generation: Generation::default(), outlived_by: Generation::default() }
     }
@@ -56,8 +56,8 @@ impl ClusterIdentity {
         self.founders.iter().any(|one| one.node_id == node.0 && one.directory_id == directory)
     }
 
-    /// The controller's first voters, and learners: what its Raft group begins with on this node. A node that joined is a
-    /// learner from the start, also where an earlier life of it was among the founders.
+    /// The initial voters and learners of the controller's group on this node. A node that joined starts as a learner,
+    /// even if its id belonged to a founder.
     pub fn first_members(&self, node: NodeId) -> (Vec<u64>, Vec<u64>) {
         let joined = self.joined_at > 0;
         let founders = self.founders.iter().map(|one| NodeId(one.node_id));
@@ -83,8 +83,8 @@ impl ClusterIdentity {
         properties
     }
 
-    /// From `meta.properties`; `None` where the node has formed no cluster yet. A file without founders is of a node
-    /// that founded alone: `me`.
+    /// Parses `meta.properties`. Returns `None` if the node has no cluster yet. If the file lists no founders, `me` is
+    /// the only one.
     pub fn from_properties(properties: &BTreeMap<String, String>, me: &Founder) -> Result<Option<Self>, String> {
         let Some(id) = properties.get(Self::ID) else { return Ok(None) };
         let founders = match properties.get(FOUNDERS) {

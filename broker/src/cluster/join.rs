@@ -1,7 +1,7 @@
-//! Taking a node in: what the leader of the controller's group does for one that asks.
+//! Join requests, handled by the controller's leader.
 //!
-//! A node that lost its data may have been a voter. It has forgotten what it promised, so its vote goes first, and only then
-//! it comes back, as a learner that reads the whole log.
+//! A node that lost its data may have been a voter, and has forgotten its votes and log. The leader first removes it
+//! from the group, then adds it as a learner that reads the whole log.
 
 use std::rc::Rc;
 
@@ -18,7 +18,7 @@ use crate::cores::Core;
 use crate::partition::propose_members;
 
 impl Core {
-    /// On the first core. A node that does not lead the controller's group asks the one that does.
+    /// Handles a join request on the first core, or forwards it to the controller's leader.
     pub(super) async fn take_in(self: Rc<Self>, joining: Joining) -> Reply {
         let Some(cluster) = self.shared.identity() else { return Reply::NotController };
         if self.shared.generations.is_outlived() || cluster.generation < joining.generation {
@@ -34,7 +34,7 @@ impl Core {
                 if let Some(other) = self.who_listens_at(&joining) {
                     let Joining { node_id, address, .. } = joining;
                     return Reply::Refused(format!(
-                        "{address} is where node {other} listens: check thalweg.rpc.listener of node {node_id}"
+                        "{address} is the address of node {other}: check thalweg.rpc.listener of node {node_id}"
                     ));
                 }
                 self.owe_vote(NodeId(joining.node_id)).await;
@@ -53,7 +53,7 @@ impl Core {
         }
     }
 
-    /// Another live node that others reach at the address of the one that wants in. One that is down may have been replaced.
+    /// Another live node with the joining node's address. Down nodes are ignored, because they may have been replaced.
     fn who_listens_at(&self, joining: &Joining) -> Option<i32> {
         let image = self.image();
         let mut others = image.brokers.values().filter(|broker| broker.node_id != joining.node_id);
@@ -62,7 +62,7 @@ impl Core {
         there.map(|broker| broker.node_id)
     }
 
-    /// Where the log takes the node in.
+    /// Returns the index of the entry that adds the node.
     async fn add_learner(&self, node: NodeId) -> Result<RaftIndex, ProposeError> {
         let id = raft_id(node);
         let members = || self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
@@ -74,14 +74,14 @@ impl Core {
         Ok(index)
     }
 
-    /// Proposes one change of the controller's members and waits until it holds.
+    /// Proposes one membership change in the controller's group and waits until it is applied.
     pub(crate) async fn change_members(&self, id: u64, to: Member) -> Result<RaftIndex, ProposeError> {
         let change = MembershipChange { changes: vec![MemberChange { id, to }] };
         let index = loop {
             let proposed = propose_members(&mut self.replicas.raft.borrow_mut(), &self.store, GROUP, &change);
             match proposed {
                 Ok(index) => break index,
-                // One at a time: the other ends by itself.
+                // Raft allows one change at a time. Wait for the pending one.
                 Err(ProposeError::ChangePending(_)) => thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await,
                 Err(error) => return Err(error),
             }

@@ -1,9 +1,9 @@
-//! A partition that lost the majority of its replicas goes on with one of those that are left, because somebody said so: what only the others
-//! had is gone.
+//! Unclean elections: a partition that lost its majority continues from one surviving replica. Records that this
+//! replica lacks are lost.
 //!
-//! The controller's log names the replica that stays (`keep_replica`). Its node has it lead without asking those that are gone, and writes
-//! into the group's log that they are no members any more. Whoever comes back finds itself unlisted, removes what it has, and is given
-//! a replica again once all of before are up.
+//! The controller's log names the survivor (`keep_replica`). The survivor leads without the votes of the other members
+//! and removes them from the group. A returning node finds its replica unlisted and deletes it. The previous assignment
+//! is restored once all its nodes are up.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,11 +24,11 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 use crate::partition::propose_members;
 
-/// Between two looks for partitions that may go on by `unclean.leader.election.enable`. One that is without a leader twice is without one
-/// for good: elections take less.
+/// The interval between checks for `unclean.leader.election.enable`. A partition must be leaderless in two consecutive
+/// checks; an ordinary election takes less time.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How far a log goes: of two, the one with the newer term has more, or else the longer one.
+/// The end of a log, ordered by term and then by index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct End {
     term: u64,
@@ -37,7 +37,7 @@ pub struct End {
 }
 
 impl Core {
-    /// How far the logs of groups go on this node; `None` for those that are not here.
+    /// The local log ends of these groups; `None` for a group without a replica here.
     pub(super) async fn ends_here(self: &Rc<Self>, groups: Vec<u64>) -> Vec<Option<End>> {
         let ends = groups.into_iter().map(|group| {
             let group = GroupId(group);
@@ -53,7 +53,7 @@ impl Core {
         join_all(ends).await.into_iter().map(|end| end.ok().flatten()).collect()
     }
 
-    /// How far each replica of a partition goes, where its node answers.
+    /// The log end of each replica whose node responds.
     async fn ends(self: &Rc<Self>, info: &PartitionInfo) -> Vec<(i32, Option<End>)> {
         let asked = info.replicas.iter().map(|node| async move {
             let groups = vec![info.group.0];
@@ -72,7 +72,7 @@ impl Core {
         join_all(asked).await
     }
 
-    /// Partitions that nobody leads, and what is left of them.
+    /// The leaderless partitions and their surviving replicas.
     pub(crate) async fn leftovers(self: &Rc<Self>) -> Vec<Leftover> {
         let image = self.image();
         let mut leftovers = Vec::new();
@@ -93,19 +93,19 @@ impl Core {
         leftovers
     }
 
-    /// Has the best replica that is left lead, whatever the others had.
+    /// Elects the most up-to-date surviving replica, accepting data loss.
     pub(crate) async fn elect_uncleanly(self: &Rc<Self>, group: GroupId, until: Instant) -> ErrorCode {
         let image = self.image();
         let Some(info) = image.partition_of_group(group) else { return ErrorCode::UnknownTopicOrPartition };
         let left = self.ends(info).await.into_iter().filter_map(|(node, end)| Some((end?, node)));
-        // Of two that go as far, the one that comes first in the list.
+        // Ties go to the first in the replica list.
         match left.reduce(|best, one| if one.0 > best.0 { one } else { best }) {
             Some((_, node)) => self.keep(group, node, until).await,
             None => ErrorCode::EligibleLeadersNotAvailable,
         }
     }
 
-    /// Has this replica go on without the others, and waits until it leads.
+    /// Makes the replica on `node_id` the only one, and waits until it leads.
     pub(crate) async fn keep(self: &Rc<Self>, group: GroupId, node_id: i32, until: Instant) -> ErrorCode {
         let image = self.image();
         let (Some((name, index)), Some(info)) = (image.groups.get(&group), image.partition_of_group(group)) else {
@@ -114,10 +114,10 @@ impl Core {
         let Some(topic) = image.topic(name).filter(|_| image.level >= ClusterLevel::FULL_NODES) else {
             return ErrorCode::EligibleLeadersNotAvailable;
         };
-        tracing::warn!(topic = %name, partition = index.0, node = node_id, replicas = ?info.replicas, "this replica alone is kept: what only others had is lost");
+        tracing::warn!(topic = %name, partition = index.0, node = node_id, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
         let command = Command::KeepReplica { id: topic.id, partition: index.0, node_id, assigned: info.assigned };
         if let Err(error) = self.change(command).await {
-            tracing::warn!(%error, "the controller did not hear which replica is kept");
+            tracing::warn!(%error, "the controller did not confirm the unclean election");
             return ErrorCode::EligibleLeadersNotAvailable;
         }
         let leader = || self.image().partition_of_group(group).and_then(|info| self.leader_of(info).node);
@@ -143,7 +143,7 @@ impl Core {
         }
     }
 
-    /// Partitions without a leader, most of whose replicas are down, and whose topics would rather lose records than stand still.
+    /// Leaderless partitions that have no live majority and whose topics allow unclean elections.
     fn lost_and_allowed(&self) -> Vec<GroupId> {
         let (image, config) = (self.image(), self.config());
         let allows = |topic: &&Arc<Topic>| config.topic_config(&topic.configs).unclean_elections;
@@ -156,7 +156,7 @@ impl Core {
         topics.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).collect()
     }
 
-    /// On each core, now and then: replicas that were kept lead alone, and have those of before made again.
+    /// Makes each kept replica the only voter, then restores the previous assignment. Runs periodically on each core.
     pub(crate) async fn go_on_with_kept(self: &Rc<Self>) {
         let image = self.image();
         let me = self.shared.config.node_id.0;
@@ -168,7 +168,7 @@ impl Core {
         for (id, partition, info) in mine {
             let members = self.replicas.raft.borrow().membership(info.group).unwrap_or_default();
             if members.voters != [raft_id(NodeId(me))] {
-                // Beyond whatever others may have led in: clients and nodes believe the newest.
+                // The new term must exceed every known leader epoch, because clients and nodes follow the highest.
                 let led_in = Term(u64::from(info.leadership.epoch().0.max(0).cast_unsigned()));
                 if let Some(gone) = self.lead_alone(info.group, led_in).await {
                     self.remove_members(info.group, gone);
@@ -180,23 +180,24 @@ impl Core {
                 let (replicas, assigned) = (Some(info.kept_of.clone()), Some(info.assigned));
                 let command = Command::ReassignPartition { id, partition, replicas, assigned };
                 if let Err(error) = self.command(vec![command]).await {
-                    tracing::debug!(%error, "replicas of before are asked for again");
+                    tracing::debug!(%error, "cannot restore the previous replicas; will retry");
                 }
             }
         }
     }
 
-    /// Leads without those that are gone, which it gives back: nothing in the log says so yet. `None` if it is to be tried again.
+    /// Takes leadership without the lost members and returns their ids. The log does not record their removal yet.
+    /// `None` means that the caller should retry.
     pub(super) async fn lead_alone(&self, group: GroupId, led_in: Term) -> Option<Vec<u64>> {
         let gone = match self.replicas.raft.borrow_mut().go_on_alone(group, led_in) {
             Ok(gone) => gone?,
             Err(error) => {
-                tracing::error!(%group, %error, "this replica is to go on alone, and cannot");
+                tracing::error!(%group, %error, "cannot make this replica the only voter");
                 return None;
             }
         };
         self.campaign(group);
-        // Its first entry comes before any other. Nobody else decides about that, unless what it has yet to commit brings others back.
+        // The term's first entry must commit first. That needs no peer, unless an uncommitted entry adds members back.
         let until = Instant::now() + ELECTION_TIME_MAX;
         while self.with_partition(group, |partition| partition.serves()) == Some(false) {
             if self.shared.is_stopping() || Instant::now() > until {
@@ -207,17 +208,17 @@ impl Core {
         Some(gone)
     }
 
-    /// Has the log say that this replica votes, and that those that are gone are no members any more.
+    /// Proposes a change that makes this replica a voter and removes the lost members.
     pub(super) fn remove_members(&self, group: GroupId, gone: Vec<u64>) {
         let nodes: Vec<i32> = gone.iter().filter_map(|id| Some(node_id(*id)?.0)).collect();
         let me = MemberChange { id: raft_id(self.shared.config.node_id), to: Member::Voter };
-        // Those that vote come first. Others do no harm where there are more than one change may have.
+        // Voters come first. Learners that do not fit in one change are harmless.
         let gone = gone.into_iter().map(|id| MemberChange { id, to: Member::Remove });
         let changes = std::iter::once(me).chain(gone).take(MEMBERS_MAX).collect();
         let change = MembershipChange { changes };
         match propose_members(&mut self.replicas.raft.borrow_mut(), &self.store, group, &change) {
-            Ok(index) => tracing::warn!(%group, %index, gone = ?nodes, "this replica goes on alone"),
-            Err(error) => tracing::error!(%group, %error, "this replica is to go on alone, and cannot"),
+            Ok(index) => tracing::warn!(%group, %index, gone = ?nodes, "this replica continues as the only voter"),
+            Err(error) => tracing::error!(%group, %error, "cannot make this replica the only voter"),
         }
         self.replicas.turn.raise();
     }

@@ -1,6 +1,7 @@
-//! How all nodes learn who leads a partition: leaders tell them, each node once per change.
+//! Leader notices: a partition's leader reports each change directly to every node.
 //!
-//! Nothing of it is durable or ordered: a notice says an epoch, and the largest wins. A node that comes back is told all of it.
+//! Notices are neither durable nor ordered. Each carries an epoch, and the highest wins. A returning node receives
+//! notices for all partitions.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +19,10 @@ use thalweg_reactor::Signal;
 use super::question::{LeaderNotice, Question, Reply};
 use crate::cores::Core;
 
-/// In a notice of who led until now: it lost the others, and nobody leads.
+/// The leader id in a notice from a leader that lost its quorum and resigned.
 const NOBODY: i32 = -1;
 
-/// What this core has to tell, by node. Owned by one core.
+/// One core's unsent notices, by destination node.
 #[derive(Default)]
 pub(crate) struct LeaderNews {
     untold: RefCell<BTreeMap<NodeId, BTreeSet<GroupId>>>,
@@ -49,28 +50,28 @@ impl LeaderNews {
 }
 
 impl Core {
-    /// This core's replica began to lead, or its followers changed: everybody is to know.
+    /// Queues a notice for every peer after this core's replica became leader or its followers changed.
     pub(crate) fn leader_changed(&self, group: GroupId) {
         for node in self.other_nodes() {
             self.leadership.news.add(node, [group]);
         }
     }
 
-    /// A node came (back): it is told of every partition that this core leads.
+    /// Queues notices of all partitions that this core leads, for a node that came up.
     pub(crate) fn tell_all_leaders(&self, node: NodeId) {
         let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
         self.leadership.news.add(node, led.filter(|group| *group != crate::controller::GROUP));
     }
 
-    /// A process that was started again leads nothing before it says so, and may have lost what it led.
+    /// Forgets a restarted node's leaderships until it reports them again. It may have lost those replicas.
     pub(crate) fn forget_leader(&self, node: NodeId) {
         for info in self.image().topics.values().flat_map(|topic| &topic.partitions) {
             info.leadership.lose(node);
         }
     }
 
-    /// Gives the leaders of topics a moment to be elected, and to be known here.
+    /// Waits briefly until this node knows the leaders of the selected topics.
     pub(crate) async fn await_known_leaders(&self, wanted: impl Fn(&Topic) -> bool) {
         let known = || {
             let image = self.image();
@@ -83,7 +84,7 @@ impl Core {
         }
     }
 
-    /// Nodes of the cluster that listen for others.
+    /// The other registered nodes that have a peer listener.
     pub(crate) fn other_nodes(&self) -> Vec<NodeId> {
         let me = self.shared.config.node_id;
         let image = self.image();
@@ -91,7 +92,7 @@ impl Core {
         others.filter(|node| *node != me).collect()
     }
 
-    /// Tells what there is to tell, a little gathered.
+    /// Sends the queued notices, after a short delay to batch them.
     pub(crate) async fn run_leader_news(self: Rc<Self>) {
         let mut seen = 0;
         loop {
@@ -112,14 +113,15 @@ impl Core {
         }
         match self.ask_question(node, Question::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Unknown(unknown)) if unknown.is_empty() => {}
-            // Its image has not got that far.
+            // The peer's image does not have these groups yet.
             Ok(Reply::Unknown(unknown)) => self.leadership.news.add(node, unknown.into_iter().map(GroupId)),
-            // It may not have heard, and as it is up nobody else tells it: not even that it is in sync again.
+            // The notices may be lost, and nothing else resends them to a live node. It could miss its own return to
+            // the ISR.
             Err(_) if self.is_up(node) => {
                 thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
                 self.leadership.news.add(node, groups);
             }
-            // When it can be reached again it is told everything.
+            // The node receives all notices when it is reachable again.
             Ok(_) | Err(_) => {}
         }
     }
@@ -145,7 +147,7 @@ impl Core {
         })
     }
 
-    /// Takes over what another node tells; gives the groups that this node's image does not have.
+    /// Applies a peer's notices. Returns the groups that are missing from this node's image.
     pub(crate) fn learn_leaders(self: &Rc<Self>, notices: &[LeaderNotice]) -> Vec<u64> {
         let image = self.image();
         for notice in notices.iter().filter(|notice| notice.log_start > 0) {

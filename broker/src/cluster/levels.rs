@@ -1,7 +1,7 @@
-//! Bringing the cluster to the newest level that all of its nodes know, and saying why a node cannot be in it.
+//! Raises the cluster level to the highest that all nodes support, and detects incompatible nodes.
 //!
-//! Each node says at every connection which levels it knows. When all that belong to the cluster were heard, the controller raises
-//! the level by a command of its log. A node that is down is waited for: it may come back as what it was.
+//! Each node sends its supported levels in the handshake. Once all members have reported, the controller raises the
+//! level with a command. A node that is down delays this, because it may return with its old release.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -15,36 +15,36 @@ use thalweg_raft::node_id;
 use crate::controller::GROUP;
 use crate::cores::{Core, Shared};
 
-/// How often the controller's leader looks whether the level can be raised.
+/// How often the controller's leader checks whether it can raise the level.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Makes a process one of another release for its tests: `oldest-newest`.
+/// Overrides the supported levels (`oldest-newest`), so that tests can imitate another release.
 const OTHER_LEVELS: &str = "THALWEG_TEST_LEVELS";
 
-/// What this process knows.
+/// The levels that this process supports.
 pub(crate) fn known_levels() -> KnownLevels {
     let other = std::env::var(OTHER_LEVELS).ok().and_then(|text| KnownLevels::parse(&text));
     other.map_or(KnownLevels::OURS, |other| {
-        tracing::warn!("{OTHER_LEVELS} is set: this node says that it knows levels {other} of clusters, as in tests");
+        tracing::warn!("{OTHER_LEVELS} is set (for tests only): this node advertises cluster levels {other}");
         other
     })
 }
 
-/// Why a node that knows these levels cannot be in a cluster of this one.
+/// The error message for a node that does not support the cluster's level.
 pub(crate) fn misfit(node: i32, known: KnownLevels, level: ClusterLevel) -> Option<String> {
     let older = known.newest < level;
     (!known.contains(level)).then(|| {
         let remedy = if older {
             format!("install a newer release on node {node}")
         } else {
-            format!("upgrade all other nodes to a release in between before node {node}")
+            format!("upgrade all other nodes to an intermediate release before node {node}")
         };
-        format!("the cluster is at level {level}, and the release of node {node} knows levels {known}: {remedy}")
+        format!("the cluster is at level {level}, but the release of node {node} supports levels {known}: {remedy}")
     })
 }
 
 impl Shared {
-    /// The cluster's level, as far as this node has read.
+    /// The cluster level in this node's metadata.
     pub(crate) fn level(&self) -> ClusterLevel {
         ClusterLevel(self.cluster_level.load(Ordering::Relaxed))
     }
@@ -57,7 +57,7 @@ impl Shared {
 }
 
 impl Core {
-    /// On the first core, until the cluster is at the newest level that this node knows.
+    /// Runs on the first core until the cluster reaches the highest level that this node supports.
     pub(crate) async fn run_levels(self: Rc<Self>) {
         while self.image().level < self.shared.known_levels.newest {
             if let Some(level) = self.level_to_raise()
@@ -71,14 +71,14 @@ impl Core {
 
     fn commands_to_raise(&self, level: ClusterLevel) -> Vec<Command> {
         let mut commands = vec![Command::RaiseLevel { level }];
-        // Features of clusters that exist are for their operators to raise.
+        // In an existing cluster, only operators raise feature levels.
         if self.image().level == ClusterLevel::FIRST {
             commands.push(Command::SetFeatures { levels: features::of_new_cluster() });
         }
         commands
     }
 
-    /// If this node leads the controller's group: the newest level that everybody knows, where the cluster is not there yet.
+    /// On the controller's leader: the highest level that all nodes support, if it exceeds the current one.
     fn level_to_raise(&self) -> Option<ClusterLevel> {
         self.with_partition(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
         let image = self.controller.as_ref()?.image();

@@ -1,8 +1,9 @@
-//! Most of the nodes that vote on the cluster's metadata are lost: somebody has one of those that are left go on with its own, without the others.
+//! Forced metadata recovery: after the loss of the controller's majority, an operator picks one surviving node, and the
+//! cluster continues from its copy.
 //!
-//! That begins a generation of the metadata. The node writes it down before it does anything, so that it goes on after a crash, and writes into the
-//! log that the others are no members any more. All nodes that it meets give way to it, and are taken in again ([`super::outlived`]); those that voted
-//! are given their votes back ([`super::owed_votes`]).
+//! A recovery starts a new generation. The node persists the generation first, so the recovery resumes after a crash.
+//! It then removes all other members from the group. They discard their metadata and rejoin ([`super::outlived`]), and
+//! former voters regain their votes ([`super::owed_votes`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -28,10 +29,10 @@ use super::question::{Question, Reply};
 use crate::controller::{Controller, GROUP, changes_in};
 use crate::cores::Core;
 
-/// Between two looks whether somebody leads the metadata.
+/// The interval between checks for a metadata leader.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Entries of the log that are looked through for what was changed last, and changes that are told.
+/// Limits on the log entries scanned for recent changes, and on the changes reported.
 const ENTRIES_READ_MAX: u64 = 1000;
 const CHANGES_MAX: usize = 10;
 
@@ -39,11 +40,11 @@ const CHANGES_MAX: usize = 10;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MetadataHere {
     generation: Generation,
-    /// Of the last entry in the log, committed or not.
+    /// The term of the last log entry, committed or not.
     term: u64,
     index: u64,
     leader: Option<i32>,
-    /// Of each of these lists a majority decides together; there are two while members change.
+    /// The voter sets that each need a majority. There are two during a membership change.
     voters: Vec<Vec<i32>>,
     /// The newest last.
     changes: Vec<Change>,
@@ -62,17 +63,17 @@ impl MetadataHere {
         (self.term, self.index)
     }
 
-    /// Whether its log has an entry of another one's. What is before the changes that it tells of is old enough to be everywhere.
+    /// Whether this log has a change from another node's log. Changes older than the reported ones count as present.
     fn has(&self, change: &Change) -> bool {
         self.changes.contains(change) || self.changes.first().is_some_and(|first| change.index < first.index)
     }
 }
 
-/// Nodes that are up, with what they say; nothing where they do not answer.
+/// The response of each live node; `None` if it did not respond.
 type Answers = BTreeMap<i32, Option<MetadataHere>>;
 
 impl Core {
-    /// On the first core: for `/metrics`, whether anybody leads the metadata.
+    /// Updates the metrics for a leaderless controller and for recoveries. Runs on the first core.
     pub(crate) async fn run_metadata_watch(self: Rc<Self>) {
         let mut was_led = true;
         loop {
@@ -80,7 +81,7 @@ impl Core {
             let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
             let is_led = match leader.filter(|node| self.is_up(*node)) {
                 Some(node) if node == self.shared.config.node_id => true,
-                // It may have stepped down without a word to those that do not vote.
+                // A leader that steps down does not notify learners.
                 Some(node) => !matches!(
                     self.ask_question(node, Question::Quorum, PEER_ANSWER_TIME_MAX).await,
                     Ok(Reply::NotController)
@@ -88,7 +89,7 @@ impl Core {
                 None => false,
             };
             let metrics = &self.shared.metrics;
-            // Once is an election.
+            // A single check without a leader may be an ordinary election.
             metrics.metadata_leaderless.set(u64::from(!is_led && !was_led));
             metrics.metadata_recoveries.set(u64::from(self.shared.generations.own().number));
             was_led = is_led;
@@ -123,7 +124,7 @@ impl Core {
             let entries = match read_entries(&log, next, high, FOLLOWER_READ_BYTES).await {
                 Ok(entries) => entries,
                 Err(error) => {
-                    tracing::error!(%error, "what was changed last of the metadata cannot be read");
+                    tracing::error!(%error, "cannot read the latest metadata changes");
                     break;
                 }
             };
@@ -138,7 +139,7 @@ impl Core {
         changes.split_off(changes.len().saturating_sub(CHANGES_MAX))
     }
 
-    /// On the first core: every node that is known, and the metadata on those that are up.
+    /// Returns the metadata state of the live nodes, and the ids of all known nodes. Runs on the first core.
     async fn ask_for_metadata(self: &Rc<Self>) -> (Answers, BTreeSet<i32>) {
         let here = self.metadata_here().await;
         let me = self.shared.config.node_id.0;
@@ -146,7 +147,7 @@ impl Core {
         let image = self.controller.as_ref().map(Controller::image).unwrap_or_default();
         let mut all: BTreeSet<i32> =
             image.brokers.keys().copied().chain(here.voters.iter().flatten().copied()).collect();
-        // One that joined after the end of this node's log has more than it.
+        // A node that joined after the end of the local log has newer metadata.
         all.extend(self.peers.live().into_iter().map(|node| node.0));
         let asked = all.iter().filter(|node| **node != me && self.is_up(NodeId(**node))).map(|node| async move {
             let answer = self.ask_question(NodeId(*node), Question::Metadata, PEER_ANSWER_TIME_MAX).await;
@@ -157,32 +158,32 @@ impl Core {
         (answers, all)
     }
 
-    /// What is left of the metadata, and where.
+    /// Reports the surviving copies of the metadata.
     pub(crate) async fn report_metadata(self: &Rc<Self>) -> Option<MetadataReport> {
         let asked = self.on(CoreId::FIRST, |core| async move { core.ask_for_metadata().await }).await;
         let (answers, all) = asked.ok()?;
         Some(report(&answers, &all))
     }
 
-    /// Has a node go on with its metadata alone.
+    /// Forces a recovery from the metadata of `node`.
     pub(crate) async fn keep_metadata(self: &Rc<Self>, node: i32) -> Result<(), String> {
         if node == self.shared.config.node_id.0 {
             let kept = self.on(CoreId::FIRST, |core| async move { core.keep_metadata_here().await });
             return kept.await.unwrap_or_else(|stopping| Err(stopping.to_string()));
         }
         if !self.is_up(NodeId(node)) {
-            return Err(format!("node {node} is down, or there is none: keep one that answers"));
+            return Err(format!("node {node} is down or unknown: choose a node that responds"));
         }
         let answer = self.ask_question(NodeId(node), Question::KeepMetadata, ELECTIONS_TIME_MAX * 2).await;
         match answer {
             Ok(Reply::Done) => Ok(()),
             Ok(Reply::Refused(why)) => Err(why),
-            Ok(_) => Err(format!("node {node} does not understand this: install the release of the others there")),
-            // The two nodes introduce themselves anew while it goes on.
+            Ok(_) => Err(format!("node {node} does not support this request: upgrade it to the release of the other nodes")),
+            // The recovery reopens the peer connections, which can lose the response.
             Err(error) => match self.await_metadata_leader(node).await {
                 Some((leader, generation)) if (leader, generation.node) == (node, node) => Ok(()),
-                Some((leader, _)) => Err(format!("node {leader} leads the metadata by now: look again")),
-                None => Err(format!("node {node} did not say whether it went on: {error}; look again")),
+                Some((leader, _)) => Err(format!("node {leader} leads the metadata now: check the state again")),
+                None => Err(format!("node {node} did not confirm the recovery: {error}; check the state again")),
             },
         }
     }
@@ -202,13 +203,13 @@ impl Core {
         None
     }
 
-    /// On the first core of the node whose metadata are kept. Returns when it leads.
+    /// Recovers from this node's metadata and returns once it leads. Runs on the first core.
     pub(super) async fn keep_metadata_here(self: &Rc<Self>) -> Result<(), String> {
         let me = self.shared.config.node_id;
         if !self.is_to_go_on_alone() {
             let level = self.controller.as_ref().map(|controller| controller.image().level);
             if level < Some(ClusterLevel::FULL_NODES) {
-                return Err("the cluster is at a level of an older release, whose nodes would not give way: bring lost ones back".to_owned());
+                return Err("the cluster level belongs to an older release without metadata recovery: bring the lost nodes back".to_owned());
             }
             let (answers, _) = self.ask_for_metadata().await;
             may_go_on(&answers, self.shared.generations.own())?;
@@ -220,14 +221,14 @@ impl Core {
         let until = Instant::now() + ELECTIONS_TIME_MAX;
         while self.is_to_go_on_alone() {
             if Instant::now() > until || self.shared.is_stopping() {
-                return Err(format!("node {me} did not come to lead yet, and goes on trying: look at its log"));
+                return Err(format!("node {me} is not the leader yet and keeps trying: check its log"));
             }
             thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Two operators may each keep another node at the same time.
+    /// Guards against concurrent recoveries from different nodes.
     async fn collect_promises(
         self: &Rc<Self>,
         generation: Generation,
@@ -247,7 +248,7 @@ impl Core {
     pub(super) fn promise_here(&self, generation: Generation) -> Result<(), String> {
         self.shared.generations.promise(generation, Instant::now()).map_err(|other| {
             format!(
-                "somebody else keeps the metadata of node {} just now: look again in {} seconds",
+                "another recovery, from the metadata of node {}, is in progress: check again in {} seconds",
                 other.node,
                 PROMISE_TIME.as_secs()
             )
@@ -258,7 +259,7 @@ impl Core {
         let Some(identity) = self.shared.identity() else { return };
         tracing::warn!(
             %generation,
-            "somebody has the cluster's metadata go on with this node alone: what only others had of them is lost"
+            "forced metadata recovery from this node: changes that it lacks are lost"
         );
         let identity = ClusterIdentity { generation, ..identity };
         self.record(identity.clone()).await;
@@ -276,36 +277,36 @@ impl Core {
         is_kept && self.controller.as_ref().is_some_and(|controller| controller.generation_applied() < own)
     }
 
-    /// One try.
+    /// Makes one attempt to take leadership and commit the recovery.
     pub(super) async fn go_on_with_metadata(self: &Rc<Self>) {
         let (generation, me) = (self.shared.generations.own(), self.shared.config.node_id);
         let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
         if let Some(gone) = self.lead_alone(GROUP, Term::ZERO).await {
             let voted = [members.voters, members.voters_outgoing].concat().into_iter().filter_map(node_id);
             let voted: BTreeSet<i32> = voted.filter(|node| *node != me).map(|node| node.0).collect();
-            // Both in one write: whoever finds one of them finds the other.
+            // Both entries go into one write, so a log has both or neither.
             self.remove_members(GROUP, gone);
             let command = Command::GoOnAlone { generation, voted: voted.into_iter().collect() };
             let proposed = Rc::clone(self).propose_commands(vec![command]);
             match thalweg_reactor::within(ELECTION_TIME_MAX, proposed).await {
                 Some(Ok(_)) => return,
-                Some(Err(error)) => tracing::warn!(%error, "the metadata do not go on yet"),
-                None => tracing::warn!("the metadata do not go on yet"),
+                Some(Err(error)) => tracing::warn!(%error, "metadata recovery failed; retrying"),
+                None => tracing::warn!("metadata recovery timed out; retrying"),
             }
         }
         thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
     }
 }
 
-/// Whether nobody else can decide about the metadata any more.
+/// Checks that a forced recovery is needed: no newer generation, no leader and no live majority.
 fn may_go_on(answers: &Answers, own: Generation) -> Result<(), String> {
     let there = || answers.iter().filter_map(|(node, answer)| Some((node, answer.as_ref()?)));
     if let Some((node, other)) = there().find(|(_, other)| other.generation > own) {
-        return Err(format!("node {node} has metadata that went on already ({}): look again", other.generation));
+        return Err(format!("node {node} already has recovered metadata (generation {}): check the state again", other.generation));
     }
     if let Some(leader) = leader(answers) {
         return Err(format!(
-            "node {leader} leads the metadata, and nothing is lost; look again if it was stopped just now"
+            "node {leader} leads the metadata, and nothing is lost; check again if it has just stopped"
         ));
     }
     let Some((_, newest)) = there().max_by_key(|(_, other)| other.end()) else { return Ok(()) };
@@ -314,12 +315,12 @@ fn may_go_on(answers: &Answers, own: Generation) -> Result<(), String> {
         up > voters.len() / 2 || voters.is_empty()
     };
     if newest.voters.iter().all(has_majority) {
-        return Err("most of the nodes that vote on the metadata are up: they elect a leader by themselves".to_owned());
+        return Err("a majority of the metadata voters is up and will elect a leader without recovery".to_owned());
     }
     Ok(())
 }
 
-/// Who leads, if that node does not deny it: one that only reads hears nothing of a leader that stepped down.
+/// The reported leader, unless that node denies it. Learners do not notice when a leader steps down.
 fn leader(answers: &Answers) -> Option<i32> {
     let is_so = |node: &i32| match answers.get(node) {
         Some(Some(there)) => there.leader == Some(*node),

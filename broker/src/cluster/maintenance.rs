@@ -1,7 +1,7 @@
-//! A node that is to lead nothing gives its leaders away: in maintenance, and before it leaves for good.
+//! Moves leadership off a node that must not lead, such as one in maintenance or being decommissioned.
 //!
-//! What a node is to do stands in the image, so it holds over restarts. Others do not hand such a node anything
-//! (`Core::may_take_over`); what it wins all the same, as elections are free, it gives away at once.
+//! The node's state is in the image, so it survives restarts. Peers transfer no leadership to such a node
+//! (`Core::may_take_over`). It can still win elections, and then transfers the leadership at once.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use thalweg_reactor::within;
 use crate::cores::Core;
 
 impl Core {
-    /// Looks whenever this core came to lead something, or the nodes' duties changed.
+    /// Wakes when this core gains a leader or a node's state changes.
     pub(crate) async fn run_relief(self: Rc<Self>) {
         let mut seen = 0;
         loop {
@@ -22,12 +22,12 @@ impl Core {
                 continue;
             }
             self.give_all(self.led_for_now()).await;
-            // Whoever could not take over may be in sync by then.
+            // Retry periodically, because a lagging successor may catch up.
             seen = within(RELIEF_INTERVAL, self.leadership.relief.wait(seen)).await.unwrap_or(seen);
         }
     }
 
-    /// What this core leads and others could, the controller's group included.
+    /// The groups that this core leads and can transfer, including the controller's.
     fn led_for_now(&self) -> Vec<(GroupId, NodeId)> {
         let partitions = self.replicas.partitions.borrow();
         let led = partitions.iter().filter(|(_, partition)| partition.borrow().serves()).map(|(group, _)| *group);
@@ -36,7 +36,7 @@ impl Core {
         led.into_iter().filter_map(|group| Some((group, self.heir(group)?))).collect()
     }
 
-    /// One of those that may take over; another for each group, so that no single node gets all.
+    /// Picks an eligible successor. The choice varies by group to spread the load.
     fn heir(&self, group: GroupId) -> Option<NodeId> {
         let members = self.replicas.raft.borrow().membership(group)?;
         let voters = members.voters.iter().filter_map(|id| thalweg_raft::node_id(*id));

@@ -1,7 +1,7 @@
-//! The way from a group's members to those that its partition shall have: one step at a time, each following from the members
-//! and the target alone, so that a new leader goes on where the old one was (ADR 0012).
+//! Moves a Raft group's membership towards its partition's assignment, one step at a time. Each step depends only on
+//! the members and the target, so a new leader can resume the work (ADR 0012).
 //!
-//! Sans-IO: `reactor/members.rs` has the clock, and talks to the controller.
+//! Sans-IO: `replicas/members.rs` has the timers and calls the controller.
 
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
@@ -12,39 +12,39 @@ use uuid::Uuid;
 
 use crate::partition::{Partition, propose_members};
 
-/// What the next step follows from, as the group's leader sees it.
+/// The inputs for the next step, as the group's leader sees them.
 pub struct Situation<'a, Up, Directory> {
     pub me: i32,
     pub info: &'a PartitionInfo,
     pub members: &'a Membership,
-    /// How far each member's log is known to go.
+    /// Each member's match index.
     pub matched: &'a [(u64, RaftIndex)],
-    /// What was committed a moment ago: who has it keeps up.
+    /// A recent commit index. A member that has reached it counts as caught up.
     pub goal: RaftIndex,
     pub is_up: Up,
-    /// The data directory that a node has now, as it registered.
+    /// Returns a node's registered directory id.
     pub directory: Directory,
 }
 
-/// What is to be done next.
+/// The leader's next action.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
     /// Members and target agree.
     Agreed,
-    /// Something is under way, or somebody has to catch up first.
+    /// A change is in flight, or a replica must catch up first.
     Wait,
     Propose(MembershipChange),
-    /// The controller is to give the node a seat in this directory; the group has no such member.
+    /// Request a seat for the node in this directory from the controller. The node is not a member of the group.
     Reseat(i32, Uuid),
-    /// The controller is to hear that the group took the node in.
+    /// Report to the controller that the group added the node.
     Admit(i32, Uuid),
-    /// The controller is to hear that the target is reached.
+    /// Report to the controller that the target is reached.
     Finish,
-    /// This node is to go, and somebody else must lead for that.
+    /// Transfer leadership, so that the next leader can remove this node.
     HandOver(u64),
 }
 
-/// What a node is to do next for the members of a partition; `None` where somebody else leads it, or its topic is gone.
+/// The next membership step for a partition. `None` if this node does not lead it or the topic was deleted.
 pub fn next_step(
     partition: &Partition,
     raft: &MultiRaft,
@@ -55,7 +55,7 @@ pub fn next_step(
 ) -> Option<Step> {
     let info = image.partition_of_group(partition.group).filter(|_| partition.leads())?;
     if !partition.serves() {
-        // Until an entry of its own term is applied there may be changes that it does not know of.
+        // The leader may not know all membership changes until it applies an entry of its own term.
         return Some(Step::Wait);
     }
     let (members, matched) = (raft.membership(partition.group)?, raft.matched(partition.group));
@@ -65,7 +65,7 @@ pub fn next_step(
 }
 
 impl Step {
-    /// Does what the group's own Raft can do; gives what the controller is to be told.
+    /// Performs a Raft step directly. For other steps, returns the command for the controller.
     pub fn carry_out(
         self,
         raft: &mut MultiRaft,
@@ -76,22 +76,22 @@ impl Step {
         let (topic, index) = image.groups.get(&group)?;
         let topic = image.topic(topic)?;
         let (id, partition, info) = (topic.id, index.0, topic.partition(*index)?);
-        tracing::debug!(topic = %topic.name, partition, step = ?self, "a step towards the replicas that there shall be");
+        tracing::debug!(topic = %topic.name, partition, step = ?self, "next step towards the target replicas");
         match self {
             Self::Agreed | Self::Wait => None,
             Self::Propose(change) => {
-                // One that is under way comes first: it is tried again at the next look.
+                // If another change is pending, the next check retries this one.
                 match propose_members(raft, store, group, &change) {
                     Ok(index) => {
                         tracing::info!(topic = %topic.name, partition, %index, changes = ?change.changes, "changing members");
                     }
-                    Err(error) => tracing::debug!(%group, %error, "the members stay as they are for now"),
+                    Err(error) => tracing::debug!(%group, %error, "membership change postponed"),
                 }
                 None
             }
             Self::HandOver(to) => {
                 if let Err(error) = raft.transfer_leader(group, to) {
-                    tracing::debug!(%group, %error, "leadership stays here");
+                    tracing::debug!(%group, %error, "leadership transfer failed");
                 }
                 None
             }
@@ -133,8 +133,8 @@ where
         node == self.me || (self.is_up)(NodeId(node)) && self.matched.iter().any(has_it)
     }
 
-    /// A replica that was lost with its directory goes before it comes back: Raft must forget how far its log went, and it
-    /// must not vote meanwhile.
+    /// Removes a replica that lost its directory before adding it again. Raft must forget its match index, and it must
+    /// not vote meanwhile.
     fn replace_lost(&self) -> Option<Step> {
         let lost = self.info.replicas.iter().zip(&self.info.seats).find_map(|(node, seat)| {
             let directory = (self.directory)(*node)?;
@@ -147,7 +147,7 @@ where
         Some(Step::Reseat(node, directory))
     }
 
-    /// Replicas that are missing become learners, and are made when the group has taken them in.
+    /// Adds missing replicas as learners. Their nodes create them after the group has added them.
     fn take_in(&self) -> Option<Step> {
         let target = self.info.target();
         let missing: Vec<_> = target.iter().filter(|node| !self.is_member(**node)).collect();
@@ -159,8 +159,8 @@ where
         waiting.map(|(node, seat)| Step::Admit(node, seat.home))
     }
 
-    /// All at once, as soon as those that come keep up, and most of all that shall be there: one that stays and is down must not keep others from
-    /// taking its place elsewhere. A leader that is to go does so last, and not by itself.
+    /// Changes all voters at once, when the new ones and a majority of the target have caught up. Waiting for the whole
+    /// target would let one down replica block the change. A leaving leader is removed last, by its successor.
     fn change_voters(&self) -> Step {
         let target = self.info.target();
         let members = self.members.voters.iter().chain(&self.members.learners);

@@ -1,17 +1,17 @@
-//! Which cluster this node belongs to, how it came to, and what nodes tell each other beside Raft.
+//! Cluster membership, and all coordination between nodes other than Raft.
 //!
-//! - `forming` decides what a blank node does, from what the bootstrap servers answer; `identity` is what was decided, as
-//!   `meta.properties` keeps it; `begin` asks until there is a decision.
-//! - `join` is the other side: what a member does for a node that wants in.
-//! - `balance` spreads replicas and leaders over the nodes, and has the replicas of new partitions placed.
-//! - `elections` move leadership, when somebody asks and when preferred replicas are back.
-//! - `last_resort` has partitions go on that lost most of their replicas, and `lost_majority` the cluster's metadata. By `generation` the nodes
-//!   that were lost know that this happened, and `outlived` is what they do then.
-//! - `maintenance` has nodes give their leaders away that are to lead nothing.
-//! - `members` decides how a group's members come to be those that its partition shall have.
-//! - `voters` change who votes in the controller's group; `levels` brings the cluster to what all its nodes know.
-//! - `question` has what one node asks another, `transactions` what coordinators ask leaders and the other way; `leaders` is how all nodes learn who leads a partition,
-//!   and `seen` what clients are told of it.
+//! - `forming` decides what a blank node does, `begin` polls the bootstrap servers for it, and `identity` is the
+//!   result.
+//! - `join` handles join requests.
+//! - `balance` spreads replicas and leaders over the nodes, and places new partitions.
+//! - `elections` transfers leadership on request and to preferred replicas.
+//! - `last_resort` recovers a partition that lost its majority, and `lost_majority` recovers the metadata. Other nodes
+//!   detect that through `generation` and rejoin through `outlived`.
+//! - `maintenance` moves leadership off nodes that must not lead.
+//! - `members` moves a group's membership towards its partition's assignment.
+//! - `voters` changes the controller's voters, and `levels` raises the cluster level.
+//! - `question` defines the requests between nodes. `transactions` has those between coordinators and leaders.
+//! - `leaders` announces partition leaders to all nodes, and `seen` derives the clients' view.
 
 pub mod balance;
 mod begin;

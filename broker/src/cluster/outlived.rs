@@ -1,8 +1,8 @@
-//! The cluster's metadata went on without this node, as most of those that voted on them were lost: it gives up its own, and is taken in as a
-//! node that has none.
+//! Rejoining after a metadata recovery that this node missed. The node discards its metadata and joins like a blank
+//! node.
 //!
-//! Its replicas stay: whatever the metadata of now do not give to others goes on where it was. Nothing is restarted, and cores keep the image
-//! that they have until the other one is read.
+//! It keeps every replica that the recovered metadata still assigns to it. The process does not restart, and the cores
+//! keep their image until the new one is loaded.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ use crate::errors::fatal;
 use crate::preflight;
 
 impl Core {
-    /// On the first core: a node of this cluster has metadata of this generation.
+    /// Records a peer's metadata generation. Runs on the first core.
     pub(crate) fn hear_generation(&self, generation: Generation) {
         if self.shared.generations.hear(generation)
             && self.shared.generations.is_outlived()
@@ -32,7 +32,7 @@ impl Core {
         }
     }
 
-    /// On the first core, as soon as the controller's log was read: gives way to a higher generation, or begins one.
+    /// Adopts a higher generation or completes a local recovery. Runs on the first core once the controller is loaded.
     pub(crate) async fn run_generations(self: Rc<Self>) {
         let Some(controller) = &self.controller else { return };
         let mut seen = 0;
@@ -51,11 +51,11 @@ impl Core {
         let (own, heard) = (self.shared.generations.own(), self.shared.generations.heard());
         tracing::warn!(
             %own, of_others = %heard,
-            "the cluster's metadata went on without this node: it gives up its own, and reads them anew"
+            "the cluster's metadata was recovered without this node: discarding the local copy and rejoining"
         );
         let Some(identity) = self.shared.identity() else { return };
         self.close_group(GROUP);
-        // From here on also if it is started again, and meets only nodes that do not know.
+        // Persist this now: after a restart, the node might reach only peers that also missed the recovery.
         self.record(ClusterIdentity { outlived_by: heard, ..identity }).await;
         controller.give_up().await;
         let Some(identity) = self.ask_for_newer().await else { return };
@@ -64,19 +64,19 @@ impl Core {
             if self.shared.is_stopping() {
                 return;
             }
-            tracing::error!(%error, "the metadata that this node had cannot be removed");
+            tracing::error!(%error, "cannot remove this node's outdated metadata");
             thalweg_reactor::sleep(REMOVAL_RETRY_INTERVAL).await;
         }
-        // Not before: the old log would be taken for one of this generation.
+        // Only after the removal. Otherwise the old log could pass for one of the new generation.
         self.record(identity.clone()).await;
         self.shared.generations.take(&identity);
-        // What the controller's group says goes over connections of this core.
+        // The controller's Raft messages use this core's connections.
         self.peers.introduce_anew();
         self.open_controller().await;
         self.load_controller().await;
-        tracing::info!(generation = %identity.generation, "this node was taken in again, with the replicas that it has");
+        tracing::info!(generation = %identity.generation, "this node rejoined the cluster with its existing replicas");
         if self.shared.ready.load(std::sync::atomic::Ordering::Acquire) {
-            // What it said of itself last may be among what was lost.
+            // The recovery may have lost this node's latest registration.
             self.in_background({
                 let core = Rc::clone(self);
                 async move { core.register().await }
@@ -91,7 +91,7 @@ impl Core {
         }
     }
 
-    /// Asks until a node with the metadata of now has taken this one in; `None` if it stops before.
+    /// Retries until a node of the current generation accepts the join. Returns `None` on shutdown.
     async fn ask_for_newer(self: &Rc<Self>) -> Option<ClusterIdentity> {
         while !self.shared.is_stopping() {
             if let Some(identity) = self.ask_round().await {
@@ -117,7 +117,7 @@ impl Core {
             let joining = Joining::of(&me, wanted);
             match self.ask_question_at(server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
                 Ok(Reply::Joined(identity)) if identity.generation >= wanted => return Some(identity),
-                Ok(Reply::Refused(why)) => tracing::warn!("this node is not taken in again: {why}"),
+                Ok(Reply::Refused(why)) => tracing::warn!("this node cannot rejoin the cluster: {why}"),
                 _ => {}
             }
         }

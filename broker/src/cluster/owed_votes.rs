@@ -1,5 +1,5 @@
-//! A node that lost its data directory loses its vote on the metadata as it comes back, and is given it again when it has read everything:
-//! the next node that dies must not take the majority with it.
+//! Restores lost votes. A controller voter that lost its data directory rejoins as a learner and is promoted once it
+//! has caught up. Otherwise the next node failure could cost the majority.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use super::voters::{Placing, Standing};
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-/// Between two looks for nodes that are to vote again.
+/// The interval between checks for nodes to promote.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Core {
-    /// On the controller's leader, before a voter without its data is taken in again.
+    /// Records that a voter must regain its vote. Runs on the controller's leader before the node rejoins.
     pub(super) async fn owe_vote(self: &Rc<Self>, node: NodeId) {
         let votes = self
             .replicas
@@ -35,7 +35,7 @@ impl Core {
     async fn note_owed(self: &Rc<Self>, node_id: i32, is_owed: bool) {
         let command = Command::OweVote { node_id, is_owed };
         if let Err(error) = Rc::clone(self).propose_commands(vec![command]).await {
-            tracing::warn!(node = node_id, %error, "it is not known for good that this node is to vote again");
+            tracing::warn!(node = node_id, %error, "cannot record whether the node must become a voter again");
         }
     }
 
@@ -57,7 +57,7 @@ impl Core {
         }
     }
 
-    /// Whether the node votes. One that is down, or still reads, is looked at again.
+    /// Returns whether the node is now a voter. A node that is down or catching up is retried later.
     async fn give_vote(self: &Rc<Self>, node: i32) -> bool {
         if !self.keeps_up(GROUP, NodeId(node)) || !self.is_up(NodeId(node)) {
             return false;

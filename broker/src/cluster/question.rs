@@ -1,4 +1,4 @@
-//! What one node asks another, beside Raft: as JSON, since none of it is frequent.
+//! Requests between nodes, other than Raft messages. They are infrequent, so they use JSON.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,34 +30,34 @@ use crate::peer::{AskError, PeerRequest, PeerResponse};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Question {
-    /// Who are you, and of which cluster?
+    /// Get the node's identity and cluster.
     Hello,
-    /// Take this node into the controller's group.
+    /// Add the sender to the controller's group.
     Join(Joining),
-    /// Have the controller apply these; asked of its leader.
+    /// Apply these commands. Sent to the controller's leader.
     Propose(Vec<Command>),
-    /// Who leads these partitions now.
+    /// Announce the current leaders of these partitions.
     Leaders(Vec<LeaderNotice>),
     Vouch(Vouching),
     Mark(Marking),
     Share(ShareQuestion),
-    /// Give partitions away that you lead.
+    /// Transfer the leadership of these partitions.
     Elect(Vec<Election>),
-    /// How are the controller's members; asked of its leader.
+    /// Get the quorum state. Sent to the controller's leader.
     Quorum,
-    /// What have you, and what do you? And so much room have the others.
+    /// Get the node's load. Carries the disk space of all nodes.
     Load(Vec<(i32, Space)>),
-    /// What `thalweg` asks the balancer; asked of the leader of the controller's group.
+    /// A request from `thalweg` to the balancer. Sent to the controller's leader.
     Admin(AdminRequest),
-    /// Change what a node is in the controller's group; asked of its leader.
+    /// Change a node's role in the controller's group. Sent to its leader.
     Place(Placing),
-    /// How far do your logs of these groups go?
+    /// Get the log ends of these groups.
     Ends(Vec<u64>),
-    /// How are the cluster's metadata on your side?
+    /// Get the state of the node's copy of the metadata.
     Metadata,
-    /// Agree to metadata of this generation, and to no others for a while.
+    /// Agree to the recovery with this generation, and refuse others for 30 seconds.
     Promise(Generation),
-    /// Go on with your metadata alone.
+    /// Force a recovery from the receiver's metadata.
     KeepMetadata,
 }
 
@@ -66,36 +66,37 @@ pub enum Question {
 pub enum Reply {
     Hello(Hello),
     Joined(ClusterIdentity),
-    /// The outcomes, and the image's version that has them all.
+    /// The outcomes, and the image version that includes them all.
     Proposed(Vec<Result<Outcome, Rejection>>, u64),
-    /// Ask again later, or somebody else: nothing was done.
+    /// The request had no effect. Retry later or on another node.
     NotController,
-    /// The leader resigned or stopped with the commands under way. A release that cannot read this takes it for a lost answer, too.
+    /// The leader resigned or stopped with the commands in flight. A release that cannot parse this variant also treats
+    /// the outcome as unknown.
     Undecided,
     Quorum(QuorumState),
     Load(NodeLoad),
     Admin(AdminReply),
-    /// Groups of which this node does not know yet.
+    /// Groups that this node does not know yet.
     Unknown(Vec<u64>),
-    /// Kafka's error code for each of what was asked about, in that order.
+    /// A Kafka error code for each item, in request order.
     Codes(Vec<i16>),
     Share(ShareReply),
-    /// In the order of the groups; null for those that are not there.
+    /// In request order; null for a group without a local replica.
     Ends(Vec<Option<End>>),
     Metadata(MetadataHere),
-    /// It is so.
+    /// The request succeeded.
     Done,
-    /// Why not.
+    /// The reason for the refusal.
     Refused(String),
 }
 
-/// A node that wants in.
+/// A join request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Joining {
     pub node_id: i32,
     pub directory_id: Uuid,
     pub address: String,
-    /// Only of metadata of this generation, or a higher one: others went on without those.
+    /// The lowest generation that the node will join. Lower ones are outdated.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub generation: Generation,
 }
@@ -107,14 +108,14 @@ impl Joining {
     }
 }
 
-/// What a leader tells of its partition.
+/// A leader's report on its partition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeaderNotice {
     pub group: u64,
     pub leader: i32,
     pub epoch: i32,
     pub in_sync: Vec<i32>,
-    /// Nothing before this offset can be read any more.
+    /// The log start offset.
     #[serde(default)]
     pub log_start: i64,
 }
@@ -126,7 +127,7 @@ impl LeaderNotice {
 }
 
 impl Question {
-    /// Strangers may ask who this node is, and to be taken in; that is said outside of the text.
+    /// Non-members may send only `Hello` and `Join`, so the envelope marks these two outside the JSON.
     fn into_request(self) -> Result<PeerRequest, AskError> {
         let text = serde_json::to_vec(&self).map_err(|error| AskError::Malformed(error.to_string()))?.into();
         Ok(match self {
@@ -136,7 +137,7 @@ impl Question {
         })
     }
 
-    /// A text that is not of the kind that was said is a lie.
+    /// Rejects JSON that does not match the envelope's kind.
     fn from_request(request: &PeerRequest) -> Option<Self> {
         let (PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
             return None;
@@ -164,7 +165,7 @@ impl Reply {
 }
 
 impl Core {
-    /// Asks the first core of another node.
+    /// Sends a request to a peer's first core.
     pub(crate) async fn ask_question(
         self: &Rc<Self>,
         node: NodeId,
@@ -174,7 +175,7 @@ impl Core {
         Reply::from_response(self.ask(node, question.into_request()?, time_max).await?)
     }
 
-    /// Asks a node whose id is not known yet.
+    /// Sends a request to a node whose id is not known yet.
     pub(crate) async fn ask_question_at(
         self: &Rc<Self>,
         address: HostPort,
@@ -184,10 +185,10 @@ impl Core {
         Reply::from_response(self.ask_address(address.to_string(), question.into_request()?, time_max).await?)
     }
 
-    /// Answers what other nodes ask in this way.
+    /// Decodes a peer's JSON request, handles it and encodes the response.
     pub(crate) async fn answer_request(self: &Rc<Self>, request: &PeerRequest) -> PeerResponse {
         let Some(question) = Question::from_request(request) else {
-            return PeerResponse::Refused("this is not understood".to_owned());
+            return PeerResponse::Refused("unknown or malformed request".to_owned());
         };
         let reply = Rc::clone(self).answer_question(question).await;
         match serde_json::to_vec(&reply) {
@@ -196,7 +197,7 @@ impl Core {
         }
     }
 
-    /// Has the leader of the controller's group apply commands.
+    /// Forwards commands to the controller's leader.
     pub(crate) async fn forward_commands(
         self: &Rc<Self>,
         leader: NodeId,
@@ -206,13 +207,13 @@ impl Core {
             Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
             Ok(Reply::NotController) => Err(ControllerError::NotController),
             Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
-            // Nothing was done: whoever leads by then may be asked again.
+            // The request had no effect, so a retry is safe.
             Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
             Ok(_) | Err(_) => Err(ControllerError::Unheard),
         }
     }
 
-    /// Answers another node, on whichever core was asked.
+    /// Handles a peer's request on the core that received it.
     pub(crate) async fn answer_question(self: Rc<Self>, question: Question) -> Reply {
         match question {
             Question::Hello => Reply::Hello(self.shared.hello()),

@@ -1,4 +1,4 @@
-//! What is to be done for a replica whose files are missing or damaged.
+//! Decides how to repair a replica whose files are missing or damaged.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,24 +8,30 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupStatus, Membership, raft_id};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 
-/// See [`UncommittedTails`]. A replica on a dead drive may never hear that its tail is committed.
+/// See [`UncommittedTails`]. A replica on a dead drive may never learn that its tail is committed.
 const TAIL_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The next step; each is looked for anew.
+/// The next repair step, recomputed at each check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Remedy {
-    /// Nobody else has everything: this replica gives what it has.
+    /// A rebuild is not safe yet. The replica keeps serving the data that it has.
     Wait,
-    /// Another one that is whole is to lead.
+    /// Transfer leadership to an intact replica.
     HandOver,
-    /// The replica forgets its log and reads it again. Until then it has no vote, so all others are to be there that can be.
+    /// Discard the log and replicate it again. The replica loses its vote meanwhile, so the other voters must be in
+    /// sync.
     BeginAnew,
 }
 
-/// For the replica of this node, in a group with these members. Others that do not vote yet are not waited for: where only two vote, they
-/// cannot before this one takes records again. One that takes none is `stuck_at` the last entry that it knows to be committed: it does not wait
-/// for those that were lost with their nodes' directories (`is_lost`), as the group may need it to replace them, nor for those that came
-/// later. The votes that it knows of were their predecessors', and nobody can tell it of changes.
+/// Chooses the repair step for this node's replica.
+///
+/// It does not wait for learners: with only two voters, they cannot be promoted until this replica accepts records
+/// again.
+///
+/// For a replica that accepts no records, `stuck_at` is its last known commit index. Such a replica does not wait for
+/// replicas that lost their directories (`is_lost`), because the group may need it to replace them. It also ignores
+/// replicas added after that index: it cannot receive membership changes, so the voters it knows are their
+/// predecessors.
 pub fn remedy(
     info: &PartitionInfo,
     members: &Membership,
@@ -47,16 +53,16 @@ pub fn remedy(
     let in_sync = info.leadership.in_sync(&others).len();
     match info.leadership.leader().node {
         Some(leader) if leader.0 == node && in_sync > 0 => Remedy::HandOver,
-        // One that was lost may still be known as the leader, and has nothing to give.
+        // A lost replica may still be listed as the leader, but has no data.
         Some(leader) if leader.0 != node && !is_lost(leader) && in_sync == others.len() => Remedy::BeginAnew,
         _ => Remedy::Wait,
     }
 }
 
-/// Damaged replicas that wait for their last entries to be committed before they begin anew.
+/// Damaged replicas that wait for their last entries to commit before they are rebuilt.
 ///
-/// A replica that began anew votes only for candidates with all entries that it had. A leader sends entries while it still writes them, and
-/// loses them in a crash: with two voters nobody could be elected then.
+/// A rebuilt replica votes only for candidates that have all its former entries. A leader sends entries before they are
+/// durable and can lose them in a crash. With two voters, neither could then be elected.
 #[derive(Default)]
 pub struct UncommittedTails {
     waiting_from: BTreeMap<GroupId, (Term, Instant)>,

@@ -1,4 +1,4 @@
-//! A node without room on its drives leads nothing that others could, and takes part again when there is some.
+//! Full drives: a node without disk space transfers its leaderships until it has space again.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use thalweg_storage::store::Store;
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-/// Between two looks whether the controller knows how it is.
+/// The interval between comparisons of the local disk state with the image.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Core {
-    /// On the first core: has the controller know whether this node has room.
+    /// Reports to the controller whether this node is full. Runs on the first core.
     pub(crate) async fn run_room(self: Rc<Self>) {
         let me = self.shared.config.node_id.0;
         loop {
@@ -27,16 +27,16 @@ impl Core {
                 continue;
             }
             match self.command(vec![Command::SetNodeFull { node_id: me, is_full }]).await {
-                Ok(_) if is_full => tracing::warn!("this node has no room, and gives its leaders away"),
-                Ok(_) => tracing::info!("this node has room, and may lead again"),
-                Err(error) => tracing::debug!(%error, "the controller did not hear whether this node has room"),
+                Ok(_) if is_full => tracing::warn!("this node is out of disk space and transfers its leaderships"),
+                Ok(_) => tracing::info!("this node has disk space and may lead again"),
+                Err(error) => tracing::debug!(%error, "cannot report the disk space state to the controller"),
             }
         }
     }
 }
 
-/// Whether a message brings records that cannot be kept: their leader sends them again. What room is left is for metadata, and for
-/// deleting; and what a damaged log took would stay in memory.
+/// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
+/// is reserved for metadata and deletions, and appends to a damaged log would pile up in memory.
 pub fn lacks_room_for(store: &Store, group: GroupId, message: &PeerMessage) -> bool {
     let brings_records = |message: &PeerMessage| message.entries.iter().any(|it| it.kind == EntryKind::Batch);
     message.kind == PeerMessageKind::Append

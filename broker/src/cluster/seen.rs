@@ -1,28 +1,28 @@
-//! What clients are told of a partition, as of now: what leaders said, without the nodes that are known to be down.
+//! The clients' view of a partition: the leader's latest notice, minus the nodes known to be down.
 //!
-//! Kafka's controller fences a broker that fell silent, takes it out of all ISRs and has others lead. Here each node sees for
-//! itself who is down, and says it at once; who leads next is told by that leader.
+//! Kafka's controller fences a silent broker, removes it from all ISRs and elects new leaders. Here each node detects
+//! failures itself and reports them to clients at once. The next leader announces itself.
 
 use thalweg_model::metadata::{Broker, ClusterImage, Leader, PartitionInfo};
 use thalweg_protocol::NodeId;
 
 use crate::cores::Core;
 
-/// A partition's replicas, as a client is to see them.
+/// A partition's replicas, as reported to clients.
 pub(crate) struct Seen {
     pub(crate) leader: Leader,
     pub(crate) in_sync: Vec<i32>,
-    /// On nodes that are down, or that lost the replica with its data directory.
+    /// Replicas whose node is down or has lost their data directory.
     pub(crate) offline: Vec<i32>,
 }
 
 impl Core {
-    /// Whether clients should not be sent to this broker: Kafka would have fenced it. One that was not heard of yet is no such.
+    /// Whether to hide this broker from clients, like a fenced broker in Kafka. False while its state is unknown.
     pub(crate) fn is_fenced(&self, broker: &Broker) -> bool {
         self.peers.is_down(NodeId(broker.node_id))
     }
 
-    /// Who leads, as far as this node knows. A node that is down leads nothing, and nobody is sent to it.
+    /// The known leader, unless its node is down.
     pub(crate) fn leader_of(&self, info: &PartitionInfo) -> Leader {
         let leader = info.leadership.leader();
         Leader { node: leader.node.filter(|node| !self.peers.is_down(*node)), ..leader }
@@ -40,7 +40,7 @@ impl Core {
         Seen {
             leader: self.leader_of(info),
             offline: offline.map(|(replica, _)| *replica).collect(),
-            // An ISR is never empty: of replicas that are all down, those that were in it last will know all.
+            // An ISR is never empty. If all its members are down, report them anyway: they have every committed record.
             in_sync: if in_sync.is_empty() { told } else { in_sync },
         }
     }

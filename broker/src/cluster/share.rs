@@ -1,5 +1,5 @@
-//! Share groups that reach over several nodes: who owns a partition is on one, who keeps what groups have done with it is on
-//! another, and the group's coordinator on a third.
+//! Share group requests between nodes. The partition's leader, the share state coordinator and the group coordinator
+//! can be on three different nodes.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::question::{Question, Reply};
 use crate::cores::Core;
 use crate::handlers::{coordinators, share};
 
-/// How often a coordinator that moves or begins is asked again, and when (Kafka's `PersisterStateManager` does the same).
+/// Retries for a coordinator that is moving or loading, as in Kafka's `PersisterStateManager`.
 const ATTEMPTS_MAX: usize = 25;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -30,24 +30,24 @@ pub struct ShareName {
     pub partition: i32,
 }
 
-/// What is kept of one, and the epoch of the leader that said so.
+/// A share-partition's stored state, and the epoch of the leader that wrote it.
 pub type Kept = (ShareName, KeptState, i32);
 
-/// What nodes ask each other of share groups.
+/// A share group request to a peer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ShareQuestion {
-    /// Asked of who leads the partition of `__share_group_state`.
+    /// Sent to the leader of the `__share_group_state` partition.
     State(ShareName, Ask),
-    /// What is kept of a group in the partitions that the asked node leads.
+    /// Get a group's stored state from the partitions that the receiver leads.
     States(String),
-    /// Forget that: all of it, or with one topic.
+    /// Delete a group's stored state, for all topics or for one.
     Forget(String, Option<Uuid>),
-    /// What is in memory of a group is not so any more.
+    /// Invalidate a group's in-memory state.
     Reload(String, Option<Uuid>),
-    /// Whether there is such a group, and it has members; asked of its coordinator.
+    /// Check that the group exists, and whether it has members. Sent to its coordinator.
     HasMembers(String),
-    /// Where partitions end that the asked node leads.
+    /// Get the end offsets of partitions that the receiver leads.
     Ends(Vec<(Uuid, i32)>),
 }
 
@@ -58,7 +58,7 @@ pub enum ShareReply {
     States(Vec<Kept>),
     Done,
     HasMembers(bool),
-    /// -1 where it is not led there.
+    /// -1 for a partition that the node does not lead.
     Ends(Vec<i64>),
     /// Kafka's error code.
     Failed(i16),
@@ -81,8 +81,8 @@ impl ShareReply {
 }
 
 impl Core {
-    /// Has whoever keeps a share-partition's state do something; what is kept then, if it was read. Coordinators that are only
-    /// about to lead are waited for: all that is asked may be asked twice.
+    /// Runs an operation on a share-partition's state coordinator. A read returns the state. All operations are
+    /// idempotent, so they are retried while the coordinator moves or loads.
     pub(crate) async fn share_state(self: &Rc<Self>, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
         let mut result = self.try_share_state(key, ask.clone()).await;
         for _ in 1..ATTEMPTS_MAX {
@@ -114,7 +114,7 @@ impl Core {
         }
     }
 
-    /// Whether the group has members; an error if there is none of this name, or it is no share group.
+    /// Whether the group has members. Fails if it does not exist or is not a share group.
     pub(crate) async fn share_group_has_members(self: &Rc<Self>, group: &StrBytes) -> Result<bool, ErrorCode> {
         match coordinators::leader_for(self, thalweg_coordinator::group::OFFSETS_TOPIC, group) {
             Some(node) if node != self.shared.config.node_id => {
@@ -127,7 +127,7 @@ impl Core {
         }
     }
 
-    /// What is kept of a group on all nodes.
+    /// Collects a group's stored state from all nodes.
     pub(crate) async fn share_states(self: &Rc<Self>, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
         let mut all = share::states_here(self, group).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::States(group.to_string())).await {
@@ -139,7 +139,7 @@ impl Core {
         Ok(all)
     }
 
-    /// Forgets what a group has done, on all nodes: all of it, or with one topic.
+    /// Deletes a group's stored state on all nodes, for all topics or for one.
     pub(crate) async fn forget_share_states(
         self: &Rc<Self>,
         group: &StrBytes,
@@ -148,7 +148,7 @@ impl Core {
         let image = self.image();
         let mut kept_in = image.topic(STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
         if kept_in.any(|info| self.leader_of(info).node.is_none()) {
-            // A group made anew under the same name would go on from what is left there.
+            // A recreated group of the same name would inherit the state left there.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         share::forget_here(self, group, topic).await?;
@@ -158,14 +158,14 @@ impl Core {
         Ok(())
     }
 
-    /// What any core of any node has in memory of a group is not so any more. A node that does not hear it is down, or learns
-    /// it when it writes: the state's epoch is another one.
+    /// Invalidates a group's in-memory state on all cores of all nodes. A node that misses this is down, or detects the
+    /// changed state epoch at its next write.
     pub(crate) async fn reload_share_group(self: &Rc<Self>, group: &StrBytes, topic: Option<Uuid>) {
         share::reload_here(self, group, topic);
         self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
     }
 
-    /// Where partitions of another node end.
+    /// Requests the end offsets of partitions that a peer leads.
     pub(crate) async fn ask_for_ends(
         self: &Rc<Self>,
         node: NodeId,

@@ -1,4 +1,4 @@
-//! Transactions that reach over several nodes: the coordinator is on one, and partitions of the transaction are on others.
+//! Transaction requests between a coordinator and partition leaders on other nodes.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::coordination::TxnMarker;
 use crate::cores::Core;
 use crate::handlers::transactions;
 
-/// Asks the coordinator whether partitions are in a transaction, or to take them in (KIP-890).
+/// A request to the coordinator to verify that partitions are in a transaction, or to add them (KIP-890).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Vouching {
     pub id: String,
@@ -26,23 +26,23 @@ pub struct Vouching {
     pub producer_epoch: i16,
     pub partitions: Vec<(String, i32)>,
     pub add: bool,
-    /// Of the metadata in which they exist.
+    /// An image version in which the partitions exist.
     #[serde(default)]
     pub metadata_version: u64,
 }
 
-/// Asks leaders to write how a transaction ended into their partitions.
+/// A request to a leader to write transaction markers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Marking {
     pub marker: TxnMarker,
-    /// Of `transaction.version`.
+    /// The level of `transaction.version`.
     pub version: i8,
-    /// Of the partitions, by number: a name may have been given to another topic meanwhile.
+    /// The partitions' group ids. A topic name could have been reused meanwhile.
     pub groups: Vec<u64>,
 }
 
 impl Core {
-    /// The answer for each partition; the same for all where the coordinator is not reached.
+    /// Returns one code per partition: COORDINATOR_NOT_AVAILABLE if the coordinator is unreachable.
     pub(crate) async fn ask_to_vouch(
         self: &Rc<Self>,
         node: NodeId,
@@ -76,7 +76,7 @@ impl Core {
         codes.iter().map(|code| code.code()).collect()
     }
 
-    /// Has another node write a marker into partitions that it leads; the answers are in the partitions' order.
+    /// Requests markers in partitions that a peer leads. The results are in request order.
     pub(crate) async fn ask_to_mark(self: &Rc<Self>, node: NodeId, marking: Marking) -> Vec<Result<(), ErrorCode>> {
         let count = marking.groups.len();
         match self.ask_question(node, Question::Mark(marking), PEER_ANSWER_TIME_MAX).await {

@@ -1,6 +1,6 @@
-//! The members of the controller's group: asking its leader how they are, and changing who votes (KIP-853).
+//! Describes the controller's quorum and changes its voters (KIP-853).
 //!
-//! One change at a time, by an entry of the log. Who does not vote reads the log all the same: every node needs the image.
+//! Changes are log entries, made one at a time. Non-voters also replicate the log, because every node needs the image.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -20,20 +20,20 @@ use super::question::{Question, Reply};
 use crate::controller::{GROUP, QuorumState};
 use crate::cores::Core;
 
-/// What a node shall be in the controller's group.
+/// A node's target role in the controller's group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Standing {
     Voter,
     Learner,
-    /// Nothing: it is gone for good.
+    /// Permanently removed from the group.
     Out,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Placing {
     pub node: i32,
-    /// `None` where it does not matter which life of the node is meant.
+    /// The node's directory id; `None` matches any.
     pub directory: Option<Uuid>,
     pub standing: Standing,
 }
@@ -64,7 +64,7 @@ impl Core {
         }
     }
 
-    /// Has the leader of the controller's group give a node this standing. NOT_CONTROLLER: nothing was done, and nobody leads.
+    /// Requests a role change from the controller's leader. Returns NOT_CONTROLLER if no leader is reachable.
     pub(crate) async fn ask_to_place(self: &Rc<Self>, placing: Placing) -> ErrorCode {
         let asked = self.on(CoreId::FIRST, move |core| async move { core.find_placer(placing).await });
         asked.await.unwrap_or(ErrorCode::NotController)
@@ -117,7 +117,7 @@ impl Core {
             return ErrorCode::InvalidRequest;
         }
         if node == self.shared.config.node_id {
-            // A leader that no longer votes would lead on; somebody else does it.
+            // A leader that demoted itself would keep leading, so its successor makes the change.
             self.leave_office(&members.voters).await;
             return ErrorCode::NotController;
         }
@@ -138,7 +138,8 @@ impl Core {
         }
     }
 
-    /// Whether enough voters would be up after a change. It takes effect when those of before have agreed: nothing would undo it.
+    /// Whether a majority of the voters would be up after a change. The old voters commit the change, and without a new
+    /// majority it could not be undone.
     fn would_decide(&self, voters: &[u64], id: u64, to: Member) -> bool {
         let mut after: Vec<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
         if to == Member::Voter {
@@ -148,7 +149,7 @@ impl Core {
         up > after.len() / 2
     }
 
-    /// A voter that lacks what is committed would only hold up the others.
+    /// Waits until the node has all committed entries. A lagging voter would delay commits.
     async fn await_all_read(&self, node: NodeId) {
         while !self.keeps_up(GROUP, node) {
             thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
@@ -163,7 +164,7 @@ impl Core {
             others.max_by_key(|(_, matched)| *matched)
         };
         if let Some((successor, _)) = successor {
-            // Whoever asked asks again, and meets the new leader.
+            // The requester retries and reaches the new leader.
             let _ = self.replicas.raft.borrow_mut().transfer_leader(GROUP, successor);
             self.replicas.turn.raise();
             let mut seen = self.replicas.progress.count();

@@ -1,4 +1,4 @@
-//! The controller's log is given up, and another one is read in its place: the cluster's metadata went on without this node.
+//! Replaces the controller's state after a metadata recovery that this node missed.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use thalweg_model::metadata::{ClusterImage, Generation};
 use super::Controller;
 
 impl Controller {
-    /// Forgets all that was applied. When this returns, nothing of it is on its way to the disk any more.
+    /// Discards the applied state. No snapshot write is in flight when this returns.
     pub(crate) async fn give_up(&self) {
         self.applied.set(None);
         self.leadership_lost();
@@ -23,12 +23,13 @@ impl Controller {
         }
     }
 
-    /// That of the metadata as the log has them, which may be behind what this node has begun.
+    /// The generation in the applied log. It lags while this node runs a recovery.
     pub(crate) fn generation_applied(&self) -> Generation {
         self.image.borrow().generation
     }
 
-    /// What the cores are to have. Nothing while another log is read anew, of which they had more: they would remove what comes later in it.
+    /// The image to publish. `None` until a replacement log reaches the cores' version: an older image would make them
+    /// delete replicas that were created later.
     pub(super) fn image_for_cores(&self) -> Option<Arc<ClusterImage>> {
         if let Some(former) = &*self.former.borrow() {
             let mut image = self.image.borrow_mut();

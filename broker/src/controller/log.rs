@@ -5,20 +5,20 @@ use thalweg_model::metadata::Command;
 use thalweg_protocol::records::{BatchBuilder, BatchView, RecordError};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
-/// Why the controller's log cannot be read: always our own bug, or a damaged disk.
+/// A failure to read the controller's log: a bug, a damaged drive or an unsupported cluster level.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LogError {
     #[error(transparent)]
     Record(#[from] RecordError),
     #[error("a record at offset {0} has no value")]
     Empty(KafkaOffset),
-    #[error("the command at offset {offset} is not understood: {source}")]
+    #[error("cannot parse the command at offset {offset}: {source}")]
     Command { offset: KafkaOffset, source: serde_json::Error },
     #[error("{0}")]
     Level(String),
 }
 
-/// A command is far smaller; more than this in a batch is damage.
+/// Commands are far smaller, so a larger batch is corrupt.
 const BATCH_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 /// A batch of one command, to be stamped and proposed.
@@ -30,7 +30,7 @@ pub(super) fn batch(command: &Command, now: TimestampMs) -> Result<BytesMut, Log
     Ok(builder.build()?)
 }
 
-/// The commands of a batch, and the offset behind it.
+/// The offset after a batch, and the batch's commands.
 pub(super) fn commands(batch: &[u8]) -> Result<(KafkaOffset, Vec<Command>), LogError> {
     let view = BatchView::first(batch)?;
     let mut commands = Vec::new();

@@ -1,6 +1,6 @@
-//! The controller: group 0's state machine. Its log holds commands; applying them makes the cluster image.
+//! The controller: the state machine of Raft group 0. It applies the commands in its log to build the cluster image.
 //!
-//! Lives on the first core, beside group 0. Other cores ask it by a job through the mesh.
+//! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
 mod anew;
 mod log;
@@ -28,7 +28,7 @@ use crate::cluster::levels;
 /// The controller's Raft group.
 pub const GROUP: GroupId = GroupId::CONTROLLER;
 
-/// The name under which the controller's log is kept, as Kafka's.
+/// The topic name of the controller's log, as in Kafka.
 pub const LOG_TOPIC: &str = "__cluster_metadata";
 
 type Applied = Result<Outcome, Rejection>;
@@ -36,30 +36,30 @@ type Applied = Result<Outcome, Rejection>;
 /// Owned by the first core.
 pub struct Controller {
     image: RefCell<ClusterImage>,
-    /// Offset behind the last applied batch; `None` until the log was read at start.
+    /// The offset after the last applied batch; `None` until the log is loaded.
     applied: Cell<Option<KafkaOffset>>,
     waiting: RefCell<BTreeMap<RaftIndex, (Term, oneshot::Sender<Applied>)>>,
-    /// On the group's leader: how far its followers are.
+    /// The followers' progress, tracked on the leader.
     watched: RefCell<quorum::Watched>,
     me: (NodeId, KnownLevels),
-    /// Raised when the image changed and the cores should have it.
+    /// Raised when the image changes and must be published to the cores.
     changed: Signal,
     /// Bytes of commands that were applied since the last snapshot.
     unsaved_bytes: Cell<u64>,
-    /// Whether a snapshot of another node is on its way in.
+    /// Whether a peer's snapshot is being received.
     receiving: Cell<bool>,
-    /// One that is on the device, and that Raft is being given.
+    /// A received snapshot that is durable and is being passed to Raft.
     received: RefCell<Option<snapshot::Snapshot>>,
     /// Whether a snapshot is being written.
     saving: Cell<bool>,
-    /// What the cores have of a log that was given up.
+    /// The image of a discarded log, which the cores still use.
     former: RefCell<Option<ClusterImage>>,
-    /// Raised when the metadata of this node are to go on alone, or went on without it.
+    /// Raised when this node starts a metadata recovery or learns that it missed one.
     pub(crate) generation: Signal,
 }
 
 impl Controller {
-    /// Of a node whose release knows these levels of clusters.
+    /// `known` is the range of cluster levels that this node supports.
     pub fn new(node: NodeId, known: KnownLevels) -> Self {
         Self {
             me: (node, known),
@@ -77,13 +77,13 @@ impl Controller {
         }
     }
 
-    /// Applies what group 0 committed. Before the log was read from its start, that reading will meet these entries.
+    /// Applies committed entries of group 0. Does nothing until the log is loaded, because loading reads them too.
     pub fn apply(&self, committed: &[LogEntry]) {
         for entry in committed.iter().filter(|entry| entry.kind == EntryKind::Batch) {
             if let Err(error) = self.apply_batch(Some((entry.index, entry.term)), &entry.data) {
                 let index = entry.index;
                 crate::errors::fatal(&format!(
-                    "the controller's entry {index} is committed and not understood: {error}"
+                    "cannot apply committed entry {index} of the controller's log: {error}"
                 ));
             }
         }
@@ -96,7 +96,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Gives the offset behind what is applied now.
+    /// Applies a batch and returns the next offset to apply.
     fn carry_out(
         &self,
         applied: KafkaOffset,
@@ -111,7 +111,7 @@ impl Controller {
             if let Command::RaiseLevel { level } = &command
                 && let Some(why) = levels::misfit(self.me.0.0, self.me.1, *level)
             {
-                // Before a command comes that is not known here.
+                // Stop before reaching commands that this release does not know.
                 return Err(log::LogError::Level(why));
             }
             let outcome = self.image.borrow_mut().apply(command);
@@ -124,7 +124,7 @@ impl Controller {
         Ok(next)
     }
 
-    /// Another node leads the controller's group: whether what was proposed here survives is for that one to say.
+    /// Fails the pending proposals. The next leader determines whether they commit.
     pub fn leadership_lost(&self) {
         self.waiting.borrow_mut().clear();
     }
@@ -133,7 +133,7 @@ impl Controller {
         if let Some((proposed_in, sender)) = self.waiting.borrow_mut().remove(&index)
             && proposed_in == term
         {
-            // Another leader's entry at this index drops the sender: the proposer learns that its command was lost.
+            // An entry of another term drops the sender instead, so the proposer learns that its command was lost.
             let _ = sender.send(outcome);
         }
     }

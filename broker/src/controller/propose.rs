@@ -1,5 +1,5 @@
-//! Asking the controller for a change: from any core of any node, answered once the change is committed and every core of
-//! this node has it. Where another node leads the controller's group, the commands travel there.
+//! Proposes metadata changes from any core of any node, forwarding them to the controller's leader if needed. A change
+//! completes once it is committed and every local core has applied it.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -16,16 +16,16 @@ use super::{Applied, Controller, GROUP, log};
 use crate::cores::{Core, Stopping};
 use crate::partition::{AppendError, Host, Partition};
 
-/// Why a change did not come about, or is not known to have.
+/// Why a change failed or has an unknown outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ControllerError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
     #[error("this node is not the controller")]
     NotController,
-    #[error("the controller did not answer; whether the change was made is not known")]
+    #[error("the controller did not respond; the change may or may not have been applied")]
     Unheard,
-    #[error("the change was not carried out within {0:?}")]
+    #[error("the change was not applied within {0:?}")]
     TimedOut(Duration),
     #[error("the command could not be written: {0}")]
     Unwritable(String),
@@ -34,13 +34,13 @@ pub enum ControllerError {
 }
 
 impl Core {
-    /// Has the controller apply `command`, and waits until all cores have carried it out.
+    /// Proposes `command` and waits until all local cores have applied it.
     pub async fn change(self: &Rc<Self>, command: Command) -> Result<Outcome, ControllerError> {
         let mut outcomes = self.change_all(vec![command]).await?;
         outcomes.pop().ok_or(ControllerError::NotController)?.map_err(ControllerError::from)
     }
 
-    /// The same for several commands that share their way to the disk; the outcomes are in the commands' order.
+    /// Like [`Self::change`], for several commands that are written together. The outcomes are in command order.
     pub async fn change_all(self: &Rc<Self>, commands: Vec<Command>) -> Result<Vec<Applied>, ControllerError> {
         let (outcomes, version) = self.command(commands).await?;
         let settled = self.settle(version);
@@ -50,8 +50,8 @@ impl Core {
         Ok(outcomes)
     }
 
-    /// Has the commands applied, wherever the controller is; also the image's version that has them all, which this node
-    /// need not have reached.
+    /// Applies commands on the controller's leader. Also returns the image version that includes them, which this node
+    /// may not have reached yet.
     pub(crate) async fn command(
         self: &Rc<Self>,
         commands: Vec<Command>,
@@ -59,8 +59,8 @@ impl Core {
         self.on(CoreId::FIRST, move |core| async move { core.propose_or_forward(commands).await }).await?
     }
 
-    /// On the controller's core. Commands are sent again while nobody leads, and when a leader ends before it answers, as Kafka's brokers
-    /// forward requests again (`NodeToControllerChannelManager`). A command may therefore be applied twice.
+    /// Runs on the controller's core. Retries while there is no leader or the response is lost, like Kafka's
+    /// `NodeToControllerChannelManager`. A command may therefore be applied twice.
     async fn propose_or_forward(
         self: Rc<Self>,
         commands: Vec<Command>,
@@ -119,7 +119,7 @@ impl Core {
 }
 
 impl Controller {
-    /// Appends a command to the log, if this node leads it; resolves with what applying it gave.
+    /// Appends a command if this node leads the log. The receiver yields the command's outcome.
     pub fn propose(
         &self,
         host: &impl Host,

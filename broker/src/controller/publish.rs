@@ -1,4 +1,4 @@
-//! From the controller's log to the cores: reading it at start, and handing every new image to every core.
+//! Loads the controller's log at startup and publishes each new image to every core.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use crate::errors::fatal;
 use crate::partition::replay::{ReplayError, replay};
 
 impl Controller {
-    /// Applies a log from an offset to what is committed; what is committed later comes by [`Self::apply`].
+    /// Applies the committed log from offset `from`. Later commits arrive through [`Self::apply`].
     pub async fn load(&self, log: &LogRef, from: KafkaOffset) -> Result<(), ReplayError> {
         let applied = Cell::new(from);
         // More may be committed while it is read.
@@ -34,20 +34,19 @@ impl Controller {
 }
 
 impl Core {
-    /// Reads the newest snapshot, and the controller's log from there to what is committed, applying all of it. What is
-    /// committed later is applied as it comes.
+    /// Loads the newest snapshot, then applies the committed log after it.
     pub(crate) async fn load_controller(self: &Rc<Self>) {
         let Some(controller) = &self.controller else { return };
         let Some(log) = self.store.log(GROUP) else { return };
         let from = self.begin_with_snapshot(controller).await;
         if let Err(error) = controller.load(&log, from).await {
-            fatal(&format!("the controller's log cannot be read, and without it no topic is known: {error}"));
+            fatal(&format!("the controller's log cannot be read, so the cluster's metadata is unavailable: {error}"));
         }
-        // It never falls, also where the log is read anew.
+        // The level never decreases, even when the log is replaced.
         self.shared.note_level(controller.image.borrow().level.max(self.shared.level()));
     }
 
-    /// On the first core: looks how far the members of the group are, if this node leads it.
+    /// The quorum state, if this node leads the controller. Runs on the first core.
     pub(crate) fn look_at_quorum(&self) -> Option<QuorumState> {
         let controller = self.controller.as_ref()?;
         let epoch = self.with_partition(GROUP, |partition| partition.leads().then(|| partition.leader_epoch().0))??;
@@ -66,7 +65,7 @@ impl Core {
         Some(controller.watched.borrow_mut().look(&look, self.now()))
     }
 
-    /// Hands each new image to all cores. Images that came in between are skipped: the newest has them all.
+    /// Publishes the latest image to all cores, skipping intermediate ones.
     pub(crate) async fn run_publisher(self: Rc<Self>) {
         let Some(controller) = &self.controller else { return };
         let mut seen = 0;

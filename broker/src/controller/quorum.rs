@@ -1,4 +1,4 @@
-//! How far the members of the controller's group are, as its leader saw them. Sans-IO; belongs to the first core.
+//! The replication progress of the controller's members, as seen by its leader. Sans-IO; owned by the first core.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_raft::{Membership, node_id};
 use thalweg_raft_types::RaftIndex;
 
-/// The controller's group at one moment. Offsets count all entries of the log, as those of Kafka's do, the first being 0.
+/// The state of the controller's group. As in Kafka, offsets start at 0 and count all log entries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct QuorumState {
     pub leader: i32,
@@ -19,19 +19,19 @@ pub struct QuorumState {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct QuorumMember {
     pub node: i32,
-    /// Others read only.
+    /// False for a learner.
     pub votes: bool,
     pub end_offset: i64,
-    /// When it was last known to be up, and to have all that the leader had; -1 for never.
+    /// When the member was last seen up, and last caught up; -1 for never.
     pub heard: i64,
     pub caught_up: i64,
 }
 
-/// What the leader remembers of its followers. Begins anew with each term.
+/// The leader's record of its followers, reset with each term.
 #[derive(Default)]
 pub(super) struct Watched {
     epoch: i32,
-    /// The end of the leader's log at the last look.
+    /// The end of the leader's log at the previous check.
     end: RaftIndex,
     seen: BTreeMap<u64, Seen>,
 }
@@ -42,7 +42,7 @@ struct Seen {
     caught_up: i64,
 }
 
-/// What is looked at.
+/// The inputs of one check.
 pub(super) struct Look<'a, Up> {
     pub(super) me: u64,
     pub(super) epoch: i32,
@@ -65,7 +65,7 @@ impl Watched {
             if *id == look.me || (look.is_up)(*id) {
                 seen.heard = now.0;
             }
-            // As with followers of partitions: what they lacked a look ago they must have by now.
+            // As for partitions, a follower is caught up if it has reached the log end of the previous check.
             if *id == look.me || (*matched >= self.end && *matched > RaftIndex::ZERO) {
                 seen.caught_up = now.0;
             }
@@ -83,7 +83,7 @@ impl Watched {
     }
 }
 
-/// Behind the entry at this index.
+/// The offset after the entry at this index.
 fn offset(index: RaftIndex) -> i64 {
     i64::try_from(index.0).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,4 @@
-//! Commands as operators know them: what of the metadata was changed last.
+//! Describes recent metadata commands for operators.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::log;
 
-/// What the entry of a batch changed of topics, settings and rights, and when; nothing where it is only the cluster's own business.
+/// The time and description of a batch's changes to topics, settings and security. `None` for internal commands.
 pub(crate) fn changes_in(batch: &[u8], image: &ClusterImage) -> Option<(TimestampMs, String)> {
     let at = BatchView::first(batch).ok()?.header.max_timestamp;
     let (_, commands) = log::commands(batch).ok()?;
@@ -47,7 +47,7 @@ fn told(command: &Command, image: &ClusterImage) -> Option<String> {
     })
 }
 
-/// Names only: nothing that opens a door.
+/// Includes names only, never credentials.
 fn of_security(change: &SecurityChange) -> String {
     match change {
         SecurityChange::CreateAcls { acls } => format!("access rules created: {}", acls.len()),

@@ -1,4 +1,4 @@
-//! What nodes tell of their partitions, and what follows from two such reports: bytes and requests per second. Sans-IO.
+//! Load reports from nodes, and the byte and request rates derived from consecutive reports. Sans-IO.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ pub struct Space {
 }
 
 impl Space {
-    /// Too little is left for new replicas, as long as others have more.
+    /// Whether less than 10% is free. Placement then prefers other nodes.
     pub(crate) fn is_short(&self) -> bool {
         self.free_bytes < self.capacity_bytes / 10
     }
@@ -26,7 +26,7 @@ pub struct NodeLoad {
     pub partitions: Vec<PartitionLoad>,
 }
 
-/// Of one replica. What clients read and wrote is counted from when its node took it up.
+/// The load of one replica. Client traffic is counted from the time its node opened it.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct PartitionLoad {
     pub group: u64,
@@ -42,11 +42,11 @@ pub(crate) struct Rate {
     pub(crate) requests: f64,
 }
 
-/// Everybody's last report.
+/// The latest report of each node.
 #[derive(Default)]
 pub(crate) struct Loads {
     nodes: BTreeMap<i32, Reported>,
-    /// How often it was looked, up to where rates are known.
+    /// The number of report rounds so far.
     looks: u32,
 }
 
@@ -57,7 +57,7 @@ struct Reported {
 }
 
 impl Loads {
-    /// Takes over a round of reports; who sent none is not known any more.
+    /// Records a round of reports and forgets the nodes that sent none.
     pub(crate) fn note(&mut self, reports: Vec<(i32, NodeLoad)>, now: Instant) {
         let mut former = std::mem::take(&mut self.nodes);
         let nodes = reports.into_iter().map(|(node, load)| (node, Reported::new(load, former.remove(&node), now)));
@@ -65,12 +65,12 @@ impl Loads {
         self.looks = self.looks.saturating_add(1);
     }
 
-    /// Whether anything may follow from rates and sizes: a first look knows no rates, and may have missed who was just starting.
+    /// Whether rates and sizes are usable. The first round yields no rates and may miss a starting node.
     pub(crate) fn are_known(&self) -> bool {
         self.looks > 1
     }
 
-    /// Whether this node was heard at the last look.
+    /// Whether the node reported in the last round.
     pub(crate) fn has(&self, node: i32) -> bool {
         self.nodes.contains_key(&node)
     }
@@ -83,7 +83,7 @@ impl Loads {
         self.nodes.iter().map(|(node, reported)| (*node, reported.space)).collect()
     }
 
-    /// As large as the largest of its replicas, and as busy as all of them.
+    /// The size of the partition's largest replica, and the summed rates of all its replicas.
     pub(crate) fn of(&self, group: GroupId) -> (u64, Rate) {
         let replicas = self.nodes.values().filter_map(|reported| reported.partitions.get(&group));
         replicas.fold((0, Rate::default()), |(size, sum), (load, rate)| {
@@ -105,10 +105,10 @@ impl Reported {
     }
 }
 
-/// Half of it is new: a burst counts for less than what goes on.
+/// A moving average that dampens bursts: the latest sample has weight 0.5.
 fn smooth(before: Rate, load: &PartitionLoad, last: &PartitionLoad, time: Duration) -> Rate {
     let seconds = time.as_secs_f64().max(0.001);
-    // A process that was started again counts from 0.
+    // A restarted process counts from 0.
     let rate = |count: u64, last: u64| count.checked_sub(last).unwrap_or(count) as f64 / seconds;
     Rate {
         bytes: (before.bytes + rate(load.bytes, last.bytes)) / 2.0,

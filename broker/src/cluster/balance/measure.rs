@@ -1,4 +1,4 @@
-//! What this node has and does, for the balancer.
+//! Measures this node's disk space and partition load for the balancer.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
@@ -18,7 +18,7 @@ impl Core {
         NodeLoad { space: space(&self.shared.config.log_dirs), partitions: partitions.collect() }
     }
 
-    /// Those that are empty and never asked for anything are left out.
+    /// Omits empty partitions that have received no requests.
     fn measure_partitions(&self) -> Vec<PartitionLoad> {
         let partitions = self.replicas.partitions.borrow();
         let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {

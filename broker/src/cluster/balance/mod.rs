@@ -1,9 +1,9 @@
-//! The balancer: replicas and leaders are spread over the nodes by itself, nodes that leave are emptied, and those that are down for
-//! long are done without (ADR 0016).
+//! The balancer spreads replicas and leaders over the nodes. It also drains decommissioning nodes and replaces the
+//! replicas of nodes that stay down (ADR 0016).
 //!
-//! The node that leads the controller's group looks at intervals what every node has and does (`loads`), decides what is to move
-//! (`plan`), and says so in the controller's log, as any reassignment. The way there is that of all reassignments, so whoever leads the
-//! group next goes on from the image. `placement` has the replicas of new partitions.
+//! The controller's leader periodically collects every node's load (`loads`), chooses moves (`plan`) and proposes them
+//! as ordinary reassignments. The next leader can therefore continue from the image. `placement` places the replicas of
+//! new partitions.
 
 mod loads;
 mod measure;
@@ -35,21 +35,21 @@ use super::question::{Question, Reply};
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-/// Beside bytes, a request costs what so many bytes do; a partition of which nothing is asked counts as the second number, so that
-/// idle ones are spread by count and a little traffic moves nothing.
+/// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
+/// spread by count and light traffic moves nothing.
 const REQUEST_BYTES: f64 = 8.0 * 1024.0;
 const IDLE_BYTES: f64 = 64.0 * 1024.0;
 
-/// What the balancer remembers, on the first core of the node that leads the controller's group. All of it can be forgotten.
+/// The balancer's state, on the first core of the controller's leader. Losing it is harmless.
 #[derive(Default)]
 pub(crate) struct Balancer {
     loads: RefCell<Loads>,
     looked: Cell<Option<Instant>>,
-    /// Since when nodes are down, as far as it was seen here.
+    /// When this node first saw each node down.
     down: RefCell<HashMap<i32, Instant>>,
-    /// When a partition's replicas, or its leader, were moved last.
+    /// When a partition's replicas or leader last moved.
     moved: RefCell<HashMap<(GroupId, Kind), Instant>>,
-    /// Somebody wants it done now.
+    /// An operator requested a rebalance.
     asked: Cell<bool>,
     pub(crate) wake: Signal,
 }
@@ -69,7 +69,7 @@ impl Balancer {
         self.asked.set(false);
     }
 
-    /// Whether it is time to look again: whoever asked does not wait for it.
+    /// Whether to collect loads again. A requested rebalance uses a shorter interval until the loads are known.
     fn is_due(&self, interval: Duration, are_known: bool) -> bool {
         let is_waited_for = self.asked.get() && !are_known;
         let pause = if is_waited_for { BALANCE_STEP_INTERVAL } else { interval };
@@ -92,7 +92,7 @@ impl Balancer {
     fn note_moved(&self, moves: &[Move]) {
         let mut moved = self.moved.borrow_mut();
         moved.retain(|_, at| at.elapsed() < BALANCE_REST_TIME);
-        // A node that was done without and comes back need not wait for its share.
+        // Replacing a down node starts no cooldown, so the node regains its share as soon as it returns.
         moved.extend(moves.iter().filter(|one| one.reason != MoveReason::Down).map(|one| {
             let kind = if one.reason == MoveReason::Leader { Kind::Leader } else { Kind::Replicas };
             ((one.group, kind), Instant::now())
@@ -101,7 +101,7 @@ impl Balancer {
 }
 
 impl Core {
-    /// On the first core: looks at intervals, and step after step while there is something to do.
+    /// Runs on the first core: once per balance interval when idle, more often while work remains.
     pub(crate) async fn run_balancer(self: Rc<Self>) {
         let (mut seen, mut is_busy) = (0, false);
         loop {
@@ -123,7 +123,7 @@ impl Core {
         }
     }
 
-    /// One step. Whether there may soon be another.
+    /// Runs one step. Returns whether work remains.
     async fn balance(self: &Rc<Self>) -> bool {
         let settings = self.config().balance;
         if self.leadership.balancer.is_due(settings.interval, self.are_loads_known(&self.image())) {
@@ -149,7 +149,7 @@ impl Core {
         is_busy
     }
 
-    /// Of everybody who is up: a node that was not heard would look empty, and be given what others have.
+    /// Whether every live node has reported. A node without a report would look empty and attract replicas.
     fn are_loads_known(&self, image: &ClusterImage) -> bool {
         let loads = self.leadership.balancer.loads.borrow();
         loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !self.is_up(NodeId(*node)))
@@ -158,7 +158,7 @@ impl Core {
     fn aims(&self, spreads: bool, moves_max: usize) -> Aims {
         Aims {
             replicas: spreads,
-            // Whoever turned that off wants leaders to stay where they are.
+            // With `auto.leader.rebalance.enable=false`, leaders stay where they are.
             leaders: spreads && self.shared.config.leader_rebalance_interval.is_some(),
             spread: f64::from(self.config().balance.spread_percent) / 100.0,
             moves_max,
@@ -176,7 +176,7 @@ impl Core {
                 id: topic.id,
                 partition: index.0,
                 replicas: Some(replicas.clone()),
-                // Somebody may have asked for other replicas in the meantime. Older releases do not know the field.
+                // Guards against a concurrent reassignment. Older releases do not know the field.
                 assigned: (image.level >= ClusterLevel::SNAPSHOTS).then_some(topic.partition(*index)?.assigned),
             })
         });
@@ -185,11 +185,11 @@ impl Core {
                 self.leadership.balancer.note_moved(&moves);
                 self.elect_preferred(&moves).await;
             }
-            Err(error) => tracing::info!(%error, "nothing was balanced"),
+            Err(error) => tracing::info!(%error, "cannot start the planned reassignments"),
         }
     }
 
-    /// Has those lead that are preferred now. If that fails, they are found as all preferred leaders are.
+    /// Elects the new preferred leaders. If that fails, the periodic leader rebalance does it later.
     async fn elect_preferred(self: &Rc<Self>, moves: &[Move]) {
         let image = self.image();
         let mut elections = BTreeMap::<NodeId, Vec<Election>>::new();
@@ -202,7 +202,7 @@ impl Core {
         join_all(elections.into_iter().map(|(leader, elections)| self.ask_to_elect(leader, elections))).await;
     }
 
-    /// Asks every node what it has and does, and tells all how much room the others have.
+    /// Collects every node's load, and sends each node the disk space of the others.
     async fn look_at_loads(self: &Rc<Self>) {
         self.leadership.balancer.looked.set(Some(Instant::now()));
         let spaces = self.leadership.balancer.loads.borrow().spaces();
@@ -227,7 +227,7 @@ impl Core {
         if is_me { self.shared.cores } else { self.peers.life(node).map_or(1, |life| life.cores) }
     }
 
-    /// Whether a node's replicas are to be made anew elsewhere. What is being looked after comes back.
+    /// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
     fn is_gone(&self, broker: &Broker) -> bool {
         let settings = self.config().balance;
         let is_wanted = settings.enable || self.leadership.balancer.asked.get();
@@ -255,7 +255,7 @@ impl Core {
         let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
         let nodes: BTreeMap<i32, Host> = nodes.collect();
         let placed = partitions.map(|info| {
-            // What was on its way to a node that is gone has to go elsewhere.
+            // A reassignment to a node that is gone needs a new target.
             let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|host| !host.is_gone));
             let placed = self.placed(&loads, info);
             Placed { is_moving: placed.is_moving && arrives, ..placed }

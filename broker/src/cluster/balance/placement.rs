@@ -1,7 +1,7 @@
-//! Where the replicas of new partitions go.
+//! Replica placement for new partitions.
 //!
-//! In as many racks as can be, on nodes that are up, active and have room; among those where the topic has the fewest, then where
-//! there are the fewest of all. So a new topic is spread over all nodes, also when one of them has just come and is empty.
+//! The criteria, in order: distinct racks; nodes that are up, active and have disk space; the fewest replicas of the
+//! topic; the fewest replicas overall. A new topic therefore spreads over all nodes, even if one of them is empty.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use thalweg_protocol::admin::NodeState;
 
 use crate::cores::Core;
 
-/// Places topic after topic, and remembers what it has placed.
+/// Places a sequence of topics, accounting for its earlier placements.
 pub struct Placer {
     /// By node id.
     nodes: Vec<Candidate>,
@@ -22,7 +22,7 @@ pub struct Placer {
 struct Candidate {
     node: i32,
     rack: Option<String>,
-    /// Reasons not to choose it as long as there are others.
+    /// The number of reasons to avoid this node: down, in maintenance, short of space.
     reluctance: usize,
     all: Count,
     of_topic: Count,
@@ -51,12 +51,12 @@ impl Placer {
         placer
     }
 
-    /// How many nodes take replicas.
+    /// The number of nodes that accept replicas.
     pub fn nodes(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Replicas for `count` more partitions of a topic, `factor` of them each: at most [`Self::nodes`].
+    /// Places `partitions` more partitions of a topic, each with `factor` replicas (at most [`Self::nodes`]).
     pub fn place(&mut self, topic: Option<&Topic>, partitions: usize, factor: usize) -> Vec<Vec<i32>> {
         let counts = count(topic);
         self.nodes.iter_mut().for_each(|node| node.of_topic = counts.get(&node.node).copied().unwrap_or_default());
@@ -84,7 +84,7 @@ impl Placer {
         let best = free.min_by_key(|(at, node)| {
             let crowd = racks.iter().filter(|rack| Some(**rack) == node.rack.as_ref()).count();
             let count = |of: Count| if chosen.is_empty() { of.leaders } else { of.replicas };
-            // Of equals the next behind the last, so that followers of one leader are not always the same.
+            // Ties go to the node after the last one chosen, which varies a leader's followers.
             let is_behind = chosen.last().is_some_and(|last| at > last);
             (crowd, node.reluctance, count(node.of_topic), count(node.all), Reverse(is_behind), *at)
         });
@@ -92,7 +92,7 @@ impl Placer {
     }
 }
 
-/// By node.
+/// Counts replicas and preferred leaders by node.
 fn count<'a>(topics: impl IntoIterator<Item = &'a Topic>) -> BTreeMap<i32, Count> {
     let mut counts = BTreeMap::<i32, Count>::new();
     for info in topics.into_iter().flat_map(|topic| &topic.partitions) {

@@ -1,29 +1,30 @@
-//! What is to move next so that every node has its share. Sans-IO: a situation in, a bounded list of moves out.
+//! The balancer's planner: computes a bounded list of moves from the cluster's state. Sans-IO.
 //!
-//! Aims in their order, none of which spoils one before it: nodes that leave, or are gone, are emptied; replicas are in as many racks
-//! as can be; nodes are equally full; the work of leading is spread over nodes, and then over their cores. What is on its way counts as
-//! if it had arrived, so the next plan goes on where this one ended. Nothing goes back and forth: something moves only
-//! between nodes that are further apart than [`Aims::spread`], and never makes the fuller of them the emptier one (ADR 0016).
+//! Its goals, in order of priority: drain nodes that are leaving or gone, spread replicas over racks, even out disk
+//! usage, and even out leader load over nodes and then over cores. No goal undoes an earlier one.
+//!
+//! Reassignments in progress count as complete, so each plan continues the previous one. To prevent oscillation, load
+//! moves only between nodes that differ by more than [`Aims::spread`], and never reverses their order (ADR 0016).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_raft_types::GroupId;
 
-/// A replica without any data counts as so many bytes: it will grow, and costs memory and files from the first day.
+/// The base weight of a replica. Even an empty one uses memory and files, and will grow.
 const REPLICA_BYTES: u64 = 256 * 1024 * 1024;
 
-/// Two nodes must be apart by so many times what is moved. With 2 they could become equal and no more; the rest is for rounding.
+/// Two nodes must differ by this multiple of the moved weight. At 2 they end up equal; the margin is for rounding.
 const DISTANCE: f64 = 1.99;
 
-/// So much is left free on a node when a replica goes there; on small drives a tenth. What is nearly full must still be able to take
-/// over from nodes that leave.
+/// The space that must stay free on a target node, capped at 10% of its capacity. It is small so that a nearly full
+/// node can still accept replicas from leaving nodes.
 const RESERVE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 
-/// So many of the fullest nodes are looked at for something that can be moved.
+/// How many of the fullest nodes are searched for a move.
 const SOURCES_MAX: usize = 8;
 
-/// The cluster, as far as moves follow from it.
+/// The planner's view of the cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Situation {
     pub(crate) nodes: BTreeMap<i32, Host>,
@@ -37,9 +38,9 @@ pub(crate) struct Host {
     pub(crate) is_up: bool,
     /// It has been down for so long that it may never come back.
     pub(crate) is_gone: bool,
-    /// A partition's core follows from its group.
+    /// The planner derives a partition's core from its group id and this count.
     pub(crate) cores: usize,
-    /// Of its data directories; 0 where that is not known.
+    /// The capacity of its data directories; 0 if unknown.
     pub(crate) capacity_bytes: u64,
     pub(crate) free_bytes: u64,
 }
@@ -47,27 +48,27 @@ pub(crate) struct Host {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Placed {
     pub(crate) group: GroupId,
-    /// Those that there shall be, the preferred leader first.
+    /// The target replicas, preferred leader first.
     pub(crate) replicas: Vec<i32>,
-    /// Those of them that are still to come.
+    /// The target replicas that are still being added.
     pub(crate) adding: Vec<i32>,
     pub(crate) is_moving: bool,
-    /// Nobody leads it: whoever asks for other replicas waits until that is mended, and blocks others meanwhile.
+    /// The partition has no leader. A reassignment would stall and hold up others.
     pub(crate) is_stuck: bool,
-    /// It was moved a short while ago, and so was its leader.
+    /// Cooldown: the replicas moved recently. `leader_rests` is the same for the leader.
     pub(crate) replicas_rest: bool,
     pub(crate) leader_rests: bool,
     pub(crate) size_bytes: u64,
-    /// What leading it costs, in any unit that is the same for all.
+    /// The cost of leading the partition, in an arbitrary common unit.
     pub(crate) work: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Aims {
-    /// Whether more is to be done than to empty nodes that leave.
+    /// Whether to balance replicas in addition to draining nodes.
     pub(crate) replicas: bool,
     pub(crate) leaders: bool,
-    /// How far apart two nodes may be, as a part of the mean.
+    /// The tolerated difference between two nodes, as a fraction of the mean.
     pub(crate) spread: f64,
     pub(crate) moves_max: usize,
     pub(crate) leader_moves_max: usize,
@@ -79,11 +80,11 @@ pub(crate) struct Move {
     pub(crate) reason: MoveReason,
     pub(crate) from: i32,
     pub(crate) to: i32,
-    /// All replicas that there shall be then.
+    /// The full replica list after the move.
     pub(crate) replicas: Vec<i32>,
 }
 
-/// What is to be done next.
+/// Plans the next moves.
 pub(crate) fn plan(situation: Situation, aims: Aims) -> Vec<Move> {
     let mut planner = Planner::new(situation, aims);
     planner.empty_leaving();
@@ -102,7 +103,7 @@ struct Planner {
     aims: Aims,
     /// Bytes by node.
     fill: Scale<i32>,
-    /// Work by node, of the partitions that prefer it as their leader; and by core.
+    /// The load of preferred leaders, by node and by core.
     lead: Scale<i32>,
     core_lead: Scale<(i32, u64)>,
     /// Partitions by node, as indexes.
@@ -143,7 +144,7 @@ impl Planner {
         self.moves.len() < self.aims.moves_max
     }
 
-    /// Replicas of nodes that leave go where the partition has no replica in the rack, then to the emptiest.
+    /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then the emptiest node.
     fn empty_leaving(&mut self) {
         let settled = self.situation.partitions.iter().enumerate().filter(|(_, placed)| !placed.is_moving);
         let all: Vec<_> = settled.filter_map(|(at, placed)| Some((at, self.leaving(placed)?))).collect();
@@ -172,7 +173,7 @@ impl Planner {
         reasons.next()
     }
 
-    /// Where two replicas are in one rack, and another rack has fewer.
+    /// Moves replicas that share a rack to a rack with fewer of them.
     fn mend_racks(&mut self) {
         for at in 0..self.situation.partitions.len() {
             if !self.has_moves_left() {
@@ -205,7 +206,7 @@ impl Planner {
         let candidates = hosted.filter_map(|at| Some((*at, self.movable(*at)?))).flat_map(|(at, placed)| {
             let crowd = self.crowd(placed, from, from);
             let fits = move |to: &i32| self.may_take(placed, *to) && self.crowd(placed, from, *to) <= crowd;
-            // Followers go first: clients do not notice.
+            // Prefer followers, because clients do not notice their moves.
             let worth = if placed.replicas.first() == Some(&from) { 0.5 } else { 1.0 };
             let gain = move |to: i32| Some((self.fill.gain(placed.weight(), from, to, gap)? * worth, at, to));
             self.fill.nodes().filter(fits).filter_map(gain)
@@ -214,7 +215,7 @@ impl Planner {
         best.map(|(_, at, to)| (at, from, to))
     }
 
-    /// The order of the replicas says who shall lead: no data moves for it.
+    /// Changes preferred leaders by reordering replica lists. No data moves.
     fn spread_leaders(&mut self) {
         let end = self.moves.len() + self.aims.leader_moves_max;
         while self.moves.len() < end {
@@ -228,7 +229,7 @@ impl Planner {
         }
     }
 
-    /// The partition that the node leads, and who else may, from which most is gained.
+    /// The leadership transfer from this node with the highest gain.
     fn best_leader_of(&self, from: i32, gain: impl Fn(&Placed, i32) -> Option<f64>) -> Option<(usize, i32, i32)> {
         let hosted = self.hosted.get(&from)?.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
         let led = hosted
@@ -241,10 +242,10 @@ impl Planner {
         candidates.max_by(|(a, ..), (b, ..)| a.total_cmp(b)).map(|(_, at, to)| (at, from, to))
     }
 
-    /// The same for a core that has more to do than others, as long as the nodes stay even.
+    /// The best leadership transfer from an overloaded core that keeps the nodes even.
     fn best_leader_of_core(&self, core: (i32, u64)) -> Option<(usize, i32, i32)> {
-        // Loads that waver must bring nothing back: cores are twice as far apart as nodes may be before something moves, and nodes are left
-        // with a quarter of that.
+        // Hysteresis against fluctuating load: cores must differ by twice the tolerated spread, and nodes must stay
+        // within a quarter of it.
         let gap = 2.0 * self.aims.spread * self.core_lead.mean();
         let node_gap = self.aims.spread * self.lead.mean() / 4.0;
         self.best_leader_of(core.0, |placed, to| {
@@ -269,7 +270,7 @@ impl Planner {
         self.situation.nodes.get(&node)?.rack.as_deref()
     }
 
-    /// How many other replicas would be in the rack of `node` if it had the one of `from`.
+    /// How many other replicas would share the rack of `node` if it replaced `from`.
     fn crowd(&self, placed: &Placed, from: i32, node: i32) -> usize {
         let Some(rack) = self.rack_of(node) else { return 0 };
         let others = placed.replicas.iter().filter(|other| **other != from && **other != node);
@@ -339,7 +340,7 @@ impl Placed {
     }
 }
 
-/// What nodes or cores carry, and what they can: only those that take part.
+/// The load and capacity of each node or core that takes part in balancing.
 struct Scale<Of>(BTreeMap<Of, (f64, f64)>);
 
 impl<Of: Copy + Ord> Scale<Of> {
@@ -373,7 +374,7 @@ impl<Of: Copy + Ord> Scale<Of> {
         self.nodes().map(|node| self.level(node)).sum::<f64>() / self.0.len().max(1) as f64
     }
 
-    /// Whether no two are further apart than `gap` when that is moved.
+    /// Whether all levels are within `gap` of each other after moving `weight`.
     fn stays_even(&self, weight: f64, from: Of, to: Of, gap: f64) -> bool {
         let levels = self.0.iter().map(|(node, (carried, capacity))| {
             let moved = if *node == from {
@@ -390,8 +391,7 @@ impl<Of: Copy + Ord> Scale<Of> {
         most - least <= gap
     }
 
-    /// By how much the squares of what is carried become smaller; `None` for nodes that are less than `gap` apart, or would change
-    /// places.
+    /// The reduction in the sum of squared loads. `None` if the two are within `gap`, or if their order would reverse.
     fn gain(&self, weight: f64, from: Of, to: Of, gap: f64) -> Option<f64> {
         let ((a, of_a), (b, of_b)) = (self.0.get(&from)?, self.0.get(&to)?);
         let gain = |weight: f64| weight * ((2.0 * a - weight) / of_a - (2.0 * b + weight) / of_b);

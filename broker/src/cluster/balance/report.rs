@@ -1,4 +1,4 @@
-//! What the balancer tells those who ask; any node takes the question, the one that leads the controller's group answers.
+//! Admin requests to the balancer. Any node accepts them and forwards them to the controller's leader.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 
 impl Core {
-    /// `None` while nobody leads the controller's group.
+    /// Returns `None` while the controller has no leader.
     pub(crate) async fn ask_balancer(self: &Rc<Self>, request: AdminRequest) -> Option<AdminReply> {
         self.on(CoreId::FIRST, move |core| async move { core.find_balancer(request).await }).await.ok().flatten()
     }
@@ -43,7 +43,8 @@ impl Core {
         }
     }
 
-    /// On the first core; `None` if this node does not lead the controller's group, or the request is another's to answer.
+    /// Runs on the first core. Returns `None` unless this node leads the controller and the request is for the
+    /// balancer.
     pub(crate) fn answer_as_balancer(&self, request: &AdminRequest) -> Option<AdminReply> {
         self.with_partition(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
         let image = self.image();

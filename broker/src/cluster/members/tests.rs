@@ -1,4 +1,4 @@
-//! Groups that are reassigned, cancelled and robbed of replicas at random, with leaders that change.
+//! Random reassignments, cancellations, replica losses and leader changes.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
-//! Where a node keeps snapshots of the controller's log: beside its segments, under Kafka's names for them.
+//! The controller's snapshot files. They are stored next to its segments and named as in Kafka.
 //!
-//! Two are kept, and the log from the older one on: a newest one that cannot be read costs nothing but time.
+//! A node keeps two snapshots and the log from the older one, so an unreadable newest snapshot only slows the start.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -58,12 +58,12 @@ impl SnapshotFiles {
         Ok(found)
     }
 
-    /// Durable, and whole, when it returns.
+    /// Writes a snapshot atomically and durably.
     pub(in crate::controller) async fn write(&self, point: LogPoint, bytes: Bytes) -> io::Result<()> {
         self.disk.replace_file(&self.dir.join(name_of(point)), bytes).await
     }
 
-    /// The newest one that can be read, and its bytes. What is wrong with others is said in the log.
+    /// The newest valid snapshot and its bytes. Invalid ones are logged and skipped.
     pub(in crate::controller) async fn newest(&self) -> io::Result<Option<(Snapshot, Bytes)>> {
         for (_, path) in self.list().await? {
             let bytes = self.disk.read_file(&path).await?;
@@ -81,8 +81,8 @@ impl SnapshotFiles {
         Ok(None)
     }
 
-    /// Removes those that are not needed any more. Gives the offset before which the log is not needed either: that of the
-    /// older snapshot, once there are two.
+    /// Removes all but the two newest snapshots. If there are two, returns the older one's offset: the log before it
+    /// can be deleted.
     pub(in crate::controller) async fn prune(&self) -> io::Result<Option<KafkaOffset>> {
         let found = self.list().await?;
         for (_, path) in found.iter().skip(KEPT) {

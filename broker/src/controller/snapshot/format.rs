@@ -1,5 +1,5 @@
-//! A snapshot of the controller's log as bytes: record batches of JSON, like the log itself, so that any tool that reads Kafka's
-//! logs can show it. Documented in `docs/formats/controller-snapshot.md`.
+//! The encoding of controller snapshots (`docs/formats/controller-snapshot.md`). Like the log, a snapshot consists of
+//! record batches of JSON, so any tool for Kafka's logs can show it.
 
 use std::collections::BTreeSet;
 
@@ -13,24 +13,24 @@ use thalweg_storage::log::LogPoint;
 
 const FORMAT: u16 = 1;
 
-/// A batch is closed when it has this much, before compression.
+/// A batch is closed at this uncompressed size.
 const BATCH_BYTES: usize = 1024 * 1024;
 
-/// A topic of a hundred thousand partitions has half of it; more in a batch is damage.
+/// A topic with 100 000 partitions needs half of this. A larger batch is corrupt.
 const BATCH_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// The cluster's metadata as of one place in the controller's log, which stands for all that is before.
+/// The cluster's metadata at one point of the controller's log. It replaces all entries up to that point.
 #[derive(Clone)]
 pub(in crate::controller) struct Snapshot {
     pub(in crate::controller) point: LogPoint,
     pub(in crate::controller) image: ClusterImage,
 }
 
-/// The first record. A later format may have more fields: its number is looked at first.
+/// The first record. Later formats may add fields, so `format` is checked first.
 #[derive(Serialize, Deserialize)]
 struct Head {
     format: u16,
-    /// Of the cluster.
+    /// The cluster level.
     level: ClusterLevel,
     index: u64,
     term: u64,
@@ -43,30 +43,30 @@ struct Format {
     level: ClusterLevel,
 }
 
-/// The last one: a file that was cut between two batches has none.
+/// The last record. Its absence reveals a file truncated between two batches.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct End {
-    /// Records between the first and this.
+    /// The number of records between the first record and this one.
     records: u64,
 }
 
-/// Why bytes are no snapshot.
+/// Why a snapshot is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::controller) enum SnapshotError {
-    #[error("it is of format {0}, and this version knows {FORMAT}")]
+    #[error("it has format {0}, but this release supports format {FORMAT}")]
     Format(u16),
-    #[error("the cluster is at level {0}, and this release knows levels {ours}: install a newer one", ours = KnownLevels::OURS)]
+    #[error("the cluster is at level {0}, but this release supports levels {ours}: install a newer one", ours = KnownLevels::OURS)]
     Level(ClusterLevel),
-    #[error("it ends too early")]
+    #[error("it is truncated")]
     Cut,
     #[error("a batch at {found} follows one that ends at {expected}")]
     Order { expected: KafkaOffset, found: KafkaOffset },
-    #[error("its batches are of other leader epochs than it is")]
+    #[error("the leader epochs of its batches do not match its header")]
     Epochs,
     #[error(transparent)]
     Batch(#[from] RecordError),
-    #[error("record {at} is not understood: {source}")]
+    #[error("cannot parse record {at}: {source}")]
     Record { at: u64, source: serde_json::Error },
 }
 
@@ -127,7 +127,7 @@ impl Snapshot {
         }
         let Head { index, term, next_offset, .. } = head;
         let point = LogPoint { index: RaftIndex(index), term: Term(term), next_offset: KafkaOffset(next_offset) };
-        // The one thing in a batch that no checksum covers.
+        // The batch checksum does not cover the leader epoch.
         if !epochs.iter().eq([&point.term.leader_epoch()]) {
             return Err(SnapshotError::Epochs);
         }
@@ -144,7 +144,7 @@ struct Writer {
     term: Term,
     now: TimestampMs,
     batch: BatchBuilder,
-    /// Records in whole batches.
+    /// The number of records in closed batches.
     closed: u64,
     out: BytesMut,
 }

@@ -1,7 +1,7 @@
-//! Snapshots of the controller's log: the image written out as a whole, so that the log need not reach back to the beginning.
+//! Controller snapshots: complete copies of the image that allow old log entries to be deleted (docs/adr/0019).
 //!
-//! `format` is bytes, to and fro; `files` keeps them; `take` writes one whenever the log grew enough, and cuts the log behind the
-//! one before it; `hand_over` is how a node that is behind what is left of the log comes to one. docs/adr/0019 has the reasons.
+//! `format` encodes them and `files` stores them. `take` writes one when the log has grown enough, and trims the log up
+//! to the previous one. `hand_over` sends one to a lagging node.
 
 mod files;
 mod format;

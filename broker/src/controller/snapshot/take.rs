@@ -1,4 +1,4 @@
-//! Taking snapshots, cutting the log, and beginning with the newest.
+//! Takes snapshots, trims the log, and loads the newest snapshot at startup.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::controller::{Controller, GROUP};
 use crate::cores::Core;
 use crate::errors::fatal;
 
-/// Why there is no new snapshot. The log only grows on: nothing is lost.
+/// Why taking a snapshot failed. The log keeps growing, and no data is lost.
 #[derive(Debug, thiserror::Error)]
 enum TakeError {
     #[error(transparent)]
@@ -26,16 +26,16 @@ enum TakeError {
 }
 
 impl Core {
-    /// Beside the controller's log.
+    /// The snapshots in the directory of the controller's log.
     pub(super) fn snapshot_files(&self) -> Option<SnapshotFiles> {
         let dir = self.store.log(GROUP)?.borrow().descriptor().dir.clone();
         Some(SnapshotFiles::new(thalweg_storage::io::direct_disk(), dir))
     }
 
-    /// At start: takes over the newest snapshot, and gives the offset from which on the log is to be read.
+    /// Loads the newest snapshot at startup. Returns the offset from which to replay the log.
     pub(in crate::controller) async fn begin_with_snapshot(&self, controller: &Controller) -> KafkaOffset {
         let (Some(log), Some(files)) = (self.store.log(GROUP), self.snapshot_files()) else { return KafkaOffset::ZERO };
-        // Segments as long as what is between two snapshots, so that the log can be cut where one was taken.
+        // Match the segment size to the snapshot interval, so that the log can be trimmed near each snapshot.
         let segment_bytes = self.config().metadata_snapshot_bytes;
         let config = LogConfig { segment_bytes, ..log.borrow().config().as_ref().clone() };
         log.borrow_mut().set_config(config);
@@ -46,17 +46,17 @@ impl Core {
         };
         let start = log.borrow().log_start_offset();
         match newest {
-            // One that is ahead of the log was written just before a crash: what it says is committed all the same.
+            // A snapshot written just before a crash can be ahead of the log. Its contents are still committed.
             Some((snapshot, _)) if snapshot.point.next_offset >= start => {
                 let next_offset = snapshot.point.next_offset;
-                tracing::info!(%next_offset, "beginning with a snapshot of the cluster's metadata");
+                tracing::info!(%next_offset, "starting from a snapshot of the cluster's metadata");
                 controller.image.replace(snapshot.image);
                 next_offset
             }
             _ if start == KafkaOffset::ZERO => start,
             _ => fatal(&format!(
-                "{dir}: the log of the cluster's metadata begins at offset {start}, and no snapshot there reaches that: where \
-                 other nodes have the cluster, start this one with empty log.dirs, and it is given everything anew"
+                "{dir}: the metadata log begins at offset {start}, and no snapshot reaches that offset; if other \
+                 nodes have the cluster's data, start this node with empty log.dirs to rebuild it from them"
             )),
         }
     }
@@ -70,13 +70,13 @@ impl Core {
             if controller.unsaved_bytes.get() < self.config().metadata_snapshot_bytes {
                 continue;
             }
-            // After a failure it is tried again when as much has been added once more.
+            // After a failure, the next attempt comes one full snapshot interval later.
             controller.unsaved_bytes.set(0);
             controller.saving.set(true);
             let taken = self.take_snapshot(controller).await;
             controller.saving.set(false);
             if let Err(error) = taken {
-                tracing::error!(%error, "no snapshot of the cluster's metadata could be taken: its log grows on");
+                tracing::error!(%error, "cannot take a snapshot of the cluster's metadata; its log keeps growing");
             }
         }
     }
@@ -89,7 +89,7 @@ impl Core {
         let size = bytes.len();
         files.write(point, bytes).await?;
         tracing::info!(next_offset = %point.next_offset, bytes = size, "a snapshot of the cluster's metadata was taken");
-        // A node that knows nothing of snapshots needs the log from its beginning.
+        // A release without snapshot support needs the whole log.
         if level >= ClusterLevel::SNAPSHOTS
             && let Some(start) = files.prune().await?
         {
@@ -98,7 +98,7 @@ impl Core {
         Ok(())
     }
 
-    /// Where the log stands whose committed entries make the image; `None` while the image is ahead of this node's log.
+    /// The log position of the image; `None` while the image is ahead of the local log.
     fn applied_point(&self, controller: &Controller) -> Option<LogPoint> {
         let log = self.store.log(GROUP)?;
         let log = log.borrow();
@@ -107,10 +107,10 @@ impl Core {
         (controller.applied.get() == Some(next_offset)).then_some(LogPoint { index, term, next_offset })
     }
 
-    /// What a snapshot stands for goes, in whole segments.
+    /// Deletes the whole segments before `start`.
     async fn cut_controller_log(&self, start: KafkaOffset) -> Result<(), StorageError> {
         let Some(log) = self.store.log(GROUP) else { return Ok(()) };
-        // It is at or before what is committed; a log that was replaced meanwhile begins further on.
+        // `start` is committed, so this can fail only harmlessly: a log replaced meanwhile starts later.
         let _ = self.store.persist_log_start(GROUP, start);
         self.store.check_retention_of(&log, self.now()).await
     }

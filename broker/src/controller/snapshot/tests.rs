@@ -1,4 +1,4 @@
-//! Snapshots: what they hold, that nothing damaged is taken for one, and what a power cut leaves.
+//! Snapshot contents, detection of corruption, and power cuts.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

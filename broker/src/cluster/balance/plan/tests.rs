@@ -1,4 +1,4 @@
-//! Plans of small clusters, and what holds for those of all.
+//! Example plans for small clusters, and properties of all plans.
 
 #![expect(clippy::indexing_slicing, reason = "tests")]
 
