@@ -1,5 +1,5 @@
-//! Drives that die. The node goes on without them, as Kafka does with directories that fail: the process starts itself anew, and replicas that
-//! lay there, or whose write-ahead log did, are made again on others.
+//! Drive failures. Like Kafka, a node continues without a failed directory. The process restarts itself, and replicas
+//! whose segments or write-ahead log were on that drive are rebuilt on the others.
 
 mod mounts;
 
@@ -21,20 +21,21 @@ use thalweg_storage::{StorageError, is_of_drive};
 use self::mounts::Mounts;
 use crate::cores::run_alone;
 
-/// How often this process has started itself anew, one time soon after the other.
+/// The environment variable that counts restarts in quick succession.
 const RESTARTS: &str = "THALWEG_RESTARTS";
 const RESTARTS_MAX: u32 = 3;
-/// Whoever has run for so long was not started in vain.
+/// The uptime after which the restart count resets.
 const SOON: Duration = Duration::from_secs(60);
 
-/// As of the process's start: when that was, and on which CPUs it may run.
+/// The process's start time and initial CPU affinity.
 static START: OnceLock<(Instant, Option<CpuSet>)> = OnceLock::new();
 
 pub fn note_start() {
     START.get_or_init(|| (Instant::now(), sched_getaffinity(None).ok()));
 }
 
-/// Leaves directories out whose drives are dead, or not mounted. Where that leaves nothing, whoever needs them says what is wrong.
+/// Excludes directories on dead or unmounted drives. If none would remain, keeps them all, so that a later step reports
+/// the error.
 pub fn leave_dead_ones(config: &mut Config) {
     let before = Mounts::read(&config.log_dirs);
     let (mut alive, mut lost) = (Vec::new(), Vec::new());
@@ -45,7 +46,7 @@ pub fn leave_dead_ones(config: &mut Config) {
         };
         match problem {
             Some(problem) => {
-                tracing::error!(dir = %dir.display(), problem, "this drive is dead: the node goes on without it, and makes its replicas again on others");
+                tracing::error!(dir = %dir.display(), problem, "this drive is dead: the node continues without it and rebuilds its replicas on the other drives");
                 lost.push(dir.clone());
             }
             None => alive.push(dir.clone()),
@@ -56,10 +57,10 @@ pub fn leave_dead_ones(config: &mut Config) {
     }
 }
 
-/// Cores whose write-ahead logs went with their drives: what was on them is made again from other nodes.
+/// Finds the cores that lost their write-ahead logs with a drive. Their replicas are rebuilt from other nodes.
 ///
 /// # Errors
-/// When nobody knows that a drive went, or this node needs it.
+/// If no known drive loss explains a missing log, or the node cannot run without it.
 pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
     let dirs = config.log_dirs.clone();
     let missing = run_alone(async move { missing_cores(direct_disk(), &dirs).await })?;
@@ -76,11 +77,11 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
              put the drive back"
         ));
     }
-    tracing::error!(cores = ?missing.lost, of = missing.of, "the write-ahead logs of these cores are lost: their replicas are made again from other nodes");
+    tracing::error!(cores = ?missing.lost, of = missing.of, "the write-ahead logs of these cores are lost: their replicas are rebuilt from other nodes");
     Ok(Some(missing))
 }
 
-/// What is left to do where what a core wrote down is damaged. Says nothing where its drive did not give it, or a newer release wrote it.
+/// Recovery advice for a core with damaged state. Empty for an I/O error or a newer release's format.
 pub fn way_on_without(config: &Config, core: usize, error: &StorageError) -> String {
     if error.path().is_some() || matches!(error, StorageError::NewerVersion { .. }) {
         return String::new();
@@ -88,29 +89,29 @@ pub fn way_on_without(config: &Config, core: usize, error: &StorageError) -> Str
     let dir = config.core_dir(core);
     let dir = dir.display();
     if config.founds_alone() {
-        return format!("; no other node has what {dir} holds: only a backup of log.dirs helps");
+        return format!("; no other node has the data in {dir}: restore a backup of log.dirs");
     }
     format!(
-        "; to go on without it, move {dir} away and start again: other nodes then give this core's replicas anew, and what has no other \
-         replica is lost"
+        "; to continue without it, move {dir} away and start again: this core's replicas are then rebuilt from other \
+         nodes, and partitions without another replica are lost"
     )
 }
 
-/// What the cores of a drive knew that is back counts no more.
+/// Sets aside the outdated core state on a drive that has returned.
 pub fn put_aside(dir: &Path) -> Result<(), String> {
-    tracing::warn!(dir = %dir.display(), "this drive is back: what other nodes have made anew counts, not what it had");
+    tracing::warn!(dir = %dir.display(), "this drive is back: setting its outdated state aside in favour of the rebuilt replicas");
     let owned = dir.to_path_buf();
     let put = run_alone(async move { thalweg_storage::store::put_aside(direct_disk(), &owned).await })?;
-    put.map_err(|error| format!("the old state on {} is in the way: {error}", dir.display()))
+    put.map_err(|error| format!("cannot set aside the outdated state in {}: {error}", dir.display()))
 }
 
-/// Writes down which drives there are, for the next start.
+/// Records the mount points for the next start.
 pub fn note_mounts(config: &Config) {
     Mounts::read(&config.log_dirs).of_now(config).write(&config.log_dirs);
 }
 
-/// Whether a drive that made trouble is dead: starts the process anew then, which goes on without it. Returns where it is not, or the node
-/// cannot do without it, or that was of no use.
+/// Tests a drive after an error, and restarts the process without it if it is dead. Returns if the drive works, the
+/// node needs it, or the restart limit is reached.
 pub fn restart_without(config: &Config, dir: &Path) {
     let Some(log_dir) = config.log_dirs.iter().find(|log_dir| dir.starts_with(log_dir)) else { return };
     let has_metadata = config.log_dirs.first() == Some(log_dir);
@@ -130,11 +131,11 @@ fn restart(log_dir: &Path, error: &io::Error) {
     if count > RESTARTS_MAX {
         return;
     }
-    tracing::error!(dir = %log_dir.display(), %error, "this drive is dead: starting anew without it");
+    tracing::error!(dir = %log_dir.display(), %error, "this drive is dead: restarting without it");
     replace_process(count);
 }
 
-/// Once the process has stopped. Only returns, with why, where it cannot.
+/// Re-executes the process after shutdown. Returns only on failure, with the reason.
 pub fn start_anew() -> String {
     replace_process(0)
 }
@@ -145,9 +146,9 @@ fn replace_process(restarts: u32) -> String {
         let _ = sched_setaffinity(None, &cpus);
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    // The kernel ends what is under way to the drives before the new program begins.
+    // The kernel ends all I/O in flight before the new program starts.
     let failed = Command::new("/proc/self/exe").args(arguments).env(RESTARTS, restarts.to_string()).exec();
-    let why = format!("the process cannot start itself anew: {failed}");
+    let why = format!("the process cannot restart itself: {failed}");
     tracing::error!("{why}");
     why
 }

@@ -1,8 +1,8 @@
-//! One line of the log for each event, whatever clients called themselves: their names cannot look like another event.
+//! Escapes control characters so that each event is one log line. Client-supplied names then cannot forge events.
 
 use std::io::{self, Write};
 
-/// Writes events to the error stream.
+/// Writes events to stderr.
 pub(crate) struct Lines {
     /// The event's own colours begin with an escape character.
     pub(crate) colours: bool,

@@ -25,7 +25,7 @@ usage: thalwegd [--check] [server.properties] [--override key=value]...
 
 Without a file: one node, data in ./thalweg-data, Kafka on 127.0.0.1:9092, admin HTTP on 127.0.0.1:9644.
 The keys are Kafka's; see docs/configuration.md.
-With --check it only says whether it could start with these settings and certificates. A broker that runs is not disturbed.";
+--check validates the settings and certificates, then exits. It does not disturb a running broker.";
 
 fn main() -> ExitCode {
     let began = Instant::now();
@@ -76,7 +76,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     if config.adopt_file_limit(files) {
         tracing::warn!(
             connections = config.connections_max(),
-            "the limit on open files ({files}) allows no more connections than these"
+            "the limit on open files ({files}) caps the number of connections"
         );
     }
     drives::leave_dead_ones(&mut config);
@@ -97,7 +97,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     (shared.tls, shared.node_secrets) = (tls, node_secrets);
     let shared = Arc::new(shared);
     if let Some(listener) = admin_listener {
-        admin::start(Arc::clone(&shared), listener?).map_err(|error| format!("the admin listener: {error}"))?;
+        admin::start(Arc::clone(&shared), listener?).map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
     stop_on_signals(&shared)?;
     announce(&shared);
@@ -114,7 +114,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     ended
 }
 
-/// As [`net::bind`]; what others are told is the port that there is.
+/// Like [`net::bind`], and updates `address` with the bound port for advertising to peers.
 fn bind_for_nodes(address: &mut HostPort) -> Result<TcpListener, String> {
     let listener = net::bind(&address.to_string(), "thalweg.rpc.listener")?;
     if let Ok(bound) = listener.local_addr() {
@@ -123,7 +123,7 @@ fn bind_for_nodes(address: &mut HostPort) -> Result<TcpListener, String> {
     Ok(listener)
 }
 
-/// What was measured on this host decides what nobody set.
+/// Applies this host's probe results to settings that are not set explicitly.
 fn consult_probes(config: &mut Config) {
     let advice = probe::consult(config);
     for warning in &advice.warnings {
@@ -166,8 +166,7 @@ fn stop_on_signals(shared: &Arc<Shared>) -> Result<(), String> {
     spawned.map(drop).map_err(|error| format!("cannot start the signal thread: {error}"))
 }
 
-/// A panic is a bug of ours: a core that lost a task must not go on as if nothing had happened. What was acknowledged is on
-/// the device.
+/// Aborts on any panic, because a core that lost a task cannot continue safely. Acknowledged writes are durable.
 fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -188,7 +187,7 @@ fn log_to_stderr() {
 }
 
 struct Arguments {
-    /// Looks at the settings only.
+    /// Validate the settings and exit.
     check: bool,
     file: Option<PathBuf>,
     overrides: Vec<String>,
@@ -209,7 +208,7 @@ impl Arguments {
                 "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", env!("CARGO_PKG_VERSION")))),
                 "--check" => arguments.check = true,
                 "--override" => {
-                    let setting = given.next().ok_or("--override needs key=value behind it")?;
+                    let setting = given.next().ok_or("--override must be followed by key=value")?;
                     arguments.overrides.push(setting);
                 }
                 other if other.starts_with("--override=") => {

@@ -1,5 +1,5 @@
-//! What must hold before a core starts: the kernel, the limits, the data directories. Each failure is one line that says
-//! what is wrong and what to do.
+//! Startup checks of the kernel, the resource limits and the data directories. Each failure is one line with the
+//! problem and its remedy.
 
 mod meta;
 
@@ -15,30 +15,30 @@ use self::meta::{Life, Meta};
 use crate::cluster::{ClusterIdentity, Founder};
 use crate::drives;
 
-/// What to look at when a reactor does not start.
+/// Advice for a reactor that fails to start.
 pub const HINT: &str = "check that the kernel is 5.11 or newer, that io_uring is allowed (kernel.io_uring_disabled) and \
                         that `ulimit -l` is at least 512 KiB per core";
 
 /// Locked memory that each reactor's ring needs.
 const MEMLOCK_PER_CORE_BYTES: u64 = 512 * 1024;
 
-/// Open files below which a broker is of little use.
+/// The lowest usable limit on open files.
 const FILES_MIN: u64 = 1024;
 
-/// Who this data belongs to; holds the directories' locks while it lives.
+/// The identity stored in the data directories. Holds their locks until it is dropped.
 pub struct Identity {
     /// `None` while this node has not formed or joined a cluster.
     pub cluster: Option<ClusterIdentity>,
-    /// The cluster that it was in before it lost the log of the metadata: it must not found another one.
+    /// The node's cluster before it lost the metadata log. The node must not found another one.
     pub was_in: Option<String>,
-    /// By which others know this node's memory: another one where it forgot something.
+    /// Identifies this node's stored state to peers. It changes when the node loses a write-ahead log.
     pub directory_id: Uuid,
-    /// Cores of before that have lost their write-ahead logs.
+    /// The cores of the previous run that lost their write-ahead logs.
     pub lost_cores: Option<LostCores>,
     _locks: Vec<File>,
 }
 
-/// Whether this kernel has io_uring for us.
+/// Checks that the kernel supports and allows io_uring.
 pub fn check_kernel() -> Result<(), String> {
     let disabled = fs::read_to_string("/proc/sys/kernel/io_uring_disabled").unwrap_or_default();
     if disabled.trim() == "2" {
@@ -47,7 +47,7 @@ pub fn check_kernel() -> Result<(), String> {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     match kernel_version(&release) {
         Some(version) if version < (5, 11) => Err(format!(
-            "this kernel is {}, and io_uring as used here needs 5.11 or newer; upgrade the kernel",
+            "this kernel is {}, but the broker needs 5.11 or newer for io_uring; upgrade the kernel",
             release.trim()
         )),
         _ => Ok(()),
@@ -59,7 +59,7 @@ fn kernel_version(release: &str) -> Option<(u32, u32)> {
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
-/// Raises the soft limits to the hard ones, and says which of those is too low. Gives how many files may be open.
+/// Raises the soft limits to the hard ones and fails if one is too low. Returns the limit on open files.
 pub fn raise_limits(cores: usize) -> Result<usize, String> {
     let memlock = raise(Resource::Memlock);
     let needed = MEMLOCK_PER_CORE_BYTES * cores as u64;
@@ -97,7 +97,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     let mut metas = Vec::with_capacity(config.log_dirs.len());
     for dir in &config.log_dirs {
         fs::create_dir_all(dir)
-            .map_err(|error| format!("cannot make the data directory {}: {error}; check log.dirs", dir.display()))?;
+            .map_err(|error| format!("cannot create the data directory {}: {error}; check log.dirs", dir.display()))?;
         locks.push(lock(dir)?);
         let meta = Meta::read(dir)?;
         meta.iter().try_for_each(|meta| meta.check(dir, config))?;
@@ -115,7 +115,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     }
     for (dir, meta) in &mut metas {
         if meta.life() != Some(life) {
-            // Before anything is made in the place of what is lost.
+            // Persist the new life before any lost state is recreated.
             meta.set_life(life);
             meta.write(dir)?;
         }
@@ -136,7 +136,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     Ok(Identity { cluster, was_in, directory_id: life.id, lost_cores, _locks: locks })
 }
 
-/// What the cores of directories that were not there in the newest life knew is put aside, and counts no more.
+/// Sets aside the outdated core state of directories that missed the newest life.
 fn bring_back<'a>(
     config: &Config,
     found: Vec<(&'a Path, Option<Meta>)>,
@@ -155,7 +155,7 @@ fn bring_back<'a>(
     Ok(metas)
 }
 
-/// With the first core went the log of the metadata, and so the node has to join its cluster anew.
+/// Marks the node for rejoining if it lost the first core, which held the metadata log.
 fn forget(metas: &mut [(&Path, Meta)], lost: &LostCores) {
     let id = metas.iter().find_map(|(_, meta)| meta.was_in().or_else(|| meta.cluster()?.get(ClusterIdentity::ID)));
     if let Some(id) = id.cloned().filter(|_| lost.lost.contains(&0)) {
@@ -163,10 +163,10 @@ fn forget(metas: &mut [(&Path, Meta)], lost: &LostCores) {
     }
 }
 
-/// Writes into every data directory which cluster it belongs to, and how. Nothing changes where that is written already.
+/// Writes the cluster identity to every data directory where it differs.
 ///
 /// # Errors
-/// When a directory belongs to another cluster, or cannot be written.
+/// If a directory belongs to another cluster or cannot be written.
 pub fn record_cluster(config: &Config, cluster: &ClusterIdentity) -> Result<(), String> {
     for dir in &config.log_dirs {
         let mut meta = Meta::read(dir)?.unwrap_or_else(|| Meta::new(config));

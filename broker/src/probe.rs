@@ -1,7 +1,8 @@
-//! What `thalweg-bench probe` found of the drives below the data directories: how deep to write, and what to warn of.
+//! Reads the results of `thalweg-bench probe` for the data drives: the write depth and any warnings
+//! (`docs/formats/probe.md`).
 //!
-//! The format is `docs/formats/probe.md`. A file that is missing, bad or of another drive never keeps the broker from
-//! starting: it is worth one line, and the defaults hold.
+//! A file that is missing, invalid or from another drive never prevents startup. The broker logs at most one line for
+//! it and uses the defaults.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
@@ -12,20 +13,20 @@ use rustix::fs::{major, minor};
 use serde::Deserialize;
 use thalweg_model::config::Config;
 
-/// Looked for in each data directory where no file is named.
+/// The default file name in each data directory.
 pub const FILE_NAME: &str = "thalweg-probe.json";
 
 const FORMAT: &str = "thalweg-bench probe 1";
 const FILE_SIZE_MAX_BYTES: u64 = 1 << 20;
-/// As the setting's own range.
+/// The maximum of `thalweg.wal.writes.in.flight`.
 const WRITES_IN_FLIGHT_MAX: usize = 64;
-/// Of a sentence that is logged.
+/// The length limit of a logged reason.
 const REASON_CHARS_MAX: usize = 500;
 
-/// What the files said, to be logged and obeyed.
+/// The recommendations and log lines from the probe files.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub struct Advice {
-    /// The least of all files: a core's log may lie on any of the drives.
+    /// The minimum over all files, because a core's log may be on any drive.
     pub writes_in_flight: Option<usize>,
     pub notes: Vec<String>,
     pub warnings: Vec<String>,
@@ -57,7 +58,7 @@ struct Drive {
     reason: String,
 }
 
-/// Reads what was probed. The data directories must exist.
+/// Reads the probe files. The data directories must exist.
 pub fn consult(config: &Config) -> Advice {
     let mut advice = Advice::default();
     match &config.probe_file {
@@ -74,29 +75,29 @@ pub fn consult(config: &Config) -> Advice {
     advice
 }
 
-/// Writes as deep as probed, unless somebody set how deep. Says which it is.
+/// Applies the probed write depth unless it is set explicitly. Returns a log line that states the choice.
 pub fn follow(config: &mut Config, advice: &Advice) -> Option<String> {
     let probed = advice.writes_in_flight?;
     if config.layers.is_set("thalweg.wal.writes.in.flight") {
         return Some(format!(
-            "thalweg.wal.writes.in.flight={} is set, where the probe found {probed} best",
+            "thalweg.wal.writes.in.flight={} is set; the probe recommends {probed}",
             config.wal_writes_in_flight
         ));
     }
     config.machine.wal_writes_in_flight = Some(probed);
     config.wal_writes_in_flight = probed;
-    Some(format!("each write-ahead log has up to {probed} writes in flight, as the probe found best"))
+    Some(format!("each write-ahead log has up to {probed} writes in flight, as the probe recommends"))
 }
 
 impl Advice {
-    /// One line for each thing that keeps a file from being used.
+    /// Reads one file, and adds a warning for each reason that it cannot be used.
     fn take(&mut self, file: &Path, dirs: &[PathBuf]) {
         let shown = file.display();
         let probe = match read(file).and_then(|text| parse(&text)) {
             Ok(probe) => probe,
             Err(reason) => {
                 self.warnings.push(format!(
-                    "{shown} is not used: {reason}; write it anew with `thalweg-bench probe`, or take it away"
+                    "{shown} is not used: {reason}; recreate it with `thalweg-bench probe`, or remove it"
                 ));
                 return;
             }
@@ -105,7 +106,7 @@ impl Advice {
             dirs.iter().partition(|dir| Device::below(dir).is_some_and(|here| probe.device.is_same(&here)));
         if !others.is_empty() {
             self.warnings.push(format!(
-                "{shown} was measured on another device ({}) than {} lies on, and is not used for it; probe that directory",
+                "{shown} was measured on another device ({}) and is not used for {}; probe that directory",
                 probe.device,
                 listed(&others)
             ));
@@ -121,12 +122,12 @@ impl Advice {
                 self.writes_in_flight = Some(self.writes_in_flight.map_or(depth, |least| least.min(depth)));
                 self.notes.push(format!("{source}: {depth} writes in flight are best"));
             }
-            None => self.notes.push(format!("{source} does not say how many writes in flight are best")),
+            None => self.notes.push(format!("{source} has no recommendation for writes in flight")),
         }
         let drive = &probe.conclusions.drive;
         if drive.suspected {
             let reason: String = drive.reason.chars().filter(|c| !c.is_control()).take(REASON_CHARS_MAX).collect();
-            self.warnings.push(format!("the drive below {dirs} is suspect: {reason}"));
+            self.warnings.push(format!("the drive of {dirs} is suspect: {reason}"));
         }
     }
 }
@@ -138,7 +139,7 @@ fn listed(dirs: &[&PathBuf]) -> String {
 fn read(file: &Path) -> Result<String, String> {
     let mut text = String::new();
     let opened = match fs::metadata(file) {
-        // A pipe would be waited for.
+        // Opening a pipe would block.
         Ok(found) if !found.is_file() => return Err("it is not a file".to_owned()),
         Ok(_) => File::open(file),
         Err(error) => Err(error),
@@ -183,12 +184,12 @@ impl std::fmt::Display for Device {
 }
 
 impl Device {
-    /// What a directory lies on.
+    /// The device that holds a directory.
     fn below(dir: &Path) -> Option<Self> {
         let number = dir.metadata().ok()?.dev();
         let number = format!("{}:{}", major(number), minor(number));
         let block = Path::new("/sys/dev/block").join(&number).canonicalize().ok();
-        // A partition lies in its disk's directory.
+        // In sysfs, a partition is a subdirectory of its disk.
         let disk = block
             .and_then(|block| block.ancestors().take(2).find(|dir| dir.join("queue").is_dir()).map(Path::to_path_buf));
         let text = |name: &str| fs::read_to_string(disk.as_ref()?.join(name)).ok().map(|text| text.trim().to_owned());
@@ -199,7 +200,7 @@ impl Device {
         })
     }
 
-    /// Drives may be numbered otherwise after a restart, so model and size count where both are known.
+    /// Compares model and size if both models are known, because device numbers can change at a reboot.
     fn is_same(&self, here: &Self) -> bool {
         match (&self.model, &here.model) {
             (Some(then), Some(now)) => then == now && self.size_bytes == here.size_bytes,

@@ -1,4 +1,4 @@
-//! Connections to the admin listener: only so many, and none for ever.
+//! The admin listener's connection limit and idle timeout.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
 const CONNECTIONS_MAX: usize = 64;
-/// Longer than a monitoring system leaves between two visits.
+/// Longer than a usual scrape interval.
 const IDLE_MAX: Duration = Duration::from_secs(180);
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
@@ -35,7 +35,7 @@ impl Listener for Limited {
 
     async fn accept(&mut self) -> (Guest, SocketAddr) {
         loop {
-            // The next one waits outside until somebody leaves; the semaphore is never closed.
+            // At the limit, new connections wait in the backlog. The semaphore is never closed.
             if let Ok(place) = Arc::clone(&self.places).acquire_owned().await
                 && let Ok((stream, address)) = self.listener.accept().await
             {
@@ -50,7 +50,7 @@ impl Listener for Limited {
     }
 }
 
-/// A connection that ends when nothing comes or goes for long.
+/// A connection with an idle timeout.
 pub(super) struct Guest {
     stream: TcpStream,
     leaves: Pin<Box<Sleep>>,
@@ -58,7 +58,7 @@ pub(super) struct Guest {
 }
 
 impl Guest {
-    /// Puts the end off if something happened.
+    /// Resets the timeout on any activity.
     fn stay<T>(&mut self, context: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.leaves.as_mut().reset(Instant::now() + IDLE_MAX);

@@ -1,4 +1,5 @@
-//! The admin listener: readiness and metrics over HTTP, on a thread of its own so that it answers whatever the cores do.
+//! The admin listener: readiness and metrics over HTTP. It has its own thread, so it responds even if the cores are
+//! busy.
 
 mod listener;
 

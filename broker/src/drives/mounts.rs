@@ -1,5 +1,5 @@
-//! Which drives the directories of `log.dirs` lie on, as every drive has it written down: one that is not mounted leaves an empty directory
-//! behind, on a drive that is not meant for data.
+//! Records the mount points of `log.dirs` on every drive, to detect unmounted drives. An unmounted drive leaves an
+//! empty directory on a file system that is not meant for data.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,12 +11,12 @@ use thalweg_model::config::Config;
 /// In each directory of `log.dirs`.
 const FILE: &str = "thalweg/mounts.json";
 
-/// Directories, and where the file system is mounted that each one is on.
+/// The mount point of each directory.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(super) struct Mounts(BTreeMap<PathBuf, PathBuf>);
 
 impl Mounts {
-    /// As of the last start; empty where that wrote nothing down.
+    /// Reads the record of the last start; empty if there is none.
     pub(super) fn read(log_dirs: &[PathBuf]) -> Self {
         let mut files = log_dirs.iter().filter_map(|dir| fs::read(dir.join(FILE)).ok());
         files.find_map(|file| serde_json::from_slice(&file).ok()).map(Self).unwrap_or_default()
@@ -29,12 +29,12 @@ impl Mounts {
         (now != *before && before.starts_with(&now)).then_some(before)
     }
 
-    /// Whether something was written down, and holds for every directory.
+    /// Whether a record exists and `holds` is true for all its directories.
     pub(super) fn are_all(&self, holds: impl Fn(&Path) -> bool) -> bool {
         !self.0.is_empty() && self.0.keys().all(|dir| holds(dir))
     }
 
-    /// What holds now. Of a drive that is left out what is known stays.
+    /// The current mount points. A lost directory keeps its recorded one.
     pub(super) fn of_now(&self, config: &Config) -> Self {
         let here = config.log_dirs.iter().filter_map(|dir| Some((dir.clone(), mount_point(dir)?)));
         let away = config.lost_dirs.iter().filter_map(|dir| Some((dir.clone(), self.0.get(dir)?.clone())));
@@ -49,7 +49,7 @@ impl Mounts {
             }
             let next = file.with_extension("tmp");
             if let Err(error) = fs::write(&next, &text).and_then(|()| fs::rename(&next, &file)) {
-                tracing::warn!(file = %file.display(), %error, "it is not written down which drives are mounted");
+                tracing::warn!(file = %file.display(), %error, "cannot record the mount points of the data directories");
             }
         }
     }

@@ -1,7 +1,8 @@
-//! The door: taking calls on `thalweg.rpc.listener`, hearing who it is, and giving the connection to the core it is for.
+//! The peer listener (`thalweg.rpc.listener`): accepts connections, runs the handshake and passes each connection to
+//! its target core.
 //!
-//! Anybody can call. Until it is clear that it is a node of this cluster, a caller gets little time and little memory; when
-//! too many are at that point the one that came first goes, so that a flood of strangers keeps no node out for long.
+//! An unauthenticated caller gets little time and memory. When too many handshakes are in flight, the oldest is
+//! aborted, so a connection flood cannot lock peers out for long.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -22,10 +23,10 @@ use super::wire::{Ended, Progress, Wire};
 use super::{Life, secure};
 use crate::cores::Core;
 
-/// After a failed accept: out of descriptors, most likely.
+/// The pause after a failed accept, usually caused by a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Introductions under way, in the order in which they began.
+/// The handshakes in flight, oldest first.
 #[derive(Default)]
 pub(super) struct Greetings {
     under_way: RefCell<VecDeque<(u64, AbortHandle)>>,
@@ -33,7 +34,7 @@ pub(super) struct Greetings {
 }
 
 impl Greetings {
-    /// One more begins; says whether another had to go for it.
+    /// Registers a handshake. Returns its id and whether it evicted another.
     fn begin(&self, abort: AbortHandle) -> (u64, bool) {
         let mut under_way = self.under_way.borrow_mut();
         let oldest = if under_way.len() >= PEER_HANDSHAKES_MAX { under_way.pop_front() } else { None };
@@ -48,7 +49,7 @@ impl Greetings {
     }
 }
 
-/// Takes calls for as long as the core runs.
+/// Accepts connections for as long as the core runs.
 pub(crate) async fn run_accept(core: Rc<Core>, listener: TcpListener) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
@@ -57,13 +58,13 @@ pub(crate) async fn run_accept(core: Rc<Core>, listener: TcpListener) {
     loop {
         match listener.accept().await {
             Ok(accepted) => {
-                // One that went away already has no address.
+                // A connection that is already closed has no address.
                 if let Ok(address) = accepted.peer_addr() {
                     begin(&core, accepted, address);
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "accepting a connection of another node failed");
+                tracing::warn!(%error, "cannot accept a peer connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -87,15 +88,15 @@ fn begin(core: &Rc<Core>, accepted: TcpStream, address: SocketAddr) {
             Ok(Some(Ok(None))) => core.shared.metrics.peer_refused.add(1),
             Ok(Some(Err(Ended::Closed))) => {}
             Ok(Some(Err(error))) => core.turned_away(address, &error.to_string()),
-            Ok(None) => core.turned_away(address, "it did not introduce itself in time"),
-            // Another came; it is counted already.
+            Ok(None) => core.turned_away(address, "the handshake timed out"),
+            // Evicted by a newer handshake, and counted then.
             Err(_) => {}
         }
     })
     .detach();
 }
 
-/// Hears who calls, and answers. `None` if the caller was refused.
+/// Runs the accepting side of the handshake. Returns `None` if the caller was refused.
 async fn greet(core: &Rc<Core>, stream: TcpStream, address: SocketAddr) -> Result<Option<(Arrival, CoreId)>, Ended> {
     stream.set_nodelay(true)?;
     let (transport, verdict) = secure::accept(&core.peers.inner, Stream::new(stream)).await?;
@@ -133,8 +134,7 @@ async fn greet(core: &Rc<Core>, stream: TcpStream, address: SocketAddr) -> Resul
 }
 
 impl Core {
-    /// The process that has the caller's node id and is another, if that one is alive: it was heard of lately, and is
-    /// connected still.
+    /// Another process with the caller's node id that is up and still connected.
     fn live_twin(&self, call: &Call) -> Option<Life> {
         let (node, peers) = (call.facts.id(), &self.peers.inner);
         let life = peers.liveness.borrow().life(node)?;
@@ -159,7 +159,7 @@ impl Core {
 
     fn turned_away(&self, address: SocketAddr, why: &str) {
         self.shared.metrics.peer_refused.add(1);
-        let line = format!("closing a connection of {} to thalweg.rpc.listener: {why}", address.ip());
+        let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
         if self.peers.inner.said.is_news(&line, Instant::now()) {
             tracing::warn!("{line}");
         }

@@ -1,4 +1,4 @@
-//! Who is connected to this core: nodes whose introductions were accepted.
+//! A core's inbound peer connections that have completed the handshake.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -20,34 +20,34 @@ use super::handshake::Facts;
 use super::traffic::NodeTraffic;
 use super::wire::Progress;
 
-/// Which lane of a node it is the other end of: the caller's core, and the core that it wanted. There is one of each.
+/// The source and target cores of a lane. A peer has one lane per pair.
 pub(super) type LaneEnds = (usize, usize);
 
-/// What an answer takes besides its bytes.
+/// The memory overhead of a queued response.
 const REPLY_BYTES: usize = 512;
 
-/// One connection that others made.
+/// An inbound connection.
 pub(super) struct Caller {
     id: u64,
     pub(super) facts: Facts,
-    /// `None` where it was made to ask something, no more.
+    /// `None` for a connection that carries only requests.
     pub(super) lane: Option<LaneEnds>,
     /// Both nodes belong to one cluster.
     pub(super) is_kin: bool,
     pub(super) address: SocketAddr,
     pub(super) progress: Progress,
     pub(super) traffic: Arc<NodeTraffic>,
-    /// Requests that are being answered.
+    /// The number of requests in flight.
     pub(super) answering: Cell<usize>,
     replies: RefCell<VecDeque<Vec<Bytes>>>,
     replies_bytes: Cell<usize>,
     pub(super) replied: Signal,
-    /// When the kernel was given what it has not taken yet.
+    /// When the pending write began.
     pub(super) writing_since: Cell<Option<Instant>>,
     abort: AbortHandle,
 }
 
-/// What a connection is opened with.
+/// The parameters of a new connection.
 pub(super) struct Opening {
     pub(super) facts: Facts,
     pub(super) lane: Option<LaneEnds>,
@@ -57,7 +57,7 @@ pub(super) struct Opening {
     pub(super) abort: AbortHandle,
 }
 
-/// All of them, of one core.
+/// All inbound connections of one core.
 #[derive(Default)]
 pub(super) struct Callers {
     open: RefCell<BTreeMap<u64, Rc<Caller>>>,
@@ -65,7 +65,7 @@ pub(super) struct Callers {
 }
 
 impl Callers {
-    /// A connection comes. What it replaces, or has no room beside it, is closed.
+    /// Registers a connection, and closes those that it replaces or evicts.
     pub(super) fn open(&self, opening: Opening) -> Rc<Caller> {
         let Opening { facts, lane, is_kin, address, traffic, abort } = opening;
         let id = self.next.get();
@@ -94,7 +94,7 @@ impl Callers {
         let open = self.open.borrow();
         let same = |other: &&Rc<Caller>| lane.is_some() && other.lane == lane && other.facts.node == facts.node;
         open.values().filter(same).for_each(|caller| caller.abort.abort());
-        // The oldest goes: whoever floods does not keep others out.
+        // Evict the oldest, so that a flood cannot lock out new connections.
         let (room, alike): (usize, fn(&&Rc<Caller>) -> bool) = match lane {
             Some(_) => (PEER_CALLERS_MAX, |caller| caller.lane.is_some()),
             None => (PEER_STRANGERS_MAX, |caller| caller.lane.is_none()),
@@ -113,13 +113,13 @@ impl Callers {
         self.open.borrow().values().any(|caller| caller.lane.is_some() && of_it(caller))
     }
 
-    /// Closes what is left of a node's earlier processes.
+    /// Closes the connections from a node's earlier processes.
     pub(super) fn drop_earlier(&self, node: NodeId, incarnation: u64) {
         let earlier = |caller: &&Rc<Caller>| caller.facts.id() == node && caller.facts.incarnation != incarnation;
         self.open.borrow().values().filter(earlier).for_each(|caller| caller.abort.abort());
     }
 
-    /// When lanes last received something. While it is this node that does not read, it knows nothing.
+    /// When each lane last received data. A lane counts as alive while this node has paused reading it.
     pub(super) fn signs_of_life(&self, now: Instant) -> Vec<(NodeId, u64, Instant)> {
         let open = self.open.borrow();
         let lanes = open.values().filter(|caller| caller.lane.is_some());
@@ -130,17 +130,17 @@ impl Callers {
         lanes.map(sign).collect()
     }
 
-    /// Closes connections on which nothing gets on.
+    /// Closes stalled and idle connections.
     pub(super) fn reap(&self, now: Instant) {
         for caller in self.open.borrow().values() {
             if let Some(why) = caller.stuck(now) {
-                tracing::debug!(node = caller.facts.node, address = %caller.address, "closing the connection of a node: {why}");
+                tracing::debug!(node = caller.facts.node, address = %caller.address, "closing a peer connection: {why}");
                 caller.abort.abort();
             }
         }
     }
 
-    /// Closes all of a node's, by its Raft id.
+    /// Closes all connections from the node with this Raft id.
     pub(super) fn cut_node(&self, id: u64) {
         let of_it = |caller: &&Rc<Caller>| thalweg_raft::raft_id(caller.facts.id()) == id;
         self.open.borrow().values().filter(of_it).for_each(|caller| caller.abort.abort());
@@ -152,7 +152,7 @@ impl Callers {
 }
 
 impl Caller {
-    /// Queues an answer. A caller that asks and does not read is closed.
+    /// Queues a response. Closes the connection if too many responses are unread.
     pub(super) fn reply(&self, pieces: Vec<Bytes>) {
         if self.abort.is_aborted() {
             return;
@@ -160,7 +160,7 @@ impl Caller {
         let bytes = size_of_reply(&pieces);
         self.replies_bytes.set(self.replies_bytes.get() + bytes);
         if self.replies_bytes.get() > PEER_REPLIES_MAX_BYTES {
-            tracing::warn!(node = self.facts.node, address = %self.address, "closing the connection of a node that does not read its answers");
+            tracing::warn!(node = self.facts.node, address = %self.address, "closing the connection of a peer that does not read its responses");
             self.replies.borrow_mut().clear();
             self.abort.abort();
             return;
@@ -173,7 +173,7 @@ impl Caller {
         self.replies.borrow_mut().pop_front()
     }
 
-    /// An answer is sent: so many bytes, and so much that it counted for.
+    /// Records a sent response: `bytes` on the wire, and `counted` against the queue limit.
     pub(super) fn sent(&self, bytes: usize, counted: usize) {
         self.replies_bytes.set(self.replies_bytes.get().saturating_sub(counted));
         self.traffic.sent_bytes.add(bytes as u64);
@@ -191,17 +191,17 @@ impl Caller {
             return None;
         }
         if progress.began.get().is_some_and(|began| over(began, PEER_FRAME_TIME_MAX)) {
-            return Some("a frame did not arrive whole");
+            return Some("timed out in the middle of a frame");
         }
         if self.writing_since.get().is_some_and(|since| over(since, PEER_WRITE_TIME_MAX)) {
-            return Some("it does not read its answers");
+            return Some("the peer does not read its responses");
         }
         let idle_max = if self.lane.is_some() { PEER_IDLE_TIME_MAX } else { PEER_QUESTION_IDLE_TIME_MAX };
-        (self.answering.get() == 0 && over(progress.received.get(), idle_max)).then_some("it says nothing")
+        (self.answering.get() == 0 && over(progress.received.get(), idle_max)).then_some("idle timeout")
     }
 }
 
-/// What an answer counts for while it waits: small ones take more than their bytes.
+/// The size charged for a queued response, including overhead.
 pub(super) fn size_of_reply(pieces: &[Bytes]) -> usize {
     REPLY_BYTES + pieces.iter().map(Bytes::len).sum::<usize>()
 }

@@ -1,4 +1,4 @@
-//! The calling side's beginning: an address, a connection, both introductions.
+//! Opens an outbound peer connection: resolves the address, connects and runs the handshake.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -13,12 +13,12 @@ use super::secret::prove;
 use super::wire::{Ended, Wire};
 use super::{Inner, secure};
 
-/// Why a node was not reached.
+/// Why connecting to a node failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
     #[error("its address is not known")]
     NoAddress,
-    #[error("it did not answer within {PEER_CONNECT_TIME_MAX:?}")]
+    #[error("it did not respond within {PEER_CONNECT_TIME_MAX:?}")]
     TimedOut,
     #[error(transparent)]
     Connect(#[from] io::Error),
@@ -28,28 +28,28 @@ pub(super) enum CallError {
     Refused(String),
     #[error("{0}")]
     Later(String),
-    #[error("its address is that of node {0}")]
+    #[error("its address belongs to node {0}")]
     Other(i32),
 }
 
 impl CallError {
-    /// Nobody listens there: the process is gone, not merely slow.
+    /// Whether the port is closed, which means that the process is gone rather than slow.
     pub(super) fn is_refused_by_kernel(&self) -> bool {
         matches!(self, Self::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Whether somebody has to change something before it can be.
+    /// Whether the error persists until an operator fixes it.
     pub(super) fn is_lasting(&self) -> bool {
         match self {
             Self::Refused(_) | Self::Other(_) | Self::Ended(Ended::Handshake(_)) => true,
-            // With TLS 1.3 it is heard only behind the handshake that the other side refused this node's certificate.
+            // TLS 1.3 reports a refused client certificate only after the handshake.
             Self::Ended(Ended::Tls(error) | Ended::Io(error)) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
     }
 }
 
-/// A connection that is introduced, and who is at its other end. Either introduction says which cores it is between.
+/// Connects the two given cores and runs the handshake. Returns the connection and the peer's identity.
 pub(super) async fn call(
     peers: &Inner,
     address: String,
@@ -72,11 +72,11 @@ pub(super) async fn call(
     within(PEER_CONNECT_TIME_MAX, introduced).await.unwrap_or(Err(CallError::TimedOut))
 }
 
-/// Each of a name's addresses in turn.
+/// Tries each resolved address in turn.
 async fn connect(address: String) -> io::Result<Stream> {
     let addresses = match address.parse::<SocketAddr>() {
         Ok(address) => vec![address],
-        // Asking for a name blocks.
+        // Name resolution blocks.
         Err(_) => unblock(move || address.to_socket_addrs().map(Vec::from_iter)).await?,
     };
     let mut last = io::Error::from(io::ErrorKind::NotFound);

@@ -1,4 +1,4 @@
-//! Where nodes listen for each other: shared by all cores, changed seldom.
+//! The peer addresses, shared by all cores and rarely changed.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
@@ -13,23 +13,23 @@ pub struct Directory {
 
 #[derive(Default)]
 struct Addresses {
-    /// As the cluster has them.
+    /// From the cluster's metadata.
     known: BTreeMap<NodeId, String>,
-    /// As live nodes said themselves: those that are about to join, or have moved.
+    /// From handshakes, for nodes that are joining or have changed address.
     told: BTreeMap<NodeId, String>,
 }
 
-/// Nodes whose own word is kept.
+/// The limit on addresses learned from handshakes.
 const TOLD_MAX: usize = 1000;
 
 impl Directory {
-    /// Where a node listens. What it said itself is newer than what the cluster has, until that changes.
+    /// A node's address. One from a handshake takes precedence until the address in the metadata changes.
     pub fn get(&self, node: NodeId) -> Option<String> {
         let addresses = self.addresses.read().unwrap_or_else(PoisonError::into_inner);
         addresses.told.get(&node).or_else(|| addresses.known.get(&node)).cloned()
     }
 
-    /// A live node says where it listens.
+    /// Records the address from a node's handshake.
     pub fn tell(&self, node: NodeId, address: &str) {
         if self.get(node).as_deref() == Some(address) {
             return;
@@ -45,7 +45,7 @@ impl Directory {
         self.addresses.read().unwrap_or_else(PoisonError::into_inner).known.keys().copied().collect()
     }
 
-    /// The image of the cluster, or the founding record, says something new: replaces all addresses.
+    /// Replaces the known addresses with those from the image or the founders.
     pub fn set(&self, addresses: BTreeMap<NodeId, String>) {
         let mut held = self.addresses.write().unwrap_or_else(PoisonError::into_inner);
         let Addresses { known, told } = &mut *held;

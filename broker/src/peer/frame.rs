@@ -1,32 +1,32 @@
-//! Frames between nodes: bytes to and fro. The format is documented in `docs/formats/peer-connection.md`.
+//! The encoding of peer frames (`docs/formats/peer-connection.md`).
 //!
-//! A frame is a head, then heads of messages or one body, then data that is not copied when a frame is made. The checksum
-//! covers all but what a record batch's own checksum covers; that one is checked as well when a frame is taken apart.
+//! A frame consists of a header, then message headers or one body, then entry data. Encoding does not copy large
+//! entries. The frame checksum skips the bytes that a record batch's own checksum covers; decoding verifies both.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::records::{BatchHeader, BatchView, RecordError};
 use thalweg_raft::{MessageError, MessageLimits, PeerMessage, decode_message_head, encode_message_head};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry};
 
-/// Bytes of a head: length of all behind it, length of the body, checksum, kind, id.
+/// The header size: length after the header, body length, checksum, kind, id.
 pub(super) const HEAD_BYTES: usize = 4 + 4 + 4 + 1 + 8;
 
-/// Of a record batch, what its own checksum does not cover: base offset, length, leader epoch, magic, and the checksum.
+/// The prefix of a record batch outside its own checksum: base offset, length, leader epoch, magic and checksum.
 const UNCHECKED_BYTES: usize = 21;
 
-/// Data up to this long is copied behind the heads: that costs less than a piece of its own.
+/// Entries up to this size are copied, which is cheaper than a separate buffer.
 const COPIED_MAX_BYTES: usize = 1024;
 
-/// Room for a message's head, as most are.
+/// The typical size of a message header.
 const MESSAGE_HEAD_BYTES: usize = 64;
 
-/// What a frame is.
+/// The frame type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub(super) enum Kind {
     /// Messages of Raft groups.
     Raft = 1,
-    /// The sender lives.
+    /// A heartbeat.
     Pulse = 2,
     Request = 3,
     Response = 4,
@@ -38,26 +38,26 @@ impl Kind {
     }
 }
 
-/// Why a frame is not one. The connection ends.
+/// Why a frame is invalid. Any of these closes the connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {found} bytes, more than {max}")]
+    #[error("a frame of {found} bytes exceeds the limit of {max}")]
     TooLong { found: usize, max: usize },
-    #[error("a frame whose lengths do not fit each other")]
+    #[error("inconsistent frame lengths")]
     Lengths,
-    #[error("a frame with the checksum {found:#010x}, and its bytes give {computed:#010x}")]
+    #[error("frame checksum mismatch: found {found:#010x}, computed {computed:#010x}")]
     Checksum { found: u32, computed: u32 },
-    #[error("a frame of the unknown kind {0}")]
+    #[error("unknown frame kind {0}")]
     Kind(u8),
-    #[error("a Raft message: {0}")]
+    #[error("invalid Raft message: {0}")]
     Message(#[from] MessageError),
-    #[error("a record batch in a Raft message: {0}")]
+    #[error("invalid record batch in a Raft message: {0}")]
     Batch(#[from] RecordError),
     #[error("{0}")]
     Body(&'static str),
 }
 
-/// The fixed beginning of a frame.
+/// The frame header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Head {
     /// Bytes that follow the head.
@@ -69,7 +69,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Reads a head; nothing is allocated by what it claims.
+    /// Parses a header without allocating for the lengths that it claims.
     pub(super) fn read(bytes: &[u8; HEAD_BYTES], rest_max: usize) -> Result<Self, FrameError> {
         let mut bytes = &bytes[..];
         let (rest, body) = (bytes.get_u32_le() as usize, bytes.get_u32_le() as usize);
@@ -97,7 +97,7 @@ pub(super) enum Frame {
 }
 
 impl Frame {
-    /// Takes apart what followed a head.
+    /// Decodes the bytes after a header.
     pub(super) fn decode(head: &Head, mut rest: Bytes, limits: &MessageLimits) -> Result<Self, FrameError> {
         if rest.len() != head.rest {
             return Err(FrameError::Lengths);
@@ -136,12 +136,12 @@ fn decode_messages(
         return Err(FrameError::Lengths);
     }
     check_sum(head, sum)?;
-    // Behind the checksum: what is wrong with a batch is then the sender's doing.
+    // Check batches after the frame checksum, so that an invalid batch points to the sender.
     messages.iter().flat_map(|(_, message)| &message.entries).try_for_each(check_entry)?;
     Ok(messages)
 }
 
-/// An entry stays in memory for as long as its log wants it: it must not keep the rest of its frame with it.
+/// Copies a small entry, so that it does not pin the whole frame while its log holds it.
 fn detach(data: &mut Bytes, frame_bytes: usize) {
     if data.len() < frame_bytes / 2 {
         *data = Bytes::copy_from_slice(data);
@@ -154,7 +154,7 @@ fn check_entry(entry: &LogEntry) -> Result<(), FrameError> {
     }
     let batch = BatchView::first(&entry.data)?;
     if batch.bytes.len() != entry.data.len() {
-        return Err(FrameError::Body("an entry that is more than one record batch"));
+        return Err(FrameError::Body("an entry holds more than one record batch"));
     }
     Ok(batch.check_crc()?)
 }
@@ -163,7 +163,7 @@ fn check_sum(head: &Head, computed: u32) -> Result<(), FrameError> {
     if head.checksum == computed { Ok(()) } else { Err(FrameError::Checksum { found: head.checksum, computed }) }
 }
 
-/// A frame of Raft messages, in pieces to be sent one behind the other.
+/// Encodes Raft messages as one frame, in buffers to be sent in order.
 pub(super) fn raft(messages: &[(GroupId, PeerMessage)]) -> Vec<Bytes> {
     let mut out = BytesMut::with_capacity(HEAD_BYTES + messages.len() * MESSAGE_HEAD_BYTES);
     out.put_bytes(0, HEAD_BYTES);
@@ -199,13 +199,13 @@ pub(super) fn plain(kind: Kind, id: u64, body: Vec<Bytes>) -> Vec<Bytes> {
     pieces
 }
 
-/// Overwrites the room that was left for the head.
+/// Fills in the space reserved for the header.
 ///
 /// # Panics
-/// When a frame does not fit its length: whoever makes one keeps far below.
+/// If a length exceeds `u32`. Callers stay far below that.
 fn put_head(out: &mut BytesMut, kind: Kind, id: u64, body: usize, rest: usize, sum: u32) {
     let number = |len: usize| u32::try_from(len).unwrap_or_else(|_| panic!("{len} bytes do not fit a frame"));
-    let Some(mut place) = out.get_mut(..HEAD_BYTES) else { panic!("no room was left for a frame's head") };
+    let Some(mut place) = out.get_mut(..HEAD_BYTES) else { panic!("no space was reserved for the frame header") };
     place.put_u32_le(number(rest));
     place.put_u32_le(number(body));
     place.put_u32_le(sum);
@@ -218,7 +218,7 @@ fn checksum(kind: Kind, id: u64, body: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(sum, &id.to_le_bytes()), body)
 }
 
-/// Of a record batch only what it does not check itself. What is too short for one is covered whole.
+/// Adds an entry to the checksum: the unchecked prefix of a record batch, or all bytes of anything else.
 fn append_entry(sum: u32, entry: &LogEntry) -> u32 {
     let checks_itself = entry.kind == EntryKind::Batch && entry.data.len() >= BatchHeader::LEN;
     let covered = if checks_itself { entry.data.get(..UNCHECKED_BYTES) } else { None };

@@ -1,7 +1,7 @@
-//! How a connection between two nodes begins: each says who it is, and the one that is called may refuse. The format is
-//! documented in `docs/formats/peer-connection.md`.
+//! The peer handshake: both nodes identify themselves, and the called node may refuse
+//! (`docs/formats/peer-connection.md`).
 //!
-//! Both texts are JSON behind a magic number, a length and a checksum, so that any version can read why another refuses it.
+//! Each message is JSON after a magic number, a length and a checksum, so every version can read a refusal.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,58 +12,58 @@ use uuid::Uuid;
 use super::Life;
 use crate::cluster::levels;
 
-/// What every connection between nodes begins with.
+/// The first bytes of every handshake message.
 const MAGIC: [u8; 4] = *b"THWG";
 
-/// Versions of what follows the introductions that this build speaks. The newest that both know is spoken. Builds of before the first release
-/// spoke 1, and do not understand what the controller decides today.
+/// The peer protocol versions that this build supports. Nodes use the highest common one. Version 1 belongs to
+/// pre-release builds, which cannot read the controller's commands.
 pub(super) const VERSIONS: (u16, u16) = (2, 2);
 
-/// Longer texts are not read.
+/// The size limit of a handshake message.
 pub(super) const TEXT_MAX_BYTES: usize = 4096;
 
 /// Bytes before the text: magic, length, checksum.
 pub(super) const PREFIX_BYTES: usize = 4 + 4 + 4;
 
-/// Reactors that a node may claim to have, as `thalweg.cores`.
+/// The highest core count that a peer may claim, as for `thalweg.cores`.
 const CORES_MAX: usize = 1024;
 
-/// Who a node is.
+/// A node's identity and capabilities.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Facts {
     /// Oldest and newest.
     pub(crate) versions: (u16, u16),
-    /// Empty while the node belongs to none.
+    /// The cluster id; empty until the node has joined one.
     pub(crate) cluster: String,
     pub(crate) node: i32,
     pub(crate) directory: Uuid,
-    /// Another at each start of the process.
+    /// Changes with each start of the process.
     pub(crate) incarnation: u64,
     pub(crate) cores: usize,
-    /// Where it listens for other nodes, as they reach it.
+    /// The advertised peer address.
     pub(crate) address: Option<String>,
-    /// The levels at which its release can be in a cluster. Releases of before levels say nothing of them.
+    /// The supported cluster levels. Releases that predate levels omit the field.
     #[serde(default)]
     pub(crate) levels: KnownLevels,
-    /// Where its cluster is, as far as it has read; means nothing while it belongs to none.
+    /// The cluster level in its metadata; meaningless until it has joined a cluster.
     #[serde(default)]
     pub(crate) level: ClusterLevel,
-    /// Of its metadata.
+    /// The generation of its metadata.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub(crate) generation: Generation,
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Purpose {
-    /// Everything that members of one cluster say to each other.
+    /// All traffic between members of one cluster.
     Lane,
-    /// Requests only: nodes that belong to no cluster yet ask those that may.
+    /// Requests only. Open to nodes that have no cluster yet.
     Question,
 }
 
-/// What the caller says.
+/// The caller's handshake message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Call {
     pub(super) facts: Facts,
@@ -72,52 +72,52 @@ pub(super) struct Call {
     pub(super) from_core: usize,
     /// The core that the connection is for; the called node takes it modulo its own count.
     pub(super) to_core: usize,
-    /// For the called to prove that it knows the secret of both (`secret`); nothing where the caller knows none.
+    /// The challenge for the shared secret (`secret`); `None` if the caller has no secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) challenge: Option<Uuid>,
 }
 
-/// What the called says.
+/// The called node's handshake message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Answer {
-    /// First the caller is to prove that it knows the secret: only one that has sent a challenge is asked.
+    /// A challenge for the caller to prove the secret. Sent only if the caller sent a challenge too.
     Prove(Uuid),
     Welcome(Facts),
-    /// To a caller that did.
+    /// Accepts a caller that proved the secret.
     Proven {
         facts: Facts,
         proof: String,
     },
-    /// It cannot be, until somebody changes something. One line that says what.
+    /// A refusal that an operator must fix, with a one-line reason.
     Refused(String),
-    /// It cannot be now.
+    /// A temporary refusal.
     Later(String),
 }
 
-/// Why a connection does not begin.
+/// Why a handshake message is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HandshakeError {
     #[error(
-        "what is there does not speak the protocol between Thalweg's nodes, or has another security.inter.broker.protocol"
+        "the other side does not speak Thalweg's peer protocol, or has a different security.inter.broker.protocol"
     )]
     Magic,
-    #[error("an introduction of {0} bytes, more than {TEXT_MAX_BYTES}")]
+    #[error("a handshake message of {0} bytes exceeds the limit of {TEXT_MAX_BYTES}")]
     TooLong(usize),
-    #[error("an introduction with a wrong checksum")]
+    #[error("handshake checksum mismatch")]
     Checksum,
-    #[error("an introduction that is not understood: {0}")]
+    #[error("malformed handshake message: {0}")]
     Text(#[from] serde_json::Error),
 }
 
-/// The bytes of an introduction.
+/// Encodes a handshake message.
 pub(super) fn encode(said: &impl Serialize) -> Result<Vec<u8>, HandshakeError> {
     let text = serde_json::to_vec(said)?;
     let len = u32::try_from(text.len()).map_err(|_| HandshakeError::TooLong(text.len()))?;
     Ok([MAGIC.as_slice(), &len.to_le_bytes(), &crc32c::crc32c(&text).to_le_bytes(), &text].concat())
 }
 
-/// Length and checksum of the text behind this prefix.
+/// The length and checksum of the text after this prefix.
 pub(super) fn prefix(prefix: [u8; PREFIX_BYTES]) -> Result<(usize, u32), HandshakeError> {
     let [m0, m1, m2, m3, l0, l1, l2, l3, checksum @ ..] = prefix;
     if [m0, m1, m2, m3] != MAGIC {
@@ -127,7 +127,7 @@ pub(super) fn prefix(prefix: [u8; PREFIX_BYTES]) -> Result<(usize, u32), Handsha
     if len > TEXT_MAX_BYTES { Err(HandshakeError::TooLong(len)) } else { Ok((len, u32::from_le_bytes(checksum))) }
 }
 
-/// Reads the text.
+/// Verifies and parses a handshake message.
 pub(super) fn decode<T: DeserializeOwned>(text: &[u8], checksum: u32) -> Result<T, HandshakeError> {
     if crc32c::crc32c(text) != checksum {
         return Err(HandshakeError::Checksum);
@@ -135,10 +135,10 @@ pub(super) fn decode<T: DeserializeOwned>(text: &[u8], checksum: u32) -> Result<
     Ok(serde_json::from_slice(text)?)
 }
 
-/// Why a caller is turned away.
+/// Why a caller is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Refusal {
-    /// One line for whoever runs these nodes.
+    /// A one-line message for the operator.
     Wrong(String),
     Later(String),
 }
@@ -157,7 +157,7 @@ impl Facts {
         !self.cluster.is_empty() && self.cluster == other.cluster
     }
 
-    /// Whether the releases of both can be in one cluster. Either may have read further than the other.
+    /// Checks that each node supports the other's cluster level. Either may have newer metadata.
     pub(super) fn check_levels(&self, other: &Self) -> Result<(), String> {
         let of_cluster = |facts: &Self, node: &Self| {
             let level = Some(facts.level).filter(|_| !facts.cluster.is_empty())?;
@@ -166,48 +166,48 @@ impl Facts {
         of_cluster(self, other).or_else(|| of_cluster(other, self)).map_or(Ok(()), Err)
     }
 
-    /// What another node says of itself must at least be possible.
+    /// Checks that a peer's values are in range.
     pub(super) fn check(&self) -> Result<(), String> {
         if self.node < 0 || self.node == i32::MAX {
-            return Err(format!("{} is no node id", self.node));
+            return Err(format!("{} is not a valid node id", self.node));
         }
         if !(1..=CORES_MAX).contains(&self.cores) {
             return Err(format!("a node cannot have {} cores", self.cores));
         }
         if !self.generation.is_possible() {
-            return Err(format!("there is no generation {} of the metadata", self.generation));
+            return Err(format!("{} is not a valid metadata generation", self.generation));
         }
         Ok(())
     }
 }
 
-/// Whether the called node `me` takes the call. `known` is the live process that has the caller's node id, if there is one.
+/// Decides whether `me` accepts the connection. `known` is the live process with the caller's node id, if any.
 pub(super) fn check(me: &Facts, call: &Call, known: Option<Life>) -> Result<(), Refusal> {
     let caller = &call.facts;
     caller.check().map_err(Refusal::Wrong)?;
     if caller.versions.0 > me.versions.1 || caller.versions.1 < me.versions.0 {
         return Err(Refusal::Wrong(format!(
-            "node {} speaks versions {} to {} of the protocol between nodes, and node {} versions {} to {}: upgrade the \
-             older one first to a release in between",
+            "node {} speaks versions {} to {} of the peer protocol, and node {} versions {} to {}: upgrade the older \
+             one to an intermediate release first",
             caller.node, caller.versions.0, caller.versions.1, me.node, me.versions.0, me.versions.1
         )));
     }
     if !me.cluster.is_empty() && !caller.cluster.is_empty() && me.cluster != caller.cluster {
         return Err(Refusal::Wrong(format!(
-            "node {} belongs to cluster {}, and node {} to cluster {}: check controller.quorum.bootstrap.servers, or give \
-             the one that is in the wrong cluster empty log.dirs",
+            "node {} belongs to cluster {}, and node {} to cluster {}: check controller.quorum.bootstrap.servers, or \
+             start the node that is in the wrong cluster with empty log.dirs",
             caller.node, caller.cluster, me.node, me.cluster
         )));
     }
     me.check_levels(caller).map_err(Refusal::Wrong)?;
     check_identity(me, caller, known)?;
     if call.purpose == Purpose::Lane && !me.is_kin(caller) {
-        return Err(Refusal::Later("not both nodes belong to the cluster yet".to_owned()));
+        return Err(Refusal::Later("one of the two nodes has not joined the cluster yet".to_owned()));
     }
     Ok(())
 }
 
-/// Two nodes of one id would each undo what the other promised.
+/// Detects duplicate node ids, which would break Raft's guarantees.
 fn check_identity(me: &Facts, caller: &Facts, known: Option<Life>) -> Result<(), Refusal> {
     if caller.node == me.node {
         let itself = caller.directory == me.directory && caller.incarnation == me.incarnation;
@@ -219,7 +219,7 @@ fn check_identity(me: &Facts, caller: &Facts, known: Option<Life>) -> Result<(),
     }
 }
 
-/// `at` is not in the line: it is to be said once, and comes from another port each time.
+/// The message omits the source port, which changes with each attempt and would defeat log deduplication.
 fn twin(caller: &Facts, same_directory: bool) -> Refusal {
     let (node, address) = (caller.node, caller.address.as_deref().unwrap_or("an unknown address"));
     Refusal::Wrong(if same_directory {
@@ -310,7 +310,7 @@ mod tests {
         assert!(refused(facts(2), Some(other)).contains("needs its own node.id"));
         let copy = Life { directory: facts(2).directory, ..other };
         assert!(refused(facts(2), Some(copy)).contains("copy of the same data"));
-        assert!(refused(facts(-1), None).contains("no node id"));
+        assert!(refused(facts(-1), None).contains("not a valid node id"));
         // A cluster at level 3 takes no node that knows 1 alone, whichever of the two has read of it.
         let ahead = Facts { levels: KnownLevels { newest: ClusterLevel(3), ..KnownLevels::OURS }, ..facts(2) };
         assert_eq!(check(&facts(1), &call(ahead.clone(), Purpose::Lane), None), Ok(()));
@@ -322,7 +322,7 @@ mod tests {
         assert!(refused(Facts { cores: 0, ..facts(2) }, None).contains("0 cores"));
         for (number, node) in [(0, 7), (1, -1)] {
             let generation = Generation { number, node };
-            assert!(refused(Facts { generation, ..facts(2) }, None).contains("no generation"));
+            assert!(refused(Facts { generation, ..facts(2) }, None).contains("not a valid metadata generation"));
         }
     }
 

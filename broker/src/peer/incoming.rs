@@ -1,4 +1,4 @@
-//! What the broker does with what other nodes send: the three ways in.
+//! The broker's three entry points for peer input: Raft messages, liveness changes and requests.
 
 use std::rc::Rc;
 
@@ -12,7 +12,7 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 use crate::handlers::produce::internal;
 
-/// Who asks.
+/// The sender of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Asker {
     pub node: NodeId,
@@ -35,12 +35,12 @@ impl Core {
         self.receive_message(group, message)
     }
 
-    /// What became of another node. Every core is told, and [`Peers::is_up`](super::Peers::is_up) says so already.
+    /// Handles a peer's state change on every core. [`Peers::is_up`](super::Peers::is_up) already reflects it.
     pub(crate) fn peer_state(self: &Rc<Self>, node: NodeId, state: PeerState) {
         self.peer_changed(node, state);
     }
 
-    /// Answers another node, on the core that was asked.
+    /// Handles a peer's request on the core that received it.
     pub(crate) async fn answer(self: &Rc<Self>, asker: Asker, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {

@@ -1,6 +1,6 @@
-//! One way from a core to one core of another node: what waits to be sent, and the connection it goes over.
+//! A lane: the send queue and connection from one core to one core of a peer.
 //!
-//! The connection is made when there is something to send, and made again when it breaks.
+//! The connection opens on demand, and reopens after a failure.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -27,7 +27,7 @@ use super::{Event, Inner};
 /// Owned by one core.
 pub(super) struct Lane {
     pub(super) node: NodeId,
-    /// Of the other node.
+    /// The peer's core.
     pub(super) core: usize,
     outbox: RefCell<Outbox>,
     /// Raised when there is something to send.
@@ -36,13 +36,13 @@ pub(super) struct Lane {
     traffic: Arc<NodeTraffic>,
     /// Ends the connection, if there is one.
     connection: RefCell<Option<AbortHandle>>,
-    /// Which process it leads to.
+    /// The incarnation of the connected process.
     incarnation: Cell<u64>,
-    /// When the kernel was given what it has not taken yet.
+    /// When the pending write began.
     writing_since: Cell<Option<Instant>>,
-    /// When it was last kept from being closed for its silence.
+    /// The time of the last keep-alive.
     kept: Cell<Option<Instant>>,
-    /// Why the node was not reached last, as the log says it.
+    /// The last connection error, as logged.
     complaint: RefCell<Option<String>>,
 }
 
@@ -63,7 +63,7 @@ impl Lane {
         }
     }
 
-    /// Takes a Raft message; it leaves at the end of the turn.
+    /// Queues a Raft message until the end of the turn.
     pub(super) fn push(&self, group: GroupId, message: PeerMessage) -> Result<(), Dropped> {
         let pushed = self.outbox.borrow_mut().push(group, message, Instant::now());
         if pushed.is_err() {
@@ -72,7 +72,7 @@ impl Lane {
         pushed
     }
 
-    /// The end of a turn.
+    /// Flushes the queued messages at the end of a turn.
     pub(super) fn seal(&self) {
         if self.outbox.borrow_mut().seal() {
             self.filled.raise();
@@ -86,15 +86,15 @@ impl Lane {
         Ok(())
     }
 
-    /// Sends a pulse, unless something else is on its way: whatever arrives says as much.
+    /// Sends a pulse if the lane is idle. Any other frame also proves liveness.
     pub(super) fn pulse(&self) {
         if self.outbox.borrow().is_quiet() {
-            // In a pause between two tries it is not sent, which says as much.
+            // The pulse is dropped during reconnect backoff, when the peer is unreachable anyway.
             let _ = self.post(frame::plain(Kind::Pulse, 0, Vec::new()));
         }
     }
 
-    /// A connection whose groups all rest is silent, and the other side closes what is silent for too long.
+    /// Sends keep-alives, so that the peer does not close a connection whose groups are all resting.
     pub(super) fn keep_open(&self, now: Instant) {
         let is_due = |kept| now.saturating_duration_since(kept) > PEER_IDLE_TIME_MAX / 4;
         if self.connection.borrow().is_some() && self.kept.get().is_none_or(is_due) {
@@ -103,14 +103,14 @@ impl Lane {
         }
     }
 
-    /// Ends the connection. It is made again when something is to be sent.
+    /// Closes the connection. The next send reopens it.
     pub(super) fn cut(&self) {
         if let Some(connection) = self.connection.borrow_mut().take() {
             connection.abort();
         }
     }
 
-    /// A new process is there, or the old one again: connections to another one are of no use.
+    /// Resets the backoff, and closes a connection to another incarnation.
     pub(super) fn node_is_up(&self, incarnation: u64) {
         if self.incarnation.get() != incarnation {
             self.cut();
@@ -118,13 +118,13 @@ impl Lane {
         self.outbox.borrow_mut().hurry();
     }
 
-    /// Ends a connection whose other side takes nothing more.
+    /// Closes the connection if a write has timed out.
     pub(super) fn cut_if_stuck(&self, now: Instant) {
         let stuck = |since| now.saturating_duration_since(since) > PEER_WRITE_TIME_MAX;
         if self.writing_since.get().is_some_and(stuck) {
             tracing::warn!(
                 node = self.node.0,
-                "closing a connection to a node that takes nothing for {PEER_WRITE_TIME_MAX:?}"
+                "closing a peer connection: a write was blocked for {PEER_WRITE_TIME_MAX:?}"
             );
             self.cut();
         }
@@ -136,11 +136,11 @@ impl Lane {
 
     pub(super) fn complaint(&self) -> String {
         let complaint = self.complaint.borrow();
-        complaint.clone().unwrap_or_else(|| "too much waits to be sent to it".to_owned())
+        complaint.clone().unwrap_or_else(|| "the send queue for the node is full".to_owned())
     }
 }
 
-/// Runs a lane until it, or all of them, are given up.
+/// Runs a lane until it is aborted or the peer state is dropped.
 pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
     let mut seen = 0;
     loop {
@@ -185,7 +185,7 @@ impl Lane {
         self.writing_since.set(None);
         self.questions.fail_all();
         let dropped = self.outbox.borrow_mut().broke();
-        // What was sent may not have arrived.
+        // Sent messages may have been lost.
         peers.note_broken(self.node, self.core);
         peers.note_unreachable(self.node, dropped);
     }
@@ -198,7 +198,7 @@ impl Lane {
         if error.is_refused_by_kernel() {
             peers.note(Event::Gone(self.node));
         }
-        let complaint = format!("node {} is not reached: {error}", self.node);
+        let complaint = format!("node {} is unreachable: {error}", self.node);
         if error.is_lasting() && peers.said.is_news(&complaint, Instant::now()) {
             tracing::error!("{complaint}");
         }
@@ -234,7 +234,7 @@ async fn connection(lane: &Lane, mut wire: Wire) -> Ended {
     }
 }
 
-/// Nothing but answers comes back on a lane.
+/// Receives responses, the only frames that come back on a lane.
 async fn receive_answers(lane: &Lane, wire: &mut Wire) -> Ended {
     let progress = Progress::default();
     loop {
@@ -244,7 +244,7 @@ async fn receive_answers(lane: &Lane, wire: &mut Wire) -> Ended {
                 lane.traffic.received_frames.add(1);
                 lane.questions.answered(id, body);
             }
-            Ok(_) => return Ended::Frame(frame::FrameError::Body("something else than an answer")),
+            Ok(_) => return Ended::Frame(frame::FrameError::Body("expected a response frame")),
             Err(ended) => return ended,
         }
     }

@@ -1,7 +1,7 @@
-//! Who is alive, as pulses tell. Sans-IO: belongs to the first core, which tells the others.
+//! Failure detection from pulses. Sans-IO; owned by the first core, which notifies the others.
 //!
-//! A node that was silent too long is down; one at whose address nobody listens is down at once; one that introduces itself
-//! as another process than before was started again, and has forgotten what it had only in memory.
+//! A node is down after `PEER_SILENCE_MAX` of silence, or at once if its port is closed. A new incarnation in a
+//! handshake means that the node restarted and lost its in-memory state.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -13,28 +13,28 @@ use uuid::Uuid;
 /// A process of a node, from its start to its end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Life {
-    /// Whose data it has.
+    /// The id of its data directory.
     pub directory: Uuid,
-    /// Another at each start.
+    /// Changes with each start.
     pub incarnation: u64,
     pub cores: usize,
 }
 
-/// What became of a node.
+/// A change in a peer's liveness.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PeerState {
-    /// It is there (again), and is what it was before if it was there before.
+    /// The node is up for the first time, or again with the same process.
     Up(Life),
-    /// It is up, as another process than before.
+    /// The node is up with a new process.
     Restarted(Life),
     Down,
 }
 
-/// What is known of one node.
+/// The liveness state of one node.
 struct Known {
     life: Option<Life>,
     heard: Instant,
-    /// What the cores were told last; nothing yet where it is `None`.
+    /// The state last reported to the cores, if any.
     told_up: Option<bool>,
     /// When it was last found to be down.
     ended: Option<Instant>,
@@ -45,14 +45,14 @@ impl Known {
         Self { life: None, heard: now, told_up: None, ended: None }
     }
 
-    /// Says whether that is news.
+    /// Marks the node down. Returns whether its state changed.
     fn end(&mut self, now: Instant) -> bool {
         self.ended = Some(now);
         self.told_up.replace(false) != Some(false)
     }
 }
 
-/// All nodes that were heard of.
+/// The liveness of all known nodes.
 #[derive(Default)]
 pub struct Liveness {
     nodes: BTreeMap<NodeId, Known>,
@@ -60,7 +60,7 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// A node introduced itself.
+    /// Records a completed handshake.
     pub fn met(&mut self, node: NodeId, life: Life, now: Instant) -> Option<PeerState> {
         let known = self.nodes.entry(node).or_insert(Known::new(now));
         let before = known.life.replace(life);
@@ -73,20 +73,20 @@ impl Liveness {
         }
     }
 
-    /// Something came from a process that had introduced itself.
+    /// Records traffic from a process that completed its handshake.
     pub fn heard(&mut self, node: NodeId, incarnation: u64, now: Instant) -> Option<PeerState> {
         let known = self.nodes.get_mut(&node)?;
-        // The last words of an earlier process are no sign of life.
+        // Ignore late traffic from an earlier process.
         let life = known.life.filter(|life| life.incarnation == incarnation)?;
         known.heard = known.heard.max(now);
         if known.ended.is_some_and(|ended| now <= ended) {
-            // A connection may stay open over which nothing comes any more.
+            // A dead connection may stay open and keep reporting its last receive time.
             return None;
         }
         (known.told_up.replace(true) != Some(true)).then_some(PeerState::Up(life))
     }
 
-    /// Nobody listens at the node's address.
+    /// Records that the node's port is closed.
     pub fn gone(&mut self, node: NodeId, now: Instant) -> Option<PeerState> {
         self.nodes.get_mut(&node)?.end(now).then_some(PeerState::Down)
     }
@@ -96,13 +96,13 @@ impl Liveness {
         self.nodes.get(&node).filter(|known| known.told_up == Some(true)).and_then(|known| known.life)
     }
 
-    /// When the next node will have been silent too long, if nothing comes from it until then.
+    /// The earliest time at which a silent node times out.
     pub fn next_end(&self) -> Option<Instant> {
         let not_down = self.nodes.values().filter(|known| known.told_up != Some(false));
         not_down.map(|known| known.heard + PEER_SILENCE_MAX).min()
     }
 
-    /// To be called once per pulse, and at [`next_end`](Self::next_end), with the nodes of the cluster: who fell silent.
+    /// Returns the nodes that timed out. Call it once per pulse and at [`next_end`](Self::next_end).
     pub fn tick(&mut self, members: &[NodeId], now: Instant) -> Vec<NodeId> {
         self.forgive(now);
         for node in members {
@@ -119,7 +119,7 @@ impl Liveness {
         silent
     }
 
-    /// Where this node itself did not run for a while, the others' pulses of that time wait to be read.
+    /// Extends the deadlines after a local stall, because the peers' pulses are still unread.
     fn forgive(&mut self, now: Instant) {
         let slept =
             self.ticked.replace(now).map_or(PEER_PULSE_INTERVAL, |ticked| now.saturating_duration_since(ticked));

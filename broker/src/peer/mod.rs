@@ -1,16 +1,16 @@
-//! Nodes talking to each other: Raft messages, requests, and whether the others are alive.
+//! The transport between nodes: Raft messages, requests and liveness.
 //!
-//! Each core that has something to say to a core of another node has a connection of its own to it, a *lane*; what that core
-//! answers to Raft comes over its own lane. Answers to requests come back on the connection they were asked on.
+//! A core opens its own connection, a *lane*, to each peer core that it sends to. Raft responses use the peer's lane in
+//! the other direction. Responses to requests return on the request's connection.
 //!
-//! - `handshake`, `frame` and `request` are bytes, to and fro; `wire` reads them off a socket.
-//! - `lane` with its `outbox` is the calling side, after `dial`; `questions` are what waits for answers.
-//! - `secure` is TLS, where nodes speak it, and who may; `secret` is what they share where they do not.
-//! - `accept` is the called side's door, `serve` what it does with what comes; `callers` are who is connected.
-//! - `liveness` tells from pulses who is up, on the first core; `pulse` has the clock, and tells the other cores.
-//! - `incoming` is what the rest of the broker does with all of this.
+//! - `handshake`, `frame` and `request` are the encodings. `wire` reads them from a socket.
+//! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests.
+//! - `secure` authenticates peers with TLS, and `secret` with a shared secret.
+//! - `accept`, `serve` and `callers` are the inbound side.
+//! - `liveness` detects failures on the first core. `pulse` drives it and notifies the other cores.
+//! - `incoming` passes peer input to the rest of the broker.
 //!
-//! **Invariant:** everything here that grows because of another node has a limit: frames, queues, handshakes, requests.
+//! **Invariant:** everything that a peer can make grow has a limit: frames, queues, handshakes, requests.
 
 mod accept;
 mod callers;
@@ -72,45 +72,45 @@ struct Inner {
     shared: Arc<Shared>,
     me: CoreId,
     lanes: RefCell<BTreeMap<(NodeId, usize), Running>>,
-    /// How many cores the others have, where they have said it.
+    /// Each peer's core count, once reported.
     cores: RefCell<HashMap<NodeId, usize>>,
     /// Replicas of this core's groups that have migrated on their nodes, with the cores that their messages came from.
     migrated: RefCell<BTreeMap<(GroupId, NodeId), usize>>,
-    /// Who is up, as this core was told.
+    /// The peers reported up to this core.
     up: RefCell<HashMap<NodeId, Life>>,
-    /// And who is known not to be.
+    /// The peers reported down.
     down: RefCell<HashSet<NodeId>>,
-    /// Raft messages to these were dropped since that was last asked.
+    /// The groups and Raft ids with dropped messages, until `take_unreachable` collects them.
     unreachable: RefCell<HashSet<(GroupId, u64)>>,
-    /// Connections to these broke: node, core there, and its cores.
+    /// Broken lanes: the node, its target core and its core count.
     broken: RefCell<Vec<(NodeId, usize, usize)>>,
     events: RefCell<Vec<Event>>,
-    /// Raised when something of the above is to be looked at.
+    /// Raised when `unreachable`, `broken` or `events` needs processing.
     raised: Signal,
     callers: Callers,
-    /// Of large frames that are being received.
+    /// The budget for receiving large frames.
     memory: Budget,
     said: Said,
     /// On the first core.
     liveness: RefCell<Liveness>,
-    /// On the first core: which levels of clusters the others know, each with the process that said so.
+    /// On the first core: each peer's incarnation and supported cluster levels.
     levels: RefCell<HashMap<NodeId, (u64, KnownLevels)>>,
-    /// Of TLS handshakes.
+    /// Limits concurrent TLS handshakes.
     turns: secure::Turns,
-    /// Introductions that are under way.
+    /// The inbound handshakes in flight.
     greetings: accept::Greetings,
     stopped: Cell<bool>,
 }
 
-/// A lane, and what ends it.
+/// A lane and the handle that aborts its task.
 struct Running {
     lane: Rc<Lane>,
     task: AbortHandle,
 }
 
-/// What lanes notice, for the core to act on.
+/// An event from a connection for the core to handle.
 enum Event {
-    /// Nobody listens at its address.
+    /// The node's port is closed.
     Gone(NodeId),
     /// A node of this cluster has metadata of this generation.
     Met(Generation),
@@ -143,7 +143,7 @@ impl Peers {
         }
     }
 
-    /// Queues a Raft message; it leaves at the end of the turn, in the frame of that node's core which owns the group.
+    /// Queues a Raft message for the peer core that owns the group. It is sent at the end of the turn.
     pub(crate) fn send(&self, group: GroupId, message: PeerMessage) {
         let Some(node) = node_id(message.to) else { return };
         let pushed = self.lane(node, self.owner_at(node, group)).map(|lane| lane.push(group, message));
@@ -152,8 +152,8 @@ impl Peers {
         }
     }
 
-    /// The core that owns a group on another node. Before that has said how many cores it has, it is told on its first, which hands
-    /// on what is not its own.
+    /// The core that owns a group on a peer. Until the peer's core count is known, messages go to its first core, which
+    /// forwards them.
     fn owner_at(&self, node: NodeId, group: GroupId) -> usize {
         let cores = self.inner.cores.borrow().get(&node).copied().unwrap_or(1);
         self.owner_among(node, group, cores)
@@ -164,7 +164,7 @@ impl Peers {
         migrated.filter(|core| *core < cores).unwrap_or(CoreId::of(group, cores).0)
     }
 
-    /// A message of the group came from this core of another node: answers go there.
+    /// Records which peer core sent a group's message, so that responses go there.
     fn heard_from(&self, node: NodeId, group: GroupId, core: usize) {
         if self.owner_at(node, group) != core && self.inner.cores.borrow().contains_key(&node) {
             self.inner.migrated.borrow_mut().insert((group, node), core);
@@ -175,13 +175,13 @@ impl Peers {
         self.inner.migrated.borrow_mut().retain(|(of, _), _| *of != group);
     }
 
-    /// The end of a turn: every lane that has something begins to write.
+    /// Flushes all lanes at the end of a turn.
     pub(crate) fn flush(&self) {
         self.inner.lanes.borrow().values().for_each(|running| running.lane.seal());
     }
 
-    /// Groups and Raft ids whose messages were dropped since this was last asked: Raft sends to those one at a time until
-    /// they answer. `groups` are all of this core; connections that broke may have taken messages of any of them along.
+    /// Takes the groups and Raft ids with dropped messages. Raft then probes them one message at a time. `groups` lists
+    /// all of this core's groups, because a broken connection may have lost messages of any of them.
     pub(crate) fn take_unreachable(&self, groups: impl Fn() -> Vec<GroupId>) -> Vec<(GroupId, u64)> {
         let mut unreachable = std::mem::take(&mut *self.inner.unreachable.borrow_mut());
         let broken = std::mem::take(&mut *self.inner.broken.borrow_mut());
@@ -195,34 +195,34 @@ impl Peers {
         unreachable.into_iter().collect()
     }
 
-    /// Whether a node is up, as this core was told. This node itself always is.
+    /// Whether this core considers a node up. Always true for the local node.
     pub fn is_up(&self, node: NodeId) -> bool {
         node == self.inner.shared.config.node_id || self.inner.up.borrow().contains_key(&node)
     }
 
-    /// Other nodes that are up, members of the cluster or not, as far as this node has read.
+    /// The live peers, including those missing from this node's metadata.
     pub(crate) fn live(&self) -> Vec<NodeId> {
         self.inner.up.borrow().keys().copied().collect()
     }
 
-    /// Whether a node is known to be down. One that nobody heard of yet is neither.
+    /// Whether a node is known to be down. A node not seen yet is neither up nor down.
     pub fn is_down(&self, node: NodeId) -> bool {
         self.inner.down.borrow().contains(&node)
     }
 
-    /// The process that a node is now, if it is up.
+    /// A live node's current process.
     pub fn life(&self, node: NodeId) -> Option<Life> {
         self.inner.up.borrow().get(&node).copied()
     }
 
-    /// On the first core: which levels of clusters a live node knows.
+    /// On the first core: the cluster levels that a live node supports.
     pub(crate) fn known_levels(&self, node: NodeId) -> Option<KnownLevels> {
         let life = self.inner.liveness.borrow().life(node)?;
         let levels = self.inner.levels.borrow();
         levels.get(&node).filter(|(incarnation, _)| *incarnation == life.incarnation).map(|(_, levels)| *levels)
     }
 
-    /// The lane to a core of a node, begun if it is not there; none where there are too many, and when the core stops.
+    /// Gets or creates the lane to a peer's core. Returns `None` at the lane limit and during shutdown.
     fn lane(&self, node: NodeId, core: usize) -> Option<Rc<Lane>> {
         if let Some(running) = self.inner.lanes.borrow().get(&(node, core)) {
             return Some(Rc::clone(&running.lane));
@@ -234,12 +234,12 @@ impl Peers {
         let lane = Rc::new(Lane::new(node, core, self.inner.shared.metrics.peers.of(node)));
         let (running, task) = futures::future::abortable(lane::run(Rc::downgrade(&self.inner), Rc::clone(&lane)));
         self.inner.lanes.borrow_mut().insert((node, core), Running { lane: Rc::clone(&lane), task });
-        // With nothing borrowed: its first step runs at once.
+        // Hold no borrow here: `spawn` polls the task at once.
         thalweg_reactor::spawn(running).detach();
         Some(lane)
     }
 
-    /// Keeps what became of a node, and ends what no longer leads anywhere.
+    /// Records a peer's state and closes stale connections.
     fn note_state(&self, node: NodeId, state: PeerState) {
         let lanes: Vec<Rc<Lane>> = self.lanes_to(node);
         match state {
@@ -263,7 +263,7 @@ impl Peers {
         lanes.range((node, 0)..=(node, usize::MAX)).map(|(_, running)| Rc::clone(&running.lane)).collect()
     }
 
-    /// Periodic chores: what got stuck is ended, and lanes to nodes that are gone for good.
+    /// Periodically closes stalled connections and the lanes to removed nodes.
     pub(crate) fn reap(&self, now: Instant) {
         self.inner.callers.reap(now);
         let directory = &self.inner.shared.directory;
@@ -280,12 +280,12 @@ impl Peers {
         given_up.iter().for_each(AbortHandle::abort);
     }
 
-    /// Closes this core's connections to others, which are made again: they then say what this node has become.
+    /// Closes this core's outbound connections, so that new handshakes announce this node's current generation.
     pub(crate) fn introduce_anew(&self) {
         self.inner.lanes.borrow().values().for_each(|running| running.lane.cut());
     }
 
-    /// Ends everything: the core stops.
+    /// Closes all connections at shutdown.
     pub(crate) fn stop(&self) {
         self.inner.stopped.set(true);
         let lanes = std::mem::take(&mut *self.inner.lanes.borrow_mut());
@@ -303,7 +303,7 @@ impl Inner {
         self.raised.raise();
     }
 
-    /// Somebody of the same cluster may have metadata that went on without this node.
+    /// Detects a metadata recovery that this node missed.
     fn note_generation(&self, me: &Facts, other: &Facts) {
         if me.is_kin(other) && other.generation > me.generation {
             self.note(Event::Met(other.generation));
@@ -329,7 +329,7 @@ impl Inner {
 }
 
 impl Shared {
-    /// Who this node is, to others.
+    /// This node's identity for the handshake.
     fn facts(&self) -> Facts {
         Facts {
             versions: VERSIONS,

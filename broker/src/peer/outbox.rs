@@ -1,7 +1,7 @@
-//! What waits to be sent to one core of another node. Sans-IO; time comes in.
+//! A lane's send queue. Sans-IO.
 //!
-//! Raft messages of a turn are gathered, and become one frame at its end. While there is no connection little is kept: Raft
-//! sends again, and what is old is of no use. Whatever is dropped is told, by group.
+//! The Raft messages of one turn become one frame. The queue is small while disconnected, because Raft retransmits and
+//! old messages are useless. Dropped messages are reported by group.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -13,35 +13,35 @@ use thalweg_raft_types::GroupId;
 
 use super::frame;
 
-/// What is gathered before a frame is made of it although the turn goes on.
+/// The size at which a frame is sealed before the turn ends.
 const FRAME_BYTES: usize = 4 << 20;
 
-/// What a message counts for besides its entries, and an entry besides its data.
+/// The overhead charged per message and per entry.
 const MESSAGE_BYTES: usize = 64;
 const ENTRY_BYTES: usize = 16;
 
-/// What is handed to the socket at once, where more waits.
+/// The limits of one socket write.
 const WRITE_BYTES: usize = 2 << 20;
 const WRITE_PIECES: usize = 512;
 
-/// Pauses between tries to connect. In a pause nothing is taken.
+/// The reconnect backoff. Messages are dropped while it lasts.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 /// Whether there is a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Link {
-    /// Nobody needed one yet, or it broke: it may be tried at once.
+    /// Disconnected, and free to connect at once.
     Idle,
     Connecting,
     Up,
-    /// Connecting failed; not before this moment again.
+    /// Connecting failed. The next attempt waits for `until`.
     Failed {
         until: Instant,
     },
 }
 
-/// Too much waits, or the node was not reached a moment ago.
+/// The queue is full, or the lane is in backoff.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Dropped;
 
@@ -54,9 +54,9 @@ pub(super) struct Outbox {
     /// Pieces of frames, in order.
     sealed: VecDeque<Bytes>,
     sealed_bytes: usize,
-    /// Handed to the socket and not taken by the kernel yet.
+    /// The size of the write in flight.
     writing_bytes: usize,
-    /// Frames that were sealed since this was last asked.
+    /// The frames sealed since the last `take_frames`.
     frames: u64,
 }
 
@@ -74,7 +74,7 @@ impl Outbox {
         }
     }
 
-    /// Takes a Raft message for the frame of this turn.
+    /// Queues a Raft message for this turn's frame.
     pub(super) fn push(&mut self, group: GroupId, message: PeerMessage, now: Instant) -> Result<(), Dropped> {
         self.admit(now)?;
         let data: usize = message.entries.iter().map(|entry| ENTRY_BYTES + entry.data.len()).sum();
@@ -87,7 +87,7 @@ impl Outbox {
         Ok(())
     }
 
-    /// Takes a frame as it is.
+    /// Queues an encoded frame.
     pub(super) fn post(&mut self, pieces: Vec<Bytes>, now: Instant) -> Result<(), Dropped> {
         self.admit(now)?;
         self.append(pieces);
@@ -113,13 +113,12 @@ impl Outbox {
         self.frames += 1;
     }
 
-    /// The end of a turn: what was gathered becomes a frame, if there is a connection to send it over. Says whether there is
-    /// something to do for whoever sends.
+    /// Encodes the turn's messages if the lane is connected. Returns whether anything is queued.
     pub(super) fn seal(&mut self) -> bool {
         if self.link == Link::Up && !self.gathered.is_empty() {
             let gathered = std::mem::take(&mut self.gathered);
             self.gathered_bytes = 0;
-            // Messages that came before the connection did may be more than a frame should hold.
+            // Messages queued while connecting may need several frames.
             let mut rest = gathered.as_slice();
             while !rest.is_empty() {
                 let (frame, behind) = rest.split_at(frame_len(rest));
@@ -134,7 +133,7 @@ impl Outbox {
         self.gathered.is_empty() && self.sealed.is_empty()
     }
 
-    /// Nothing waits and nothing is being written: a pulse would say something that nothing else does.
+    /// Whether nothing is queued or being written. Only then is a pulse needed.
     pub(super) fn is_quiet(&self) -> bool {
         self.is_empty() && self.writing_bytes == 0
     }
@@ -143,7 +142,7 @@ impl Outbox {
         self.gathered_bytes + self.sealed_bytes + self.writing_bytes
     }
 
-    /// What is to be written next. It counts as waiting until [`written`](Self::written).
+    /// The buffers for the next write. They count as queued until [`written`](Self::written).
     pub(super) fn take(&mut self) -> Vec<Bytes> {
         let (mut pieces, mut bytes) = (Vec::new(), 0);
         while bytes < WRITE_BYTES
@@ -158,12 +157,12 @@ impl Outbox {
         pieces
     }
 
-    /// The kernel has what was last taken; how much that was.
+    /// Completes the write in flight and returns its size.
     pub(super) fn written(&mut self) -> usize {
         std::mem::take(&mut self.writing_bytes)
     }
 
-    /// Frames since this was last asked.
+    /// The number of frames sealed since the last call.
     pub(super) fn take_frames(&mut self) -> u64 {
         std::mem::take(&mut self.frames)
     }
@@ -178,20 +177,20 @@ impl Outbox {
         self.seal();
     }
 
-    /// There is no connection, and there will be none for a while. Gives the groups whose messages were dropped.
+    /// Starts the backoff after a failed connect. Returns the groups whose messages were dropped.
     pub(super) fn failed(&mut self, now: Instant) -> Vec<GroupId> {
         self.link = Link::Failed { until: now + self.backoff };
         self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
         self.drop_all()
     }
 
-    /// The connection broke. What is dropped may be half sent, and what was sent may not have arrived.
+    /// Drops the queue after a broken connection. A frame may be partly sent, and sent frames may be lost.
     pub(super) fn broke(&mut self) -> Vec<GroupId> {
         self.link = Link::Idle;
         self.drop_all()
     }
 
-    /// The node is there again: no use in waiting.
+    /// Ends the backoff, because the node is up again.
     pub(super) fn hurry(&mut self) {
         self.backoff = BACKOFF_MIN;
         if matches!(self.link, Link::Failed { .. }) {

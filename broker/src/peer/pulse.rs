@@ -1,4 +1,4 @@
-//! The clock of [`liveness`](super::liveness): pulses out, and what comes of those that come in. On the first core.
+//! Drives [`liveness`](super::liveness) on the first core: sends pulses and publishes changes of peer state.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -16,11 +16,12 @@ use crate::cores::Core;
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 impl Core {
-    /// A pulse to every other node, and a look at who fell silent. For as long as the core runs.
+    /// Sends pulses to all peers and checks for timeouts, for as long as the core runs.
     pub(crate) async fn run_pulses(self: Rc<Self>) {
         let mut pulses_at = Instant::now() + PEER_PULSE_INTERVAL;
         loop {
-            // Not only with the pulses: what a silent node led waits for this, and all who follow it find out at the same moment.
+            // Also wake at the exact timeout. Failover waits for it, and all followers should notice at the same
+            // moment.
             let end = self.peers.inner.liveness.borrow().next_end();
             let looks_at = end.map_or(pulses_at, |end| end.min(pulses_at));
             thalweg_reactor::sleep(looks_at.saturating_duration_since(Instant::now()).max(LOOK_INTERVAL_MIN)).await;
@@ -33,7 +34,7 @@ impl Core {
         }
     }
 
-    /// Nodes that call this one are answered in kind: one that joined after what this node has read of the metadata would take it for down.
+    /// Includes live peers missing from this node's metadata. They would otherwise consider this node down.
     fn pulse(&self, members: &[NodeId]) {
         let nodes: BTreeSet<NodeId> = members.iter().copied().chain(self.peers.live()).collect();
         for node in nodes.into_iter().filter(|node| *node != self.shared.config.node_id) {
@@ -58,7 +59,7 @@ impl Core {
         news.into_iter().for_each(|(node, state)| self.tell_all(node, state));
     }
 
-    /// A node introduced itself.
+    /// Records a completed handshake.
     pub(super) fn met(self: &Rc<Self>, facts: &Facts) {
         if let Some(address) = &facts.address {
             self.shared.directory.tell(facts.id(), address);
@@ -70,7 +71,7 @@ impl Core {
         }
     }
 
-    /// Something came over a lane.
+    /// Records traffic on a lane.
     pub(super) fn heard(self: &Rc<Self>, facts: &Facts) {
         let state = self.peers.inner.liveness.borrow_mut().heard(facts.id(), facts.incarnation, Instant::now());
         if let Some(state) = state {
@@ -90,7 +91,7 @@ impl Core {
             PeerState::Down => tracing::warn!(node = node.0, "a node is down"),
             PeerState::Up(_) => tracing::info!(node = node.0, "a node is up"),
             PeerState::Restarted(_) => {
-                tracing::info!(node = node.0, "a node is up, started again");
+                tracing::info!(node = node.0, "a node is up after a restart");
                 self.forget_leader(node);
             }
         }
@@ -102,7 +103,7 @@ impl Core {
         }
     }
 
-    /// On every core: acts on what its lanes notice.
+    /// Handles the events from this core's connections.
     pub(crate) async fn run_peer_events(self: Rc<Self>) {
         let mut seen = 0;
         loop {
@@ -114,7 +115,7 @@ impl Core {
                     Event::Met(generation) => self.tell(CoreId::FIRST, move |core| core.hear_generation(generation)),
                 }
             }
-            // A turn tells the groups what did not arrive.
+            // The next turn reports dropped messages to their groups.
             self.replicas.turn.raise();
         }
     }

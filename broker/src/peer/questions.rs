@@ -1,4 +1,4 @@
-//! Requests to other nodes, and what waits for their answers.
+//! Sends requests to peers and matches their responses.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -21,30 +21,30 @@ use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
 use crate::cores::Core;
 
-/// Why there is no answer.
+/// Why a request got no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AskError {
-    /// Nothing was done.
-    #[error("too much is asked of this node at once")]
+    /// The request had no effect.
+    #[error("too many requests to the node are in flight")]
     Busy,
-    /// Nothing was done.
+    /// The request had no effect.
     #[error("{0}")]
     Unreached(String),
-    /// Nothing was done, and nothing will be until somebody changes something. The line says what.
+    /// The request had no effect, and fails until an operator fixes the stated cause.
     #[error("{0}")]
     Refused(String),
-    /// Whether it was done is not known.
-    #[error("no answer within {0:?}")]
+    /// The outcome is unknown.
+    #[error("no response within {0:?}")]
     TimedOut(Duration),
-    /// Whether it was done is not known.
-    #[error("the connection ended before the answer came")]
+    /// The outcome is unknown.
+    #[error("the connection closed before the response arrived")]
     Broken,
-    /// Whether it was done is not known.
+    /// The outcome is unknown.
     #[error("{0}")]
     Malformed(String),
 }
 
-/// Requests of a lane that wait for their answers.
+/// A lane's pending requests.
 #[derive(Default)]
 pub(super) struct Questions {
     waiting: RefCell<HashMap<u64, oneshot::Sender<Bytes>>>,
@@ -66,7 +66,7 @@ impl Questions {
 
     pub(super) fn answered(&self, id: u64, body: Bytes) {
         if let Some(sender) = self.waiting.borrow_mut().remove(&id) {
-            // Whoever asked may have lost patience.
+            // The requester may have timed out.
             let _ = sender.send(body);
         }
     }
@@ -80,7 +80,7 @@ impl Questions {
     }
 }
 
-/// The next frame on a connection over which only answers come.
+/// Reads the next frame from a connection that receives only responses.
 pub(super) async fn receive(wire: &mut Wire, progress: &Progress) -> Result<Frame, Ended> {
     let none = MessageLimits { entries_max: 0, entry_size_max_bytes: 0, snapshot_size_max_bytes: 0 };
     let head = wire.head(PEER_ANSWER_MAX_BYTES, progress).await?;
@@ -88,7 +88,7 @@ pub(super) async fn receive(wire: &mut Wire, progress: &Progress) -> Result<Fram
 }
 
 impl Core {
-    /// Asks the first core of another node.
+    /// Sends a request to a peer's first core.
     pub async fn ask(
         self: &Rc<Self>,
         to: NodeId,
@@ -98,7 +98,7 @@ impl Core {
         self.ask_core(to, CoreId::FIRST, request, time_max).await
     }
 
-    /// Asks one core of another node; a node that has fewer gives it to one that it has.
+    /// Sends a request to one core of a peer, modulo the peer's core count.
     pub async fn ask_core(
         self: &Rc<Self>,
         to: NodeId,
@@ -118,7 +118,7 @@ impl Core {
         understood(body)
     }
 
-    /// Asks the core of another node that owns a group there.
+    /// Sends a request to the peer core that owns a group.
     pub async fn ask_owner(
         self: &Rc<Self>,
         to: NodeId,
@@ -129,7 +129,7 @@ impl Core {
         self.ask_core(to, CoreId(self.peers.owner_at(to, group)), request, time_max).await
     }
 
-    /// Asks the first core of a node whose id is not known yet, on a connection for this alone.
+    /// Sends a request over a one-off connection to the first core of a node whose id is not known yet.
     pub async fn ask_address(
         self: &Rc<Self>,
         address: String,
@@ -144,7 +144,7 @@ impl Core {
             sent.map_err(|_| AskError::Broken)?;
             match receive(&mut wire, &Progress::default()).await {
                 Ok(Frame::Response(0, body)) => understood(body),
-                Ok(_) => Err(AskError::Malformed("something else than an answer came".to_owned())),
+                Ok(_) => Err(AskError::Malformed("expected a response frame".to_owned())),
                 Err(Ended::Frame(error)) => Err(AskError::Malformed(error.to_string())),
                 Err(_) => Err(AskError::Broken),
             }
@@ -162,9 +162,9 @@ fn understood(body: Bytes) -> Result<PeerResponse, AskError> {
 }
 
 impl super::Peers {
-    /// What became of a call, said in the log where somebody has to do something about it.
+    /// Converts a connection error, and logs it if it needs an operator.
     fn unreached(&self, address: &str, error: &CallError) -> AskError {
-        let line = format!("{address} does not take this node's call: {error}");
+        let line = format!("{address} refuses this node's connection: {error}");
         if !error.is_lasting() {
             return AskError::Unreached(error.to_string());
         }

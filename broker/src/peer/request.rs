@@ -1,4 +1,4 @@
-//! What one node asks another besides Raft, and the answers: bytes to and fro.
+//! The encoding of peer requests and responses.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_raft_types::GroupId;
@@ -8,57 +8,57 @@ use super::frame::FrameError;
 /// A file's name in a request: relative to a replica's directory.
 const FILE_NAME_MAX_BYTES: usize = 255;
 
-/// What a shipment says of itself, asked for like one of its files.
+/// The pseudo file name of a shipment's manifest.
 pub const CONTENTS: &str = "contents";
 
 /// The fixed fields of a request for a piece.
 const PIECE_HEAD_BYTES: usize = 8 + 8 + 8 + 4;
 
-/// The most of a file that is asked for at once.
+/// The largest piece of a file in one request.
 pub const PIECE_MAX_BYTES: u32 = 4 << 20;
 const _: () = assert!(thalweg_model::limits::PIECE_BYTES <= PIECE_MAX_BYTES);
 
-/// What is asked. The texts of the first three are the asking module's own; here they are bytes.
+/// A request to a peer. `cluster::question` defines the payloads of the first three variants.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerRequest {
-    /// Who are you? Nodes that belong to no cluster may ask as well.
+    /// Get the node's identity. Open to non-members.
     Hello(Bytes),
-    /// Take me into the cluster. Nodes that belong to none may ask as well.
+    /// Join the cluster. Open to non-members.
     Join(Bytes),
-    /// Something between members: the controller's commands, news of leaders.
+    /// A request between members, such as controller commands or leader notices.
     Question(Bytes),
-    /// A whole request of Kafka's protocol: a Produce of what the other node itself writes.
+    /// A complete Kafka request: a Produce with records that the sending node generated.
     Kafka(Bytes),
-    /// A part of a file that a snapshot is made of.
+    /// Get a piece of a shipment's file.
     Piece(PieceRequest),
 }
 
-/// Which part of which file.
+/// A byte range of a shipment's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PieceRequest {
     pub group: GroupId,
-    /// Which of the shipments that the node asked has packed.
+    /// The id of a shipment that the receiver prepared.
     pub shipment: u64,
-    /// A plain name, without a way to it; [`CONTENTS`] for what is in the shipment.
+    /// A file name without a directory, or [`CONTENTS`] for the manifest.
     pub file: String,
     pub position: u64,
     /// At most [`PIECE_MAX_BYTES`].
     pub length: u32,
 }
 
-/// What is answered.
+/// A peer's response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerResponse {
-    /// Whatever the request's kind has for an answer.
+    /// The payload, whose format depends on the request.
     Answer(Bytes),
-    /// One line that says why not. Nothing was done.
+    /// A one-line reason. The request had no effect.
     Refused(String),
-    /// Too much is asked at once. Nothing was done.
+    /// Too many requests are in flight. The request had no effect.
     Busy,
 }
 
 impl PeerRequest {
-    /// Whether only members of the cluster may ask this.
+    /// Whether only cluster members may send this request.
     pub(super) fn is_for_members(&self) -> bool {
         !matches!(self, Self::Hello(_) | Self::Join(_))
     }
@@ -81,7 +81,7 @@ impl PeerRequest {
             3 => Self::Question(body),
             4 => Self::Kafka(body),
             5 => Self::Piece(PieceRequest::decode(body)?),
-            _ => return Err(FrameError::Body("a request of an unknown kind")),
+            _ => return Err(FrameError::Body("unknown request kind")),
         })
     }
 }
@@ -99,20 +99,20 @@ impl PieceRequest {
 
     fn decode(mut body: Bytes) -> Result<Self, FrameError> {
         if body.len() <= PIECE_HEAD_BYTES || body.len() > PIECE_HEAD_BYTES + FILE_NAME_MAX_BYTES {
-            return Err(FrameError::Body("a request for a piece of a file without a name"));
+            return Err(FrameError::Body("the file name in a piece request is missing or too long"));
         }
         let (group, shipment) = (GroupId(body.get_u64_le()), body.get_u64_le());
         let (position, length) = (body.get_u64_le(), body.get_u32_le());
         if length > PIECE_MAX_BYTES {
-            return Err(FrameError::Body("a request for too large a piece of a file"));
+            return Err(FrameError::Body("the requested piece is too large"));
         }
         let file = std::str::from_utf8(&body).ok().filter(|name| is_plain(name));
-        let file = file.ok_or(FrameError::Body("a request for a piece of a file elsewhere"))?.to_owned();
+        let file = file.ok_or(FrameError::Body("invalid file name in a piece request"))?.to_owned();
         Ok(Self { group, shipment, file, position, length })
     }
 }
 
-/// Whether it names a file in the directory where it is looked for, and nothing else.
+/// Whether the name cannot escape its directory.
 fn is_plain(name: &str) -> bool {
     !matches!(name, "." | "..") && !name.contains(['/', '\\', '\0'])
 }
@@ -131,7 +131,7 @@ impl PeerResponse {
             1 => Self::Answer(body),
             2 => Self::Refused(String::from_utf8_lossy(&body).into_owned()),
             3 => Self::Busy,
-            _ => return Err(FrameError::Body("an answer of an unknown kind")),
+            _ => return Err(FrameError::Body("unknown response kind")),
         })
     }
 }
@@ -141,7 +141,7 @@ fn tagged(tag: u8, body: Bytes) -> Vec<Bytes> {
 }
 
 fn take_tag(body: &mut Bytes) -> Result<u8, FrameError> {
-    if body.is_empty() { Err(FrameError::Body("a request or an answer without a kind")) } else { Ok(body.get_u8()) }
+    if body.is_empty() { Err(FrameError::Body("empty request or response")) } else { Ok(body.get_u8()) }
 }
 
 #[cfg(test)]

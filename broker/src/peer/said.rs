@@ -1,14 +1,14 @@
-//! What the log was told already. Nodes try again and again, and strangers may call thousands of times: each reason is said
-//! once in a while, and not more than a few in all.
+//! Log deduplication for peer errors. Peers retry and unknown clients may connect thousands of times, so a core logs
+//! each line once in 10 minutes, and at most 100 distinct lines in that time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// After this long the same is worth saying again.
+/// The time after which a line is logged again.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
 
-/// Reasons that are remembered; while there are so many, others are not said.
+/// The limit on remembered lines. At the limit, new lines are suppressed.
 const REMEMBERED_MAX: usize = 100;
 
 /// Owned by one core.
@@ -18,7 +18,7 @@ pub(super) struct Said {
 }
 
 impl Said {
-    /// Whether this is to be said now.
+    /// Whether to log this line now.
     pub(super) fn is_news(&self, line: &str, now: Instant) -> bool {
         let mut at = self.at.borrow_mut();
         if at.get(line).is_some_and(|said| now.saturating_duration_since(*said) < REPEAT_AFTER) {
@@ -34,7 +34,7 @@ impl Said {
         true
     }
 
-    /// What was wrong with a node is mended: the next time it is news.
+    /// Forgets a resolved error, so that a recurrence is logged.
     pub(super) fn forget(&self, line: &str) {
         self.at.borrow_mut().remove(line);
     }

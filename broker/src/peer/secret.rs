@@ -1,7 +1,7 @@
-//! The secret that nodes share (`thalweg.rpc.secret.file`). Whoever calls proves that it knows it, then the called does.
+//! Peer authentication with a shared secret (`thalweg.rpc.secret.file`).
 //!
-//! Each side makes up a challenge, and a proof is an HMAC over both and over who calls. So it is good for one connection, and the
-//! called, who may be a stranger's victim, shows none before it has seen a good one.
+//! Each side generates a challenge. A proof is an HMAC over both challenges and the caller's identity, so it is valid
+//! for one connection. The caller proves first: the called node reveals no proof to an unauthenticated client.
 
 use std::path::Path;
 
@@ -20,24 +20,24 @@ use crate::security::tls::read_file;
 
 const KEY: &str = "thalweg.rpc.secret.file";
 const FILE_MAX_BYTES: u64 = 4096;
-/// A shorter one can be guessed by somebody who has heard a proof.
+/// A shorter secret could be guessed from an intercepted proof.
 const SECRET_MIN_CHARACTERS: usize = 32;
-/// The one that counts, and those that it replaces.
+/// Allows for the current secret and older ones during a rotation.
 const SECRETS_MAX: usize = 4;
 
-/// What this node knows, and whether others must.
+/// This node's secrets, and whether peers must prove one.
 pub struct NodeSecrets {
     secrets: Vec<Vec<u8>>,
     is_required: bool,
 }
 
-/// What the caller says when it is asked: a proof for each secret that it knows.
+/// The caller's response to a challenge: one proof per secret.
 #[derive(Serialize, Deserialize)]
 struct Proofs {
     proofs: Vec<String>,
 }
 
-/// Both challenges, and who calls.
+/// Both challenges and the caller's identity.
 struct Exchange<'a> {
     caller: &'a Facts,
     challenges: [Uuid; 2],
@@ -57,30 +57,30 @@ impl Exchange<'_> {
 }
 
 impl NodeSecrets {
-    /// `None` where nodes share none.
+    /// Returns `None` if no secret file is configured.
     ///
     /// # Errors
-    /// When the file cannot be read, or what is in it is no secret.
+    /// If the file is unreadable or invalid.
     pub fn load(config: &Config) -> Result<Option<Self>, String> {
         let Some(file) = &config.rpc_secret_file else { return Ok(None) };
         let secrets = Self::read(file).map_err(|why| format!("{KEY}: {}: {why}", file.display()))?;
         Ok(Some(Self { secrets, is_required: config.rpc_secret_required }))
     }
 
-    /// One in each line.
+    /// Reads one secret per line.
     fn read(file: &Path) -> Result<Vec<Vec<u8>>, String> {
-        let text = String::from_utf8(read_file(file, FILE_MAX_BYTES)?).map_err(|_| "it is no text")?;
+        let text = String::from_utf8(read_file(file, FILE_MAX_BYTES)?).map_err(|_| "it is not UTF-8 text")?;
         let secrets: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         if !(1..=SECRETS_MAX).contains(&secrets.len()) {
-            return Err(format!("it must have 1 to {SECRETS_MAX} lines, each a secret, and has {}", secrets.len()));
+            return Err(format!("it must have 1 to {SECRETS_MAX} lines with one secret each, but has {}", secrets.len()));
         }
         if secrets.iter().any(|secret| secret.chars().count() < SECRET_MIN_CHARACTERS) {
-            return Err(format!("a secret has at least {SECRET_MIN_CHARACTERS} characters: openssl rand -hex 32"));
+            return Err(format!("a secret needs at least {SECRET_MIN_CHARACTERS} characters; generate one with: openssl rand -hex 32"));
         }
         Ok(secrets.into_iter().map(|secret| secret.as_bytes().to_vec()).collect())
     }
 
-    /// A line for whoever runs the node, where a stranger who reaches it can become a node.
+    /// A warning for the operator if unauthenticated hosts can join the cluster.
     #[must_use]
     pub fn warning(config: &Config) -> Option<String> {
         let listener = config.rpc_listener.as_ref().filter(|listener| !listener.is_loopback())?;
@@ -91,13 +91,13 @@ impl NodeSecrets {
             (None, _) => format!("set {KEY} or security.inter.broker.protocol=SSL"),
         };
         Some(format!(
-            "whoever reaches thalweg.rpc.listener ({listener}) can become a node, and read and change everything: {why} (docs/security.md, \
-             \"Between nodes\")"
+            "any host that reaches thalweg.rpc.listener ({listener}) can become a node, and read and change all data: \
+             {why} (docs/security.md, \"Between nodes\")"
         ))
     }
 }
 
-/// The caller's part, once it has introduced itself. Gives what the called says of itself.
+/// The caller's side of the exchange, after its first message. Returns the called node's identity.
 pub(super) async fn prove(wire: &mut Wire, call: &Call, secrets: Option<&NodeSecrets>) -> Result<Facts, CallError> {
     let mut answer = wire.introduction(&Progress::default()).await?;
     let mut exchange = None;
@@ -118,15 +118,16 @@ pub(super) async fn prove(wire: &mut Wire, call: &Call, secrets: Option<&NodeSec
             let is_good = exchange.is_some_and(|(exchange, secrets)| {
                 secrets.secrets.iter().any(|secret| exchange.is_good(secret, "called", &proof))
             });
-            if is_good { Ok(facts) } else { Err(CallError::Refused(format!("its proof that it knows {KEY} is wrong"))) }
+            if is_good { Ok(facts) } else { Err(CallError::Refused(format!("it sent an invalid proof of the secret in {KEY}"))) }
         }
-        Answer::Prove(_) => Err(CallError::Refused(format!("it asks again for the secret of {KEY}"))),
+        Answer::Prove(_) => Err(CallError::Refused(format!("it sent an unexpected challenge for the secret in {KEY}"))),
         Answer::Refused(why) => Err(CallError::Refused(why)),
         Answer::Later(why) => Err(CallError::Later(why)),
     }
 }
 
-/// The called's part. Gives its own proof, where the caller has shown one; the inner error says why the caller is refused.
+/// The called node's side. Returns its own proof if the caller's was valid. The inner error is the reason for a
+/// refusal.
 pub(super) async fn demand(
     wire: &mut Wire,
     call: &Call,
@@ -146,7 +147,7 @@ pub(super) async fn demand(
     let is_known = |secret: &&Vec<u8>| shown.clone().any(|proof| exchange.is_good(secret, "caller", proof));
     Ok(match secrets.secrets.iter().find(is_known) {
         Some(secret) => Ok(Some(exchange.proof(secret, "called"))),
-        None => refused("has another secret than that"),
+        None => refused("has a secret that differs from that"),
     })
 }
 

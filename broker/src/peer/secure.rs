@@ -1,4 +1,4 @@
-//! TLS between nodes, where they speak it: both sides show a certificate, and each looks whether it is a node's.
+//! Optional mutual TLS between nodes. Each side checks that the other's certificate belongs to a node.
 
 use std::io;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use super::dial::CallError;
 use super::wire::Ended;
 use crate::net::{Secured, Transport};
 
-/// Handshakes of one core that are computed at once. However many strangers call, those that this node begins do not wait for theirs.
+/// Limits a core's concurrent TLS handshakes. The budgets are separate, so an inbound flood cannot delay outbound ones.
 pub(super) struct Turns {
     called: Budget,
     calling: Budget,
@@ -25,7 +25,7 @@ impl Default for Turns {
     }
 }
 
-/// Begins a connection that was made to `address`.
+/// Sets up the transport of an outbound connection to `address`.
 pub(super) async fn connect(peers: &Inner, stream: Stream, address: &str) -> Result<Transport, CallError> {
     let Some(tls) = peers.shared.tls.of_nodes() else { return Ok(Transport::Plain(stream)) };
     let secured = Secured::new(stream, None);
@@ -35,7 +35,7 @@ pub(super) async fn connect(peers: &Inner, stream: Stream, address: &str) -> Res
     Ok(Transport::Tls(Rc::new(secured)))
 }
 
-/// Begins a connection that somebody made to this node. The verdict says why it is no node, if it is none: that can still be told to it.
+/// Sets up the transport of an inbound connection. The inner error is a refusal that can still be sent to the caller.
 pub(super) async fn accept(peers: &Inner, stream: Stream) -> Result<(Transport, Result<(), String>), Ended> {
     let Some(tls) = peers.shared.tls.of_nodes() else { return Ok((Transport::Plain(stream), Ok(()))) };
     let secured = Secured::new(stream, None);
@@ -45,7 +45,7 @@ pub(super) async fn accept(peers: &Inner, stream: Stream) -> Result<(Transport, 
     Ok((Transport::Tls(Rc::new(secured)), verdict))
 }
 
-/// The other side hears why a handshake failed.
+/// Sends the TLS alert after a failed handshake.
 async fn settle(secured: &Secured, shaken: io::Result<bool>) -> Result<(), Ended> {
     match shaken {
         Ok(true) => Ok(()),
@@ -57,9 +57,9 @@ async fn settle(secured: &Secured, shaken: io::Result<bool>) -> Result<(), Ended
     }
 }
 
-/// What a certificate must be for.
+/// The host name that the certificate must match.
 fn host(address: &str) -> Result<ServerName<'static>, CallError> {
     let host = HostPort::parse(address).map(|address| address.host).unwrap_or_default();
-    let refused = |_| CallError::Refused(format!("{address} has no host that a certificate can be for"));
+    let refused = |_| CallError::Refused(format!("{address} has no valid host name for certificate verification"));
     ServerName::try_from(host).map_err(refused)
 }

@@ -1,4 +1,4 @@
-//! The called side: acting on what another node sends, until it stops.
+//! Serves an inbound peer connection until it closes.
 
 use std::net::{SocketAddr, TcpStream};
 use std::rc::Rc;
@@ -23,16 +23,16 @@ use crate::cores::Core;
 use crate::net::{TlsSession, Transport};
 use crate::settings;
 
-/// Messages of one frame that are acted on before others get their turn.
+/// How many messages of one frame are handled before yielding.
 const MESSAGES_BEFORE_YIELD: usize = 256;
 
-/// A connection whose other side has introduced itself, on its way to the core that it is for.
+/// A connection that completed its handshake and is moving to its target core.
 pub(super) struct Arrival {
     pub(super) stream: TcpStream,
-    /// Where nodes speak TLS.
+    /// Set if peers use TLS.
     pub(super) session: Option<Box<TlsSession>>,
     pub(super) address: SocketAddr,
-    /// What was received behind the introduction.
+    /// The bytes received after the handshake.
     pub(super) received: BytesMut,
     pub(super) facts: Facts,
     pub(super) lane: Option<LaneEnds>,
@@ -44,15 +44,15 @@ pub(super) struct Arrival {
 enum Closed {
     #[error(transparent)]
     Ended(#[from] Ended),
-    #[error("a Raft message for another node, or of another one than the caller")]
+    #[error("a Raft message has the wrong sender or recipient")]
     Misdirected,
-    #[error("a Raft message that no node in order would send: {0}")]
+    #[error("invalid Raft message: {0}")]
     Raft(RaftError),
     #[error("a Raft message or a pulse on a connection for requests")]
     NotALane,
     #[error("a request that only members of the cluster may send")]
     Stranger,
-    #[error("an answer to nothing")]
+    #[error("unexpected response")]
     Answer,
 }
 
@@ -76,7 +76,7 @@ pub(super) async fn serve(core: Rc<Core>, arrival: Arrival) {
     let both = select(Box::pin(read_frames(&core, &caller, wire)), Box::pin(writing));
     let ended = Abortable::new(both, registration).await;
     core.peers.inner.callers.close(&caller);
-    // Answers that come later meet a closed connection.
+    // Discard responses that complete later.
     caller.cut();
     if let Some((_, wanted)) = caller.lane {
         lane_ended(&core, &caller, wanted);
@@ -86,7 +86,7 @@ pub(super) async fn serve(core: Rc<Core>, arrival: Arrival) {
         Err(_) => return,
     };
     if !matches!(closed, Closed::Ended(Ended::Closed | Ended::Midway | Ended::Io(_))) {
-        let line = format!("closing a connection of node {} at {}: {closed}", caller.facts.node, address.ip());
+        let line = format!("closing a connection from node {} at {}: {closed}", caller.facts.node, address.ip());
         if core.peers.inner.said.is_news(&line, Instant::now()) {
             tracing::warn!("{line}");
         }
@@ -98,7 +98,7 @@ fn lane_ended(core: &Rc<Core>, caller: &Caller, wanted: usize) {
     if wanted != CoreId::FIRST.0 {
         return core.peer_missed(node);
     }
-    // It may have carried messages of all cores' groups, before the other node knew how many there are.
+    // This lane may have carried messages for all cores, before the peer knew the core count.
     core.cores().for_each(|each| core.tell(each, move |core| core.peer_missed(node)));
 }
 
@@ -148,7 +148,7 @@ async fn take_frame(core: &Rc<Core>, caller: &Rc<Caller>, wire: &mut Wire) -> Re
     }
 }
 
-/// Waits for a large frame's memory, once its beginning is there: a length alone claims nothing.
+/// Reserves a large frame's memory after its first bytes arrive, so a header alone reserves nothing.
 async fn admit(core: &Core, caller: &Caller, wire: &mut Wire, head: &Head) -> Result<Option<Permit>, Closed> {
     if head.rest <= LARGE_FRAME_BYTES {
         return Ok(None);
@@ -167,7 +167,7 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
         if message.from != from || message.to != to {
             return Err(Closed::Misdirected);
         }
-        // Those who voted before the metadata went on without them are not heard, nor is anybody by them.
+        // Controller messages pass only between nodes of the current generation.
         if group != GROUP || core.shared.generations.is_shared_with(caller.facts.generation) {
             take_message(core, caller, group, message)?;
         }
@@ -194,26 +194,26 @@ fn take_message(core: &Rc<Core>, caller: &Caller, group: GroupId, message: PeerM
     let (here, node) = (core.id, message.from);
     core.tell(owner, move |core| {
         if let Err(error) = step(&core, message) {
-            tracing::warn!(%group, %error, "closing the connections of a node: a Raft message makes no sense");
+            tracing::warn!(%group, %error, "closing a peer's connections: invalid Raft message");
             core.tell(here, move |core| core.peers.inner.callers.cut_node(node));
         }
     });
     Ok(())
 }
 
-/// What is late, or early, is no fault of the sender.
+/// Tolerates late and early messages. Only an invalid one is the sender's fault.
 fn is_in_order(stepped: Result<(), RaftError>) -> Result<(), RaftError> {
     match stepped {
         Err(error @ RaftError::BadMessage { .. }) => Err(error),
         Err(error) => {
-            tracing::debug!(%error, "a Raft message is of no use");
+            tracing::debug!(%error, "ignoring a Raft message");
             Ok(())
         }
         Ok(()) => Ok(()),
     }
 }
 
-/// Answers on the connection of the request, in whatever order the answers are there.
+/// Handles a request. Responses return on the same connection, in order of completion.
 fn answer(core: &Rc<Core>, caller: &Rc<Caller>, id: u64, request: PeerRequest) -> Result<(), Closed> {
     if request.is_for_members() && !caller.is_kin {
         return Err(Closed::Stranger);

@@ -1,4 +1,4 @@
-//! What goes between this node and each other one, counted for `GET /metrics`.
+//! Traffic counters per peer, for `GET /metrics`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,10 +8,10 @@ use thalweg_protocol::NodeId;
 
 use crate::metrics::Counter;
 
-/// Nodes that are counted apart; what comes of more is not counted.
+/// The limit on tracked peers. Traffic of further peers is not counted.
 const NODES_MAX: usize = 1000;
 
-/// Of one other node, all cores together.
+/// The traffic with one peer, summed over all cores.
 #[derive(Default)]
 pub struct NodeTraffic {
     pub sent_bytes: Counter,
@@ -20,9 +20,9 @@ pub struct NodeTraffic {
     pub received_frames: Counter,
     /// Connections made to it.
     pub connects: Counter,
-    /// Tries that failed.
+    /// Failed connection attempts.
     pub connect_failures: Counter,
-    /// Raft messages that were not sent: too much waited, or it was not reached.
+    /// Raft messages dropped because the queue was full or the peer unreachable.
     pub dropped_messages: Counter,
 }
 
@@ -40,7 +40,7 @@ const ROWS: [(&str, &str, Read); 7] = [
     ("peer_received_bytes_total", "Bytes received from another node", |node| &node.received_bytes),
     ("peer_received_frames_total", "Frames received from another node", |node| &node.received_frames),
     ("peer_connects_total", "Connections made to another node", |node| &node.connects),
-    ("peer_connect_failures_total", "Tries to reach another node that failed", |node| &node.connect_failures),
+    ("peer_connect_failures_total", "Failed attempts to connect to another node", |node| &node.connect_failures),
     ("peer_dropped_messages_total", "Raft messages to another node that were not sent", |node| &node.dropped_messages),
 ];
 

@@ -1,4 +1,4 @@
-//! Reading a connection between nodes: introductions, then frames.
+//! Reads a peer connection: the handshake, then frames.
 
 use std::cell::Cell;
 use std::io;
@@ -14,12 +14,12 @@ use super::frame::{Frame, FrameError, HEAD_BYTES, Head};
 use super::handshake::{self, HandshakeError, PREFIX_BYTES};
 use crate::net::Transport;
 
-/// Why nothing more comes from a connection.
+/// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Ended {
     #[error("closed by the other side")]
     Closed,
-    #[error("closed by the other side in the middle of something")]
+    #[error("closed by the other side in the middle of a message")]
     Midway,
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -31,13 +31,13 @@ pub(super) enum Ended {
     Frame(#[from] FrameError),
 }
 
-/// How a connection gets on, for those who look whether it still does.
+/// A connection's receive progress, for timeouts.
 pub(super) struct Progress {
-    /// When something last came.
+    /// When data last arrived.
     pub(super) received: Cell<Instant>,
-    /// When what is not there whole yet began.
+    /// When the current incomplete message began.
     pub(super) began: Cell<Option<Instant>>,
-    /// It is this node that does not read.
+    /// This node has paused reading.
     pub(super) held_up: Cell<bool>,
     pub(super) bytes: Cell<u64>,
 }
@@ -53,7 +53,8 @@ impl Default for Progress {
     }
 }
 
-/// Bytes as they come. Beyond [`LARGE_FRAME_BYTES`] memory follows what has arrived, not what is claimed.
+/// A buffered connection. Above [`LARGE_FRAME_BYTES`], the buffer grows with the received bytes, not the claimed
+/// length.
 pub(super) struct Wire {
     pub(super) transport: Transport,
     pub(super) buffer: BytesMut,
@@ -84,14 +85,14 @@ impl Wire {
         Ok(Head::read(head, frame_max_bytes)?)
     }
 
-    /// What follows a head.
+    /// Reads the rest of a frame after its header.
     pub(super) async fn frame(
         &mut self,
         head: &Head,
         limits: &MessageLimits,
         progress: &Progress,
     ) -> Result<Frame, Ended> {
-        // Once its beginning is there a frame gets its room at once, and is not copied as it grows.
+        // Reserve space once the first bytes arrive, to avoid copies as the buffer grows.
         self.buffer_up_to(head.rest.min(IDLE_READ_BYTES), progress).await?;
         if self.buffer.len() < head.rest {
             self.buffer.reserve((head.rest - self.buffer.len()).min(LARGE_FRAME_BYTES) + IDLE_READ_BYTES);

@@ -1,4 +1,4 @@
-//! `meta.properties`, which each directory of `log.dirs` has, as with Kafka.
+//! The `meta.properties` file in each directory of `log.dirs`, as in Kafka.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -9,21 +9,21 @@ use uuid::Uuid;
 
 use crate::cluster::ClusterIdentity;
 
-/// The version of everything under a data directory. A newer one is not touched.
+/// The format version of a data directory. The broker refuses any other version.
 const FORMAT_VERSION: u32 = 1;
 
 const FORMAT: &str = "thalweg.format.version";
 const NODE: &str = "node.id";
 const DIRECTORY: &str = "directory.id";
-/// Instead of the cluster: the one that the node has to join anew.
+/// Replaces `cluster.id` while the node must rejoin that cluster.
 const WAS_IN: &str = "thalweg.was.in.cluster.id";
 const LIFE: &str = "thalweg.life";
 
-/// What a node remembers ends where it loses a write-ahead log. A directory of an earlier life was not there when that happened.
+/// A node starts a new life when it loses a write-ahead log. A directory with an earlier life was absent at that time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub(super) struct Life {
     pub(super) number: u64,
-    /// By which others know it. Of the first life it is the first directory's own id.
+    /// The directory id that peers see. In the first life, it is the id of the first directory.
     pub(super) id: Uuid,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Life {
 pub(super) struct Meta(BTreeMap<String, String>);
 
 impl Meta {
-    /// Of a directory that is used for the first time.
+    /// The contents for a new directory.
     pub(super) fn new(config: &Config) -> Self {
         let lines = [
             ("version", "1".to_owned()),
@@ -65,7 +65,8 @@ impl Meta {
         };
         if format.parse() != Ok(FORMAT_VERSION) {
             return Err(format!(
-                "{dir} was written in format version {format}, this broker knows {FORMAT_VERSION}; start the version that wrote it"
+                "{dir} was written in format version {format}, but this broker supports {FORMAT_VERSION}; start the \
+                 version that wrote it"
             ));
         }
         let node = self.0.get(NODE).map_or("", String::as_str);
@@ -89,7 +90,7 @@ impl Meta {
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 
-    /// Of the directory itself, as Kafka gives each one an id (KIP-858). Zero where it has none, or not in Kafka's form.
+    /// The directory's own id (KIP-858). Nil if it is missing or malformed.
     pub(super) fn directory_id(&self) -> Uuid {
         let id = self.0.get(DIRECTORY).and_then(|text| thalweg_protocol::parse_uuid(text));
         id.map_or(Uuid::nil(), Uuid::from_bytes)
@@ -110,7 +111,7 @@ impl Meta {
         self.0.contains_key(ClusterIdentity::ID).then_some(&self.0)
     }
 
-    /// Whether that changes anything.
+    /// Returns whether the contents changed.
     pub(super) fn set_cluster(&mut self, cluster: &ClusterIdentity) -> bool {
         let before = self.clone();
         self.forget_cluster();

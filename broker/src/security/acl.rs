@@ -1,7 +1,7 @@
 //! ACL checks of a request.
 //!
-//! A handler asks with [`Context::check`] for what its client needs, and tells the error as it tells others; with
-//! [`Context::is_allowed`] it leaves out what its client may not see.
+//! Handlers call [`Context::check`] for a required permission and return its error like any other. They call
+//! [`Context::is_allowed`] to omit resources that the client may not see.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use thalweg_protocol::error::ErrorCode;
 
 use crate::dispatch::Context;
 
-/// What an answer has in place of authorized operations that nobody asked for.
+/// The value of a response's authorized operations if the client did not request them.
 pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
 impl Context {
@@ -24,12 +24,12 @@ impl Context {
         self.is_allowed(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
-    /// Whether there may be a resource of the type that the client may do this to.
+    /// Whether the client may perform the operation on any resource of this type.
     pub fn is_allowed_somewhere(&self, operation: Operation, resource: ResourceType) -> bool {
         self.asks_authorizer(|authorizer, rules, who| authorizer.allows_some(rules, who, operation, resource))
     }
 
-    /// The error that a client is answered which asks for what it may not do.
+    /// Returns the resource's authorization error if the operation is denied.
     pub fn check(&self, operation: Operation, resource: ResourceType, name: &str) -> Result<(), ErrorCode> {
         if self.is_allowed(operation, resource, name) {
             return Ok(());
@@ -55,7 +55,7 @@ impl Context {
         self.check(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
-    /// All that the client may do to a resource, a bit for each operation (KIP-430).
+    /// The client's allowed operations on a resource, as a bit set (KIP-430).
     pub fn authorized_operations(&self, resource: ResourceType, name: &str) -> i32 {
         let allowed = resource.operations().iter().filter(|operation| self.is_allowed(**operation, resource, name));
         allowed.fold(0, |bits, operation| bits | 1 << *operation as i8)
@@ -68,7 +68,7 @@ impl Context {
         Rights::new(Arc::clone(authorizer), rules, self.client.principal(), self.client.address.ip().to_canonical())
     }
 
-    /// Without an authorizer, everybody may do everything.
+    /// Without an authorizer, all operations are allowed.
     fn asks_authorizer(&self, ask: impl FnOnce(&Authorizer, &AclIndex, Subject<'_>) -> bool) -> bool {
         let Some(authorizer) = &self.core.shared.config.authorizer else { return true };
         let principal = self.client.principal();

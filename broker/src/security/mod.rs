@@ -1,4 +1,4 @@
-//! Who a client is, and what it may do. The credentials, rules and limits themselves are part of the cluster's metadata
+//! Client authentication and authorization. Credentials, ACLs and quotas are part of the cluster's metadata
 //! ([`thalweg_model::metadata::SecurityImage`]).
 
 pub mod acl;

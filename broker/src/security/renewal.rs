@@ -25,7 +25,7 @@ impl Core {
         }
     }
 
-    /// Who gives out tokens changes its keys.
+    /// Token providers rotate their keys.
     pub(crate) async fn run_provider_key_renewal(self: Rc<Self>) {
         loop {
             sleep(PROVIDER_KEYS_LOOK_INTERVAL).await;

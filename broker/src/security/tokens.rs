@@ -1,4 +1,4 @@
-//! Delegation tokens (KIP-48): who has one can act as its owner for a while, without knowing the owner's password.
+//! Delegation tokens (KIP-48) let a client act as the token's owner for a limited time, without the owner's password.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::controller::GROUP;
 use crate::cores::Core;
 
 impl Core {
-    /// Removes expired tokens now and then; the controller's leader does it for all.
+    /// Periodically removes expired tokens while this node leads the controller.
     pub async fn run_token_expiry(self: Rc<Self>) {
         let Some(interval) = self.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
             return;
@@ -29,7 +29,7 @@ impl Core {
             }
             tracing::info!(tokens = commands.len(), "removing expired delegation tokens");
             if let Err(error) = self.change_all(commands).await {
-                tracing::warn!(%error, "expired delegation tokens were not removed, it is tried again later");
+                tracing::warn!(%error, "cannot remove expired delegation tokens; will retry");
             }
         }
     }

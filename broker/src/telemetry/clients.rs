@@ -1,5 +1,4 @@
-//! The clients that asked or pushed lately, what is wanted of each, and whether it keeps its times
-//! (`ClientMetricsManager`, `ClientMetricsInstance`).
+//! The subscriptions and push intervals of recent clients (Kafka's `ClientMetricsManager`, `ClientMetricsInstance`).
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,16 +14,16 @@ use uuid::Uuid;
 use super::otlp;
 use super::series::Series;
 
-/// Wanted of those of whom everything is.
+/// The prefix that selects all metrics.
 const EVERYTHING: &str = "*";
-/// A client is forgotten after so much silence, or three pushes that did not come.
+/// A silent client expires after this time or three push intervals, whichever is longer.
 const SILENCE_MS_MIN: i64 = 60_000;
-/// What a client calls itself is cut here.
+/// Client ids, software names and versions are truncated to this length.
 const NAME_LEN_MAX: usize = 255;
-/// What is pushed may take so many times the room of what comes over the wire.
+/// The limit on a decompressed push, as a multiple of `telemetry.max.bytes`.
 const EXPANSION_MAX: usize = 2;
 
-/// Who a client says it is, and where it is.
+/// A client's self-reported identity and its address.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct About {
     instance_id: String,
@@ -59,7 +58,7 @@ impl About {
         }
     }
 
-    /// What tells its metrics from those of others.
+    /// The labels that identify this client's metrics.
     pub(super) fn labels(&self) -> [(&'static str, &str); 4] {
         [
             ("client_id", &self.client_id),
@@ -70,10 +69,10 @@ impl About {
     }
 }
 
-/// What is wanted of a client.
+/// A client's effective subscription.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Wanted {
-    /// Changes with the rest.
+    /// Changes when the other fields do.
     pub subscription_id: i32,
     pub interval_ms: i32,
     /// Prefixes of metrics' names; `*` alone is everything.
@@ -99,7 +98,7 @@ impl Wanted {
     }
 }
 
-/// The same for as long as the same is wanted of the same client, and hardly ever the same otherwise: FNV-1a.
+/// An FNV-1a hash of the client instance id and its subscription.
 fn subscription_id(id: Uuid, metrics: &BTreeSet<String>, interval_ms: i32) -> i32 {
     let names = metrics.iter().flat_map(|metric| metric.bytes().chain([b',']));
     let bytes = id.as_bytes().iter().copied().chain(names).chain(interval_ms.to_be_bytes());
@@ -112,7 +111,7 @@ fn subscription_id(id: Uuid, metrics: &BTreeSet<String>, interval_ms: i32) -> i3
 pub struct Push<'a> {
     pub id: Uuid,
     pub subscription_id: i32,
-    /// The client's last.
+    /// This is the client's final push.
     pub terminating: bool,
     pub compression: i8,
     pub metrics: &'a [u8],
@@ -133,7 +132,7 @@ pub(super) struct Client {
     seen: (TimestampMs, u64),
 }
 
-/// Bounded: the client that was silent longest makes room.
+/// A bounded set of clients that evicts the least recently seen.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     by_id: HashMap<Uuid, Client>,
@@ -157,7 +156,7 @@ impl Clients {
         let client = self.contact(id, about, subscriptions, now);
         let last = client.last_get.max(client.last_push);
         let in_time = last.is_none_or(|last| now.0.saturating_sub(last.0) >= i64::from(client.wanted.interval_ms));
-        // Who was told that it knows the wrong thing asks again at once.
+        // After these errors, a client may request its subscription again at once.
         let may_ask =
             matches!(client.last_error, Some(ErrorCode::UnknownSubscriptionId | ErrorCode::UnsupportedCompressionType));
         if in_time {
@@ -190,7 +189,7 @@ impl Clients {
         result
     }
 
-    /// The client, begun anew if something else is wanted of it than it knows.
+    /// Gets or creates a client, and resets it if its subscription changed.
     fn contact(&mut self, id: Uuid, about: About, subscriptions: &[Subscription], now: TimestampMs) -> &mut Client {
         self.contacts += 1;
         let seen = (now, self.contacts);
@@ -221,7 +220,7 @@ impl Clients {
         }
     }
 
-    /// Those that have been silent for too long.
+    /// Removes the clients that have been silent for too long.
     pub(super) fn expire(&mut self, now: TimestampMs) {
         let silent = |client: &Client| {
             let silence_ms = SILENCE_MS_MIN.max(3 * i64::from(client.wanted.interval_ms));

@@ -1,8 +1,8 @@
-//! What clients tell of themselves (KIP-714): each is told which metrics are wanted of it, and pushes those every now and
-//! then; `GET /metrics` shows what was pushed last.
+//! Client telemetry (KIP-714). Clients receive a subscription and push its metrics periodically. `GET /metrics` shows
+//! the latest values.
 //!
-//! `clients` is the state, turned by hand; `otlp` reads what is pushed; `series` keeps it; `page` writes it down. Shared by
-//! all cores behind one lock, since a client may come to any of them, and comes seldom.
+//! `clients` is the sans-IO state, `otlp` decodes pushes, `series` stores them and `page` renders them. All cores share
+//! the state under one lock, because a client may reach any core and pushes rarely.
 
 mod clients;
 mod otlp;
@@ -23,7 +23,7 @@ pub use self::clients::{About, Push, Wanted};
 #[derive(Default)]
 pub struct Telemetry {
     clients: Mutex<Clients>,
-    /// As of the image that was seen last, so that patterns are not compiled for each request.
+    /// The subscriptions of the latest image, cached to avoid compiling patterns for each request.
     compiled: Mutex<Compiled>,
 }
 
@@ -34,10 +34,10 @@ struct Compiled {
 }
 
 impl Telemetry {
-    /// GetTelemetrySubscriptions: what is wanted of a client.
+    /// Handles GetTelemetrySubscriptions.
     ///
     /// # Errors
-    /// With Kafka's code when the client asks too often.
+    /// THROTTLING_QUOTA_EXCEEDED if the client sends it too often.
     pub fn get(
         &self,
         subscriptions: &Subscriptions,
@@ -49,10 +49,10 @@ impl Telemetry {
         lock(&self.clients).get(id, about, &subscriptions, now)
     }
 
-    /// PushTelemetry.
+    /// Handles PushTelemetry.
     ///
     /// # Errors
-    /// With Kafka's code: nothing of the push is kept.
+    /// Kafka's error code. The whole push is then discarded.
     pub fn push(
         &self,
         subscriptions: &Subscriptions,
@@ -64,7 +64,7 @@ impl Telemetry {
         lock(&self.clients).push(about, push, &subscriptions, now)
     }
 
-    /// Prometheus text of what clients pushed.
+    /// Renders the pushed metrics as Prometheus text.
     pub fn render(&self, now: TimestampMs) -> String {
         let mut clients = lock(&self.clients);
         clients.expire(now);
@@ -74,7 +74,7 @@ impl Telemetry {
     fn compiled(&self, wanted: &Subscriptions) -> Arc<Vec<Subscription>> {
         let mut compiled = lock(&self.compiled);
         if !compiled.of.ptr_eq(wanted) {
-            // What is stored was checked; what an older broker let through and this one does not asks for nothing.
+            // Stored subscriptions were validated. Skip any that an older release accepted and this one rejects.
             let subscriptions = wanted.values().filter_map(|settings| Subscription::parse(settings).ok());
             *compiled = Compiled { of: wanted.clone(), subscriptions: Arc::new(subscriptions.collect()) };
         }

@@ -1,12 +1,12 @@
-//! OpenTelemetry's metrics as clients push them (`opentelemetry/proto/metrics/v1/metrics.proto`): the fields that are shown,
-//! by their numbers; all others are skipped.
+//! The subset of OpenTelemetry's `opentelemetry/proto/metrics/v1/metrics.proto` that the broker exports. Decoding skips
+//! all other fields.
 
 use prost::{DecodeError, Message, Oneof};
 
-/// What a push holds, read whole.
+/// Decodes a push.
 ///
 /// # Errors
-/// When these bytes are not such a message.
+/// If the bytes are not a `MetricsData` message.
 pub(super) fn read(bytes: &[u8]) -> Result<MetricsData, DecodeError> {
     MetricsData::decode(bytes)
 }
@@ -25,7 +25,7 @@ pub(super) struct ResourceMetrics {
     pub(super) scopes: Vec<ScopeMetrics>,
 }
 
-/// What all metrics of a client have in common: its group, its rack.
+/// The attributes common to a client's metrics, such as its group and rack.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Resource {
     #[prost(message, repeated, tag = "1")]
@@ -80,7 +80,7 @@ pub(super) struct Histogram {
     pub(super) temporality: i32,
 }
 
-/// What a sum counts from.
+/// The starting point of a sum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, prost::Enumeration)]
 #[repr(i32)]
 pub(super) enum Temporality {
@@ -153,7 +153,7 @@ impl Number {
 }
 
 impl Data {
-    /// Drops the points behind the first `count`, and says how many there are now.
+    /// Keeps the first `count` points and returns how many remain.
     pub(super) fn cut(&mut self, count: usize) -> usize {
         match self {
             Self::Gauge(gauge) => cut(&mut gauge.points, count),
@@ -169,7 +169,7 @@ fn cut<T>(points: &mut Vec<T>, count: usize) -> usize {
 }
 
 impl KeyValue {
-    /// At least one, as there may be many.
+    /// At least 1, so that a size limit also bounds the number of attributes.
     pub(super) fn size_bytes(&self) -> usize {
         let text = match self.value.as_ref().and_then(|value| value.value.as_ref()) {
             Some(Scalar::Text(text)) => text.len(),
@@ -178,7 +178,7 @@ impl KeyValue {
         1 + self.key.len() + text
     }
 
-    /// The value as a label has it; lists and maps are none.
+    /// The value as label text; `None` for lists and maps.
     pub(super) fn text(&self) -> Option<String> {
         match self.value.as_ref()?.value.as_ref()? {
             Scalar::Text(text) => Some(text.clone()),

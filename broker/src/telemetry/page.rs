@@ -1,4 +1,4 @@
-//! Clients' metrics as Prometheus text: all values of a metric stand together, under one line that says what it is.
+//! Renders client metrics as Prometheus text, with all values of a metric under one header.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,14 +6,14 @@ use std::fmt::Write as _;
 use super::clients::Clients;
 use super::series::{Kind, legal};
 
-/// Before every name.
+/// The prefix of every metric name.
 const PREFIX: &str = "thalweg_client_";
 
-/// All that stands under one name.
+/// All series with one name.
 struct Family {
-    /// `None` where metrics of both kinds come to this name.
+    /// `None` if both gauges and counters map to this name.
     kind: Option<Kind>,
-    /// By labels. Of two metrics of a client that come to the same name, one is shown.
+    /// Values by labels. If two metrics of a client map to the same name, only one is shown.
     values: BTreeMap<String, f64>,
 }
 

@@ -1,4 +1,4 @@
-//! One client's metrics, as of its last push: bounded in number and in the length of their names.
+//! The latest values of one client's metrics. Their number and name lengths are bounded.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use thalweg_model::limits::{TELEMETRY_POINTS_MAX, TELEMETRY_SERIES_NAME_MAX_BYTE
 use super::clients::Wanted;
 use super::otlp::{Data, HistogramPoint, KeyValue, MetricsData, NumberPoint, Temporality};
 
-/// What a value is.
+/// The metric type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Kind {
     Gauge,
@@ -18,7 +18,7 @@ pub(super) enum Kind {
 /// Name and labels of a metric.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Name {
-    /// As the client calls it.
+    /// The name that the client sent.
     pub(super) metric: String,
     pub(super) kind: Kind,
     /// In order of their names, none twice.
@@ -30,7 +30,7 @@ pub(super) struct Series {
     values: BTreeMap<Name, f64>,
 }
 
-/// What comes of a point: what the value is, and whether it is added to the one before.
+/// A point's metric type, and whether it adds to the previous value.
 #[derive(Clone, Copy)]
 struct Meaning {
     kind: Kind,
@@ -46,9 +46,9 @@ impl Series {
         self.values.iter().map(|(name, value)| (name, *value))
     }
 
-    /// Takes over what is wanted of a push. `room` is how many more there may be; what does not fit is left out.
+    /// Stores the subscribed metrics of a push. Adds at most `room` series and drops the rest.
     ///
-    /// All cores wait for this: what is done for a point is bounded, and so is how many there are.
+    /// This runs under a lock shared by all cores, so the number of points and the work per point are bounded.
     pub(super) fn take(&mut self, data: MetricsData, wanted: &Wanted, room: usize) {
         let limit = self.len().saturating_add(room).min(TELEMETRY_SERIES_PER_CLIENT_MAX);
         let mut points_left = TELEMETRY_POINTS_MAX;
@@ -92,7 +92,7 @@ impl Series {
         }
     }
 
-    /// Of a histogram, how many there were and what they come to: without its buckets, which no client has so far.
+    /// Stores a histogram's count and sum. Buckets are ignored, because no known client sends them.
     fn take_histogram(
         &mut self,
         name: &str,
@@ -130,7 +130,7 @@ impl Series {
     }
 }
 
-/// Whether a name with these labels is too long to be kept. Looks at no more of them than fit.
+/// Whether a name and its labels exceed the size limit. Stops reading labels at the limit.
 fn is_too_long<'a>(name: &str, mut attributes: impl Iterator<Item = &'a KeyValue>) -> bool {
     let room = TELEMETRY_SERIES_NAME_MAX_BYTES.checked_sub(name.len());
     room.and_then(|room| attributes.try_fold(room, |left, attribute| left.checked_sub(attribute.size_bytes())))
@@ -141,7 +141,7 @@ fn is_delta(temporality: i32) -> bool {
     temporality == Temporality::Delta as i32
 }
 
-/// Labels that say who the client is are not the client's to give, nor are Prometheus' own.
+/// Whether a label is reserved for the client's identity or for Prometheus.
 fn is_ours(label: &str) -> bool {
     label.starts_with("__")
         || matches!(label, "client_id" | "client_instance_id" | "client_software_name" | "client_software_version")

@@ -1,4 +1,4 @@
-//! Whatever bytes come: an error or a frame, never a panic, and never memory beyond what came.
+//! Arbitrary input yields an error or a frame, without a panic and with memory bounded by its size.
 
 use bytes::Bytes;
 use rand::rngs::StdRng;

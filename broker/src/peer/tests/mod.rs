@@ -1,4 +1,4 @@
-//! Nodes in one process, over real sockets: each is a whole broker on a directory of its own.
+//! Tests with several complete nodes in one process, each with its own directory, over real sockets.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! Who is there, who may be, and requests.
+//! Liveness, admission of peers, and requests.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! A Raft group over three nodes: what the transport is for.
+//! Replication of a Raft group over three nodes.
 
 use bytes::Bytes;
 use thalweg_protocol::records::{BatchBuilder, stamp};

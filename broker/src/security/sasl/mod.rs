@@ -1,5 +1,4 @@
-//! SASL: how clients of a listener prove who they are before anything else is taken from them. The session is sans-IO; the handlers of
-//! SaslHandshake and SaslAuthenticate drive it.
+//! SASL authentication. The session is sans-IO; the SaslHandshake and SaslAuthenticate handlers drive it.
 
 mod oauthbearer;
 mod session;

@@ -1,7 +1,8 @@
-//! OAUTHBEARER (RFC 7628): a client shows a token that somebody gave it.
+//! OAUTHBEARER (RFC 7628): authentication with a bearer token.
 //!
-//! With [`Provider`] the token must be signed by the provider, as for Kafka's `OAuthBearerValidatorCallbackHandler`. Without one only those
-//! are taken that nobody signed, as by `OAuthBearerUnsecuredValidatorCallbackHandler`, which must be asked for: they prove nothing.
+//! With a [`Provider`], the token needs its signature, as in Kafka's `OAuthBearerValidatorCallbackHandler`. Without
+//! one, only unsigned tokens are accepted, as in `OAuthBearerUnsecuredValidatorCallbackHandler`. Unsigned tokens prove
+//! nothing, so that mode must be configured explicitly.
 
 mod keys;
 mod provider;
@@ -12,23 +13,24 @@ use thalweg_model::security::sasl::{BearerRules, Provider, Refusal};
 pub use self::provider::ProviderKeys;
 use self::token::Token;
 
-/// What a good token says.
+/// The claims of a valid token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claims {
     pub principal: String,
     pub expires_ms: i64,
 }
 
-/// What is wrong with a token. The client gets JSON that says little more than that (RFC 7628, 3.2.2); the log has the reason.
+/// Why a token is refused. The client receives only a JSON status (RFC 7628, 3.2.2); the log has the reason.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Flaw {
     Invalid(&'static str),
     Scope,
-    /// It may be good: the provider's keys were never had.
+    /// The token cannot be verified, because the provider's keys have never loaded.
     Unknown,
 }
 
-/// Reads a client's first message. `Ok(Err(answer))` is a bad token: the client gets to read why, says that it did, and is refused.
+/// Handles a client's first message. `Ok(Err(answer))` means an invalid token: the client receives the error,
+/// acknowledges it and is then refused.
 pub(super) fn authenticate(
     rules: &BearerRules,
     message: &[u8],
@@ -43,7 +45,7 @@ pub(super) fn authenticate(
             return Ok(Err(r#"{"status":"invalid_token"}"#.to_owned()));
         }
         Err(Flaw::Unknown) => {
-            return Err(Refusal::NotNow("the keys that tokens are checked with are not there yet"));
+            return Err(Refusal::NotNow("the token verification keys are not loaded yet"));
         }
         Err(Flaw::Scope) => {
             let scope = rules.required_scope.join(" ");
@@ -62,7 +64,7 @@ pub(super) fn authenticate(
 }
 
 fn check(rules: &BearerRules, token: &str, keys: &ProviderKeys, now_ms: i64) -> Result<Claims, Flaw> {
-    let token = Token::parse(token).ok_or(Flaw::Invalid("it is no JSON Web Token"))?;
+    let token = Token::parse(token).ok_or(Flaw::Invalid("it is not a JSON Web Token"))?;
     match &rules.provider {
         Some(provider) => check_origin(provider, &token, keys)?,
         None if token.header("alg") == Some("none") && token.signature.is_empty() => {}
@@ -70,7 +72,7 @@ fn check(rules: &BearerRules, token: &str, keys: &ProviderKeys, now_ms: i64) -> 
     }
     let expires_ms = check_time(rules, &token, now_ms)?;
     let principal = token.claim(&rules.principal_claim).filter(|name| !name.trim().is_empty());
-    let principal = principal.ok_or(Flaw::Invalid("it names nobody"))?.to_owned();
+    let principal = principal.ok_or(Flaw::Invalid("it has no principal claim"))?.to_owned();
     let has: Vec<&str> = token.texts(&rules.scope_claim).into_iter().flat_map(str::split_whitespace).collect();
     if rules.required_scope.iter().any(|scope| !has.contains(&scope.as_str())) {
         return Err(Flaw::Scope);
@@ -78,14 +80,14 @@ fn check(rules: &BearerRules, token: &str, keys: &ProviderKeys, now_ms: i64) -> 
     Ok(Claims { principal, expires_ms })
 }
 
-/// Until when the token is good.
+/// Checks the validity period and returns the expiry time.
 fn check_time(rules: &BearerRules, token: &Token<'_>, now_ms: i64) -> Result<i64, Flaw> {
-    let time = |name| token.time_ms(name).map_err(|()| Flaw::Invalid("a time in it is no number"));
-    let expires_ms = time("exp")?.ok_or(Flaw::Invalid("it does not say when it expires"))?;
+    let time = |name| token.time_ms(name).map_err(|()| Flaw::Invalid("a time claim is not a number"));
+    let expires_ms = time("exp")?.ok_or(Flaw::Invalid("it has no exp claim"))?;
     let issued_ms = time("iat")?;
-    // Kafka's two handlers differ in what says from when on a token is good.
+    // Kafka's two handlers use different claims for the start of validity.
     let begins_ms = match rules.provider {
-        Some(_) if issued_ms.is_none() => return Err(Flaw::Invalid("it does not say when it was issued")),
+        Some(_) if issued_ms.is_none() => return Err(Flaw::Invalid("it has no iat claim")),
         Some(_) => time("nbf")?,
         None => issued_ms,
     };
@@ -94,22 +96,22 @@ fn check_time(rules: &BearerRules, token: &Token<'_>, now_ms: i64) -> Result<i64
     }
     let is_early = |begins| begins > now_ms.saturating_add(rules.clock_skew_ms) || begins >= expires_ms;
     if begins_ms.is_some_and(is_early) {
-        return Err(Flaw::Invalid("it is not good yet"));
+        return Err(Flaw::Invalid("it is not valid yet"));
     }
     Ok(expires_ms)
 }
 
-/// Whether it gave out the token, and for us.
+/// Checks the signature, issuer and audience.
 fn check_origin(provider: &Provider, token: &Token<'_>, keys: &ProviderKeys) -> Result<(), Flaw> {
     if !keys.vouch(&provider.keys, token).ok_or(Flaw::Unknown)? {
-        return Err(Flaw::Invalid("no key of the provider has signed it"));
+        return Err(Flaw::Invalid("its signature matches none of the provider's keys"));
     }
     if provider.issuer.as_deref().is_some_and(|issuer| token.claim("iss") != Some(issuer)) {
-        return Err(Flaw::Invalid("it is not of sasl.oauthbearer.expected.issuer"));
+        return Err(Flaw::Invalid("its issuer does not match sasl.oauthbearer.expected.issuer"));
     }
     let is_ours = |audience: &&str| provider.audiences.iter().any(|own| own == audience);
     if !provider.audiences.is_empty() && !token.texts("aud").iter().any(is_ours) {
-        return Err(Flaw::Invalid("it is not for sasl.oauthbearer.expected.audience"));
+        return Err(Flaw::Invalid("its audience does not match sasl.oauthbearer.expected.audience"));
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! One client of a SASL listener: what it may ask, and how far it has come with saying who it is. As Kafka's `SaslServerAuthenticator`:
-//! ApiVersions if it likes, SaslHandshake, then the messages of the mechanism; and again when its session is to last (KIP-368).
+//! The SASL state of one connection, like Kafka's `SaslServerAuthenticator`. The client sends an optional ApiVersions,
+//! then SaslHandshake, then the mechanism's messages. It re-authenticates to extend its session (KIP-368).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,32 +12,32 @@ use thalweg_protocol::scram::{self, ClientFirst, Credential};
 
 use super::{ProviderKeys, oauthbearer};
 
-/// Kafka's: a client that authenticates again more often is told that it cannot.
+/// As in Kafka, more frequent re-authentication is refused.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Now {
     pub instant: Instant,
-    /// What credentials that end are held against.
+    /// Compared with the expiry times of credentials.
     pub wall_clock_ms: i64,
 }
 
-/// Who a client has proved to be.
+/// An authenticated client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
     pub principal: Arc<Principal>,
-    /// By a delegation token, which is not enough to ask for more tokens.
+    /// The client used a delegation token, so it cannot request further tokens.
     pub by_token: bool,
-    /// When the credential ends.
+    /// When the credential expires.
     pub expires_ms: Option<i64>,
 }
 
 #[derive(Clone)]
 pub struct Session {
-    /// When the client was first, or last, asked to say who it is.
+    /// When the latest authentication began.
     began: Instant,
     stage: Stage,
-    /// As whom it is served; while it authenticates again, who it was.
+    /// The last successful authentication. It stays set during re-authentication.
     established: Option<Established>,
     reauthenticated: Option<Instant>,
 }
@@ -51,53 +51,53 @@ struct Established {
 
 #[derive(Clone)]
 enum Stage {
-    /// SaslHandshake is to come; before it, ApiVersions once.
+    /// Expects SaslHandshake, optionally after one ApiVersions.
     Greeting {
         knows_versions: bool,
     },
-    /// Messages of the mechanism are to come, in SaslAuthenticate requests or (`framed` is false) as they are.
+    /// Expects the mechanism's messages: in SaslAuthenticate requests if `framed`, otherwise raw.
     Exchanging {
         mechanism: Mechanism,
         framed: bool,
         exchange: Exchange,
     },
     Done,
-    /// Nothing more is taken; the connection is about to end.
+    /// Accepts nothing more. The connection is about to close.
     Failed,
 }
 
 #[derive(Clone)]
 enum Exchange {
-    /// The client's first message is to come.
+    /// Expects the client's first message.
     Begun,
     /// A credential is looked up.
     Looking,
-    /// The client's proof is to come; without an identity it is wrong whatever it is.
+    /// Expects the client's proof. Without an identity, every proof fails.
     Proving(scram::Exchange, Option<Identity>),
-    /// The client reads why its token is bad, says so, and is refused.
+    /// Expects the client to acknowledge the token error, then refuses it.
     BadToken(String),
-    /// The client began with another mechanism than it had.
+    /// The client switched mechanisms for re-authentication.
     Changed { from: Mechanism },
 }
 
-/// What SaslHandshake is answered.
+/// The result of SaslHandshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HandshakeAnswer {
     Accepted,
-    /// And the connection ends.
+    /// The connection closes after the response.
     Unsupported,
-    /// There is nothing to authenticate now; nothing else happens.
+    /// No handshake is expected now. The session is unchanged.
     IllegalState,
 }
 
-/// What follows from a message of the mechanism.
+/// The result of one message of the mechanism.
 #[derive(Debug)]
 pub enum Step {
-    /// To be sent; the client goes on.
+    /// Send this challenge and wait for the next message.
     Continue(Bytes),
-    /// To be sent; the client has proved who it is. Its session lasts as long as said, if it ends at all.
+    /// Authentication succeeded; send `message`. Without a `lifetime`, the session never expires.
     Done { message: Bytes, lifetime: Option<Duration> },
-    /// SCRAM: [`Session::prove`] wants what is known of this user or token.
+    /// SCRAM: look up the credential of this user or token, then call [`Session::prove`].
     Look(scram::Mechanism, ClientFirst),
 }
 
@@ -106,7 +106,7 @@ impl Session {
         Self { began: now, stage: Stage::Greeting { knows_versions: false }, established: None, reauthenticated: None }
     }
 
-    /// Whether the next frame is no request but a bare message of the mechanism (SaslHandshake v0).
+    /// Whether the next frame is a raw SASL message instead of a request (SaslHandshake v0).
     pub fn takes_bare_messages(&self) -> bool {
         matches!(self.stage, Stage::Exchanging { framed: false, .. })
     }
@@ -115,17 +115,17 @@ impl Session {
         matches!(self.stage, Stage::Done)
     }
 
-    /// For how long the client has been saying who it is; nothing once that is known.
+    /// The duration of the authentication in progress; zero once it is complete.
     pub fn undecided_for(&self, now: Instant) -> Duration {
         if self.is_done() { Duration::ZERO } else { now.saturating_duration_since(self.began) }
     }
 
-    /// Who the client is, once it is known.
+    /// The client's identity, once authenticated.
     pub fn identity(&self) -> Option<&Identity> {
         self.established.as_ref().filter(|_| self.is_done()).map(|established| &established.identity)
     }
 
-    /// Whether a request may be looked at. An error ends the connection.
+    /// Checks that the current stage allows this request. An error closes the connection.
     pub fn admit(&mut self, api_key: i16, now: Instant) -> Result<(), String> {
         let is = |key: ApiKey| api_key == key as i16;
         let stage = match &self.stage {
@@ -141,7 +141,7 @@ impl Session {
         Err(format!("unexpected request of type {name} during {stage}"))
     }
 
-    /// Who has a session that ends may begin anew, even when it just ended; everything else has to come before that.
+    /// A client may re-authenticate even after its session expires. Other requests must arrive before the expiry.
     fn admit_known(&mut self, is_handshake: bool, now: Instant) -> Result<(), String> {
         let Some(ends) = self.established.as_ref().and_then(|established| established.ends) else { return Ok(()) };
         let is_early = self.reauthenticated.is_some_and(|last| now < last + REAUTHENTICATION_INTERVAL_MIN);
@@ -155,7 +155,7 @@ impl Session {
         Ok(())
     }
 
-    /// The client was told which versions there are.
+    /// Records that the client received an ApiVersions response.
     pub fn knows_versions(&mut self) {
         if let Stage::Greeting { knows_versions } = &mut self.stage {
             *knows_versions = true;
@@ -181,7 +181,7 @@ impl Session {
         HandshakeAnswer::Accepted
     }
 
-    /// The client's next message. After an error nothing more is taken.
+    /// Handles the client's next message. An error fails the session permanently.
     pub fn take(
         &mut self,
         message: &[u8],
@@ -243,8 +243,8 @@ impl Session {
         }
     }
 
-    /// The second half of [`Step::Look`]: `credential` is what the client has to know. Whoever is unknown gets one that nobody knows,
-    /// and no identity, so that it learns no more than somebody with a wrong password.
+    /// Continues after [`Step::Look`]. For an unknown user, pass a decoy credential and no identity, so that the
+    /// exchange looks the same as with a wrong password.
     pub fn prove(
         &mut self,
         first: &ClientFirst,
@@ -287,14 +287,14 @@ impl Session {
         });
         let of_listener = listener.session_of(mechanism).flatten();
         let lifetime = of_credential.into_iter().chain(of_listener).min();
-        // A session that ends later than any clock can say does not end.
+        // A lifetime that overflows the clock never expires.
         let ends = lifetime.and_then(|lifetime| now.instant.checked_add(lifetime));
         self.established = Some(Established { identity, mechanism, ends });
         self.stage = Stage::Done;
         Ok(Step::Done { message, lifetime })
     }
 
-    /// What fails when it fails, in Kafka's words.
+    /// The description of a failure, in Kafka's words.
     pub fn description(&self) -> String {
         let what = if self.established.is_some() { "re-authentication" } else { "authentication" };
         let name = match self.stage {

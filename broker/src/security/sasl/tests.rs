@@ -1,4 +1,4 @@
-//! Whole conversations of a client with a listener, without a network and with a clock turned by hand.
+//! Complete SASL exchanges, without a network and with a manual clock.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,5 +1,5 @@
-//! The side that calls: what a node shows another one that it connects to, and which certificates it takes there. As with clients'
-//! ([`super::verifier`]), one that is itself in the trust store needs nobody to vouch for it.
+//! The TLS client configuration for peer connections. As in [`super::verifier`], a certificate that is itself in the
+//! trust store needs no trusted issuer.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ struct TrustStore {
     certificates: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
-    /// Whether a certificate must be for the host that was called.
+    /// Whether to verify the host name.
     checks_host: bool,
 }
 
@@ -27,7 +27,7 @@ pub(super) fn client_config(settings: &TlsSettings, own: &Own) -> Result<Arc<Cli
     let location = "ssl.truststore.location";
     let certificates = stores::trusted(settings)?;
     if certificates.is_empty() {
-        return Err(settings.error(location, "it must name a file with the certificates that vouch for other nodes"));
+        return Err(settings.error(location, "it must name a file with the trusted certificates for other nodes"));
     }
     let trusted = TrustStore {
         roots: verifier::roots(&certificates).map_err(|why| settings.error(location, why))?,
@@ -50,7 +50,7 @@ fn checks_host(settings: &TlsSettings) -> Result<bool, TlsError> {
         None => Ok(false),
         Some(https) if https.eq_ignore_ascii_case("https") => Ok(true),
         Some(other) => {
-            let why = format!("{other} is not served: it is https, or empty to take a certificate for any host");
+            let why = format!("{other} is not supported: use https, or an empty value to skip host name verification");
             Err(settings.error("ssl.endpoint.identification.algorithm", why))
         }
     }

@@ -1,4 +1,4 @@
-//! `ssl.principal.mapping.rules`: from the name in a client's certificate to its principal (KIP-371, Kafka's `SslPrincipalMapper`).
+//! `ssl.principal.mapping.rules`: maps a certificate's subject to a principal (KIP-371, Kafka's `SslPrincipalMapper`).
 
 use regex::{Captures, Regex, RegexBuilder};
 use rustls::pki_types::CertificateDer;
@@ -6,10 +6,10 @@ use thalweg_model::security::Principal;
 
 use super::name::subject_of;
 
-/// What one expression may take when it is compiled.
+/// The size limit of one compiled expression.
 const EXPRESSION_MAX_BYTES: usize = 1 << 20;
 
-/// The rules in order: the first that fits a name decides.
+/// The rules in order. The first match wins.
 #[derive(Debug)]
 pub(super) struct PrincipalMapper {
     rules: Vec<Rule>,
@@ -27,7 +27,7 @@ enum Rule {
     },
 }
 
-/// A part of what a name is replaced with.
+/// A part of a replacement.
 #[derive(Debug, PartialEq)]
 enum Piece {
     Text(String),
@@ -42,8 +42,8 @@ enum Case {
 }
 
 impl PrincipalMapper {
-    /// Reads rules between commas: `DEFAULT`, or `RULE:pattern/replacement/` with `L` or `U` behind it. A `/` in either part stands
-    /// behind a backslash. Empty rules are ignored.
+    /// Parses comma-separated rules: `DEFAULT`, or `RULE:pattern/replacement/` with an optional `L` or `U`. A backslash
+    /// escapes a `/` in either part. Empty rules are ignored.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut rules = Vec::new();
         let mut rest = text.trim_start_matches(is_between);
@@ -52,24 +52,24 @@ impl PrincipalMapper {
             rules.push(rule);
             let next = behind.trim_start();
             if !next.is_empty() && !next.starts_with(',') {
-                return Err(format!("invalid rule: there is {next} where a comma should be"));
+                return Err(format!("invalid rule: expected a comma before {next}"));
             }
             rest = next.trim_start_matches(is_between);
         }
         Ok(Self { rules })
     }
 
-    /// Whom a certificate makes its owner.
+    /// The principal of a certificate.
     ///
     /// # Errors
-    /// Where its name cannot be read, or no rule fits it.
+    /// If the subject is unreadable or matches no rule.
     pub(super) fn principal(&self, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
         let name = subject_of(certificate).ok_or("the name in its certificate cannot be read")?;
         let mapped = self.name(&name);
-        mapped.map(Principal::user).ok_or_else(|| format!("no rule of ssl.principal.mapping.rules fits {name}"))
+        mapped.map(Principal::user).ok_or_else(|| format!("no rule of ssl.principal.mapping.rules matches {name}"))
     }
 
-    /// The name of the principal; `None` where no rule fits, and the client is refused.
+    /// The principal's name; `None` if no rule matches.
     fn name(&self, distinguished: &str) -> Option<String> {
         self.rules.iter().find_map(|rule| rule.apply(distinguished))
     }
@@ -83,7 +83,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
     if let Some(behind) = text.strip_prefix("DEFAULT") {
         return Ok((Rule::Default, behind));
     }
-    let form = || format!("invalid rule {text}: it is DEFAULT or RULE:pattern/replacement/ with L or U behind it");
+    let form = || format!("invalid rule {text}: expected DEFAULT or RULE:pattern/replacement/, optionally followed by L or U");
     let rest = text.strip_prefix("RULE:").ok_or_else(form)?;
     let (pattern, rest) = split_at_slash(rest).ok_or_else(form)?;
     let (replacement, rest) = split_at_slash(rest).ok_or_else(form)?;
@@ -95,7 +95,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
     let compile = |pattern: &str| {
         let compiled = RegexBuilder::new(pattern).size_limit(EXPRESSION_MAX_BYTES).build();
         compiled.map_err(|_| {
-            format!("{pattern} is no regular expression that is served: look-around and back-references are not")
+            format!("{pattern} is not a valid regular expression (look-around and back-references are not supported)")
         })
     };
     let part = compile(pattern)?;
@@ -103,7 +103,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
     Ok((Rule::Replace { whole: compile(&format!(r"\A(?:{pattern})\z"))?, part, replacement, case }, rest))
 }
 
-/// What is before the first slash that has no backslash before it, and what is behind.
+/// Splits at the first unescaped slash.
 fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
     let at = text.find(|c| {
@@ -157,7 +157,7 @@ impl Rule {
     }
 }
 
-/// Java's `replaceAll`, which also finds the nothing behind a match that took all, so that `.*` is replaced twice.
+/// Java's `replaceAll`. It also matches the empty string after a full match, so `.*` is replaced twice.
 fn replace_all(name: &str, pattern: &Regex, replacement: &[Piece]) -> String {
     let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
     while from <= name.len()

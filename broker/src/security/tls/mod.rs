@@ -1,7 +1,7 @@
-//! TLS as listeners are told to speak it, and nodes among themselves: settings, certificates and keys, and whom a certificate makes
-//! its owner. The bytes themselves are [`crate::net`]'s.
+//! TLS configuration for client listeners and peers: settings, certificates, keys and principal mapping. [`crate::net`]
+//! does the I/O.
 //!
-//! What the files say is read again while the broker runs ([`Listeners::renew`]): certificates are replaced without a restart.
+//! [`Listeners::renew`] reloads the files, so certificates can be replaced without a restart.
 
 mod client;
 mod mapping;
@@ -32,7 +32,7 @@ use self::renewed::Renewed;
 use self::settings::TlsSettings;
 pub(crate) use self::stores::read_file;
 
-/// What cannot be served, by the key that should change.
+/// A TLS configuration error, with the key to fix.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{key} (listener {listener}): {why}")]
 pub struct TlsError {
@@ -50,13 +50,13 @@ impl TlsError {
 /// The TLS of all listeners of this node; shared by its cores.
 #[derive(Default)]
 pub struct Listeners {
-    /// In the order of `listeners`; nothing for one without TLS.
+    /// In the order of `listeners`; `None` for a listener without TLS.
     clients: Vec<Option<Renewed<ListenerTls>>>,
-    /// Where nodes talk to each other; nothing where they do it in the clear.
+    /// The configuration for peers; `None` if they use plaintext.
     nodes: Option<Renewed<NodeTls>>,
 }
 
-/// What a listener does with a new connection.
+/// A listener's TLS configuration for new connections.
 pub struct ListenerTls {
     pub(crate) protocol: SecurityProtocol,
     pub(crate) server: Arc<ServerConfig>,
@@ -65,7 +65,7 @@ pub struct ListenerTls {
 
 impl Listeners {
     /// # Errors
-    /// The first setting or file that cannot be served.
+    /// The first invalid setting or file.
     pub fn load(config: &Config) -> Result<Self, TlsError> {
         let load = |listener: &thalweg_model::config::Listener| {
             let protocol = listener.protocol;
@@ -75,12 +75,12 @@ impl Listeners {
         Ok(Self { clients: config.listeners.iter().map(load).collect::<Result<_, _>>()?, nodes: nodes::load(config)? })
     }
 
-    /// What the listener of this number does now; `None` where it is plain.
+    /// The current configuration of the listener at this index; `None` for plaintext.
     pub(crate) fn of(&self, listener: usize) -> Option<Arc<ListenerTls>> {
         self.clients.get(listener)?.as_ref().map(Renewed::current)
     }
 
-    /// What nodes do now with a connection between them; `None` where it is plain.
+    /// The current configuration for peer connections; `None` for plaintext.
     pub(crate) fn of_nodes(&self) -> Option<Arc<NodeTls>> {
         self.nodes.as_ref().map(Renewed::current)
     }
@@ -94,8 +94,8 @@ impl Listeners {
         self.clients.iter().all(Option::is_none) && self.nodes.is_none()
     }
 
-    /// Reads again what was set or written anew since the last time; blocks. What cannot be served is logged, and the listener
-    /// goes on as before. Connections that are open stay as they are.
+    /// Reloads changed settings and files. Blocks. On an error, the listener logs it and keeps its previous
+    /// configuration. Open connections are unaffected.
     pub(crate) fn renew(&self, layers: &BrokerLayers) {
         self.clients.iter().flatten().for_each(|listener| listener.renew(layers));
         self.nodes.iter().for_each(|nodes| nodes.renew(layers));
@@ -111,10 +111,10 @@ impl ListenerTls {
         })
     }
 
-    /// Whom a certificate makes its client: nobody in particular where there is none.
+    /// The principal of a client certificate; anonymous without one.
     ///
     /// # Errors
-    /// Where no rule fits its name.
+    /// If the subject matches no rule.
     pub(crate) fn principal(&self, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String> {
         certificate.map_or(Ok(Principal::anonymous()), |certificate| self.principals.principal(certificate))
     }

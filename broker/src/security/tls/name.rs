@@ -1,4 +1,4 @@
-//! The name in a certificate as Kafka sees it: Java's `X500Principal.getName()`, which is RFC 2253 with its own habits.
+//! Formats a certificate's subject as Kafka does, with the RFC 2253 dialect of Java's `X500Principal.getName()`.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use x509_parser::asn1_rs::{Tag, ToDer as _};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// What RFC 2253 has words for; everything else goes by its number.
+/// The attributes with RFC 2253 keywords. Others are written as OIDs.
 const KEYWORDS: &[(&str, &str)] = &[
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -19,7 +19,7 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// Of the certificate's subject; `None` where it cannot be read.
+/// The certificate's subject; `None` if it is unreadable.
 pub(super) fn subject_of(certificate: &[u8]) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     written(certificate.subject())
@@ -57,7 +57,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
 
 fn escaped(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
-    // Spaces count at either end only.
+    // Only leading and trailing spaces are escaped.
     let first = value.len() - value.trim_start_matches(' ').len();
     let last = value.trim_end_matches(' ').len();
     for (at, c) in value.char_indices() {

@@ -1,4 +1,4 @@
-//! TLS between nodes. Each is the server of some connections and the client of others, and shows the same certificate on both.
+//! TLS between nodes. A node presents the same certificate as a server and as a client.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use super::renewed::Renewed;
 use super::settings::{ClientAuth, TlsSettings};
 use super::{TlsError, client, server};
 
-/// Settings behind `listener.name.rpc.` are for the nodes' port alone.
+/// Settings with the prefix `listener.name.rpc.` apply only to peer connections.
 const LISTENER: &str = "rpc";
 
-/// What a node does with a new connection to another, or of another.
+/// The TLS configuration for inbound and outbound peer connections.
 pub(crate) struct NodeTls {
     pub(crate) server: Arc<ServerConfig>,
     pub(crate) client: Arc<ClientConfig>,
@@ -25,7 +25,7 @@ pub(crate) struct NodeTls {
     super_users: Arc<BTreeSet<Principal>>,
 }
 
-/// `None` where nodes talk in the clear, or there are no others.
+/// Returns `None` if peers use plaintext or there is no peer listener.
 pub(super) fn load(config: &Config) -> Result<Option<Renewed<NodeTls>>, TlsError> {
     let protocol = config.inter_broker_protocol;
     if config.rpc_listener.is_none() || !protocol.has_tls() {
@@ -38,7 +38,7 @@ pub(super) fn load(config: &Config) -> Result<Option<Renewed<NodeTls>>, TlsError
 
 impl NodeTls {
     pub(super) fn make(settings: &TlsSettings, super_users: &Arc<BTreeSet<Principal>>) -> Result<Self, TlsError> {
-        // Whatever clients may leave out.
+        // Peers always need a certificate, regardless of `ssl.client.auth`.
         let settings = TlsSettings { client_auth: ClientAuth::Required, ..settings.clone() };
         let own = Own::read(&settings)?;
         let tls = Self {
@@ -47,24 +47,24 @@ impl NodeTls {
             principals: settings.principals()?,
             super_users: Arc::clone(super_users),
         };
-        // The others would say the same, each in its own log.
+        // Fail at once if the peers would refuse this node's certificate.
         tls.check(own.certificate.cert.first()).map_err(|why| settings.error("super.users", why))?;
         Ok(tls)
     }
 
-    /// Whether it is a node that has shown this certificate. That somebody vouches for it is not enough: clients' may come from the same
+    /// Checks that a certificate belongs to a node. A trusted issuer is not enough, because clients may use the same
     /// authority (docs/adr/0022).
     ///
     /// # Errors
-    /// Why it is none, in one line for whoever runs it.
+    /// A one-line reason for the operator.
     pub(crate) fn check(&self, certificate: Option<&CertificateDer<'_>>) -> Result<(), String> {
-        let principal = self.principals.principal(certificate.ok_or("it shows no certificate")?)?;
+        let principal = self.principals.principal(certificate.ok_or("it presented no certificate")?)?;
         if principal.name.is_empty() {
-            return Err("a node's certificate must have a subject, by which it is known".to_owned());
+            return Err("a node's certificate must have a subject that identifies the node".to_owned());
         }
         if self.super_users.contains(&principal) {
             return Ok(());
         }
-        Err(format!("{principal} is not taken for a node: if it is one, list it in super.users on all nodes"))
+        Err(format!("{principal} is not accepted as a node: if it is one, list it in super.users on all nodes"))
     }
 }

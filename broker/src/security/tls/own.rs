@@ -1,4 +1,4 @@
-//! What this node shows and speaks, whichever side of a connection it is on.
+//! This node's certificate, TLS versions and cipher suites, for both sides of a connection.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::TlsError;
 use super::settings::TlsSettings;
 use super::stores::{self, Identity};
 
-/// It is said for so long before a certificate ends.
+/// Expiry warnings begin this many days ahead.
 const WARNING_DAYS: i64 = 30;
 
 pub(super) struct Own {
@@ -29,19 +29,19 @@ impl Own {
         Ok(Self { provider, versions: versions(settings)?, certificate })
     }
 
-    /// The certificate, as either side gives it.
+    /// The certificate resolver for both client and server.
     pub(super) fn shown(&self) -> Arc<SingleCertAndKey> {
         Arc::new(SingleCertAndKey::from(Arc::clone(&self.certificate)))
     }
 }
 
-/// Why others do not take a certificate of this node, or soon will not.
+/// A warning if the certificate is not valid yet, has expired or expires soon.
 pub(super) fn doubt(certificate: &CertificateDer<'_>, now_seconds: i64) -> Option<String> {
     let (_, read) = X509Certificate::from_der(certificate).ok()?;
     let (subject, begin, end) = (read.subject(), read.validity().not_before, read.validity().not_after);
     let days_left = (end.timestamp() - now_seconds).div_euclid(24 * 3600);
     if begin.timestamp() > now_seconds {
-        Some(format!("the certificate of {subject} is good from {begin} on only"))
+        Some(format!("the certificate of {subject} is not valid before {begin}"))
     } else if days_left < 0 {
         Some(format!("the certificate of {subject} expired on {end}"))
     } else {
@@ -67,20 +67,20 @@ fn certified(settings: &TlsSettings, identity: Identity, provider: &CryptoProvid
     let certified = CertifiedKey::new(identity.chain, key);
     match certified.keys_match() {
         Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-            Err(refuse("the private key is not that of the first certificate".to_owned()))
+            Err(refuse("the private key does not match the first certificate".to_owned()))
         }
-        // Certificates of X.509 version 1 are not read here; clients may take them all the same.
+        // X.509 version 1 certificates cannot be parsed here, but clients may accept them.
         _ => Ok(certified),
     }
 }
 
-/// The cryptography of all TLS here.
+/// The crypto provider for all TLS in the broker.
 pub(crate) fn cryptography() -> CryptoProvider {
     #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/adr/0022)")]
     ring::default_provider()
 }
 
-/// Cipher suites go by the names that Java gives them; those that are not served are left out.
+/// Selects cipher suites by their Java names, and ignores unsupported ones.
 fn provider(settings: &TlsSettings) -> Result<CryptoProvider, TlsError> {
     let mut provider = cryptography();
     if !settings.cipher_suites.is_empty() {
@@ -91,7 +91,7 @@ fn provider(settings: &TlsSettings) -> Result<CryptoProvider, TlsError> {
         if provider.cipher_suites.is_empty() {
             let served: Vec<_> = ring::ALL_CIPHER_SUITES.iter().map(|suite| format!("{:?}", suite.suite())).collect();
             let served = served.join(", ").replace("TLS13_", "TLS_");
-            return Err(settings.error("ssl.cipher.suites", format!("none of them is served; these are: {served}")));
+            return Err(settings.error("ssl.cipher.suites", format!("none of them is supported; choose from: {served}")));
         }
     }
     Ok(provider)
@@ -105,7 +105,7 @@ fn versions(settings: &TlsSettings) -> Result<Vec<&'static SupportedProtocolVers
     };
     let versions: Vec<_> = settings.protocols.iter().filter_map(named).collect();
     if versions.is_empty() {
-        return Err(settings.error("ssl.enabled.protocols", "it names neither TLSv1.2 nor TLSv1.3, which are served"));
+        return Err(settings.error("ssl.enabled.protocols", "it must include TLSv1.2 or TLSv1.3"));
     }
     Ok(versions)
 }

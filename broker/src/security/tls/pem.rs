@@ -1,9 +1,9 @@
-//! PEM as people write it: with text around it, CRLF, or all of it in one line of a properties file. Kafka takes that too.
+//! A lenient PEM parser. Like Kafka, it accepts surrounding text, CRLF, and PEM on one line of a properties file.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// One block: what it says it is, and its bytes.
+/// One block's label and decoded bytes.
 pub(super) struct Block<'a> {
     pub(super) label: &'a str,
     pub(super) der: Vec<u8>,
@@ -13,15 +13,15 @@ const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
 
-/// All blocks in order, or what is wrong with one.
+/// Parses all blocks in order.
 pub(super) fn blocks(mut text: &str) -> Result<Vec<Block<'_>>, String> {
     let mut blocks = Vec::new();
     while let Some((_, rest)) = text.split_once(BEGIN) {
-        let (label, rest) = rest.split_once(DASHES).ok_or("a BEGIN line does not end")?;
-        let (body, rest) = rest.split_once(END).ok_or_else(|| format!("{label} has no end"))?;
+        let (label, rest) = rest.split_once(DASHES).ok_or("a BEGIN line is incomplete")?;
+        let (body, rest) = rest.split_once(END).ok_or_else(|| format!("{label} has no END line"))?;
         if body.contains("ENCRYPTED") {
             let advice = "openssl pkcs8 -topk8 -in key.pem -out key-pkcs8.pem";
-            return Err(format!("{label} is encrypted in OpenSSL's old way; convert it with: {advice}"));
+            return Err(format!("{label} uses OpenSSL's legacy encryption; convert it with: {advice}"));
         }
         let body: Vec<u8> = body.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
         let der = STANDARD.decode(body).map_err(|_| format!("{label} is not valid base64"))?;
@@ -49,8 +49,8 @@ mod tests {
     #[test]
     fn what_is_broken_says_so() {
         for (text, expected) in [
-            ("-----BEGIN A-----\nAQID", "A has no end"),
-            ("-----BEGIN A", "does not end"),
+            ("-----BEGIN A-----\nAQID", "A has no END line"),
+            ("-----BEGIN A", "is incomplete"),
             ("-----BEGIN A-----\n!!\n-----END A-----", "not valid base64"),
             ("-----BEGIN A-----\nProc-Type: 4,ENCRYPTED\n\nAQID\n-----END A-----", "openssl pkcs8"),
         ] {

@@ -1,4 +1,4 @@
-//! What is made of settings and files, and made anew when either changes while the broker runs.
+//! A TLS configuration that is rebuilt when its settings or files change.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
@@ -20,15 +20,15 @@ pub(super) struct Renewed<T> {
     current: RwLock<Made<T>>,
 }
 
-/// What was made last, and out of what.
+/// The current configuration and its inputs.
 struct Made<T> {
     from: Source,
     tls: Arc<T>,
-    /// What was wrong the last time: it is said once.
+    /// The last error, kept so that it is logged only once.
     refused: Option<TlsError>,
 }
 
-/// Everything that decides what is made: as long as it is the same, there is nothing to do.
+/// All inputs of a configuration, compared to detect changes.
 #[derive(Clone, PartialEq)]
 struct Source {
     settings: TlsSettings,
@@ -54,17 +54,17 @@ impl<T> Renewed<T> {
         Ok(Self { listener: listener.to_owned(), protocol, make: Box::new(make), current })
     }
 
-    /// What new connections get.
+    /// The configuration for new connections.
     pub(super) fn current(&self) -> Arc<T> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner).tls)
     }
 
-    /// Looks at settings and files again; blocks. What cannot be served is logged, and all goes on as before.
+    /// Reloads changed settings and files. Blocks. An error is logged and leaves the configuration unchanged.
     pub(super) fn renew(&self, layers: &BrokerLayers) {
         if let Err(error) = self.try_renew(layers) {
             let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
             if current.refused.as_ref() != Some(&error) {
-                tracing::error!("new connections get the TLS settings of before: {error}");
+                tracing::error!("new connections keep the previous TLS settings: {error}");
                 current.refused = Some(error);
             }
         }
@@ -83,7 +83,7 @@ impl<T> Renewed<T> {
 }
 
 impl Source {
-    /// The files' states are read before the files: whatever changes meanwhile is seen the next time.
+    /// Runs before the files are read, so the next check detects a concurrent change.
     fn read(layers: &BrokerLayers, listener: &str, protocol: SecurityProtocol) -> Result<Self, TlsError> {
         let settings = TlsSettings::of_listener(layers, listener, protocol)?;
         let state = |path| {

@@ -1,4 +1,4 @@
-//! The side that is called: what a listener shows its clients, and asks of them.
+//! A listener's TLS server configuration: its certificate and client authentication.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub(super) fn server_config(settings: &TlsSettings, own: &Own) -> Result<Arc<Ser
             let location = "ssl.truststore.location";
             let trusted = stores::trusted(settings)?;
             if trusted.is_empty() {
-                let why = "it must name a file with the certificates that vouch for clients, as ssl.client.auth asks for theirs";
+                let why = "it must name a file with the trusted certificates for clients, because ssl.client.auth is enabled";
                 return Err(settings.error(location, why));
             }
             let verifier = verifier::verifier(trusted, asked == ClientAuth::Required, &own.provider)
@@ -28,7 +28,7 @@ pub(super) fn server_config(settings: &TlsSettings, own: &Own) -> Result<Arc<Ser
         }
     };
     let mut config = builder.with_cert_resolver(own.shown());
-    // A client that comes again shakes hands anew: connections live long, and nothing is kept for those that do not come.
+    // Session resumption is off: connections are long-lived, and departed clients should leave no state.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))

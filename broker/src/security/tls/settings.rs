@@ -1,4 +1,4 @@
-//! What is set for the TLS of one listener: Kafka's `ssl.*` keys, those of the listener before those of the broker.
+//! The `ssl.*` settings of one listener. Keys with the listener's prefix override the broker's.
 
 use std::path::PathBuf;
 
@@ -8,28 +8,28 @@ use thalweg_model::security::SecurityProtocol;
 use super::TlsError;
 use super::mapping::PrincipalMapper;
 
-/// What asks for the same settings makes the same TLS, as long as the files are the same.
+/// Equal settings and unchanged files yield the same TLS configuration.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct TlsSettings {
     /// For messages only.
     pub(super) listener: String,
     pub(super) key_store: StoreSettings,
     pub(super) trust_store: StoreSettings,
-    /// The private key itself, as PEM, beside a chain that is given the same way.
+    /// The inline PEM private key, used with an inline chain.
     pub(super) key: Option<String>,
     pub(super) key_password: Option<String>,
     pub(super) client_auth: ClientAuth,
     pub(super) protocols: Vec<String>,
     pub(super) cipher_suites: Vec<String>,
     pub(super) mapping_rules: String,
-    /// Where this node is the client: how it is checked that a certificate is for the host that was called. Nothing where it is not.
+    /// The host name verification algorithm for outbound connections; `None` disables it.
     pub(super) endpoint_identification: Option<String>,
 }
 
-/// Where certificates are: in a file, or in the settings themselves.
+/// A key store or trust store, in a file or inline.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct StoreSettings {
-    /// What its keys begin with: `ssl.keystore` or `ssl.truststore`.
+    /// The key prefix: `ssl.keystore` or `ssl.truststore`.
     pub(super) keys: &'static str,
     pub(super) kind: StoreKind,
     pub(super) location: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub(super) struct StoreSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum StoreKind {
     Pem,
-    /// Also what `JKS` names: Java reads either under that name.
+    /// Also selected by `JKS`, because Java reads both formats under that name.
     Pkcs12,
 }
 
@@ -53,7 +53,7 @@ pub(super) enum ClientAuth {
     Required,
 }
 
-/// Reads the keys of one listener; nothing counts as not set.
+/// Reads the keys of one listener. An empty value counts as unset.
 struct Keys<'a> {
     layers: &'a BrokerLayers,
     listener: &'a str,
@@ -80,7 +80,7 @@ impl Keys<'_> {
         let kind = match kind.to_ascii_uppercase().as_str() {
             "PEM" => StoreKind::Pem,
             "PKCS12" | "JKS" => StoreKind::Pkcs12,
-            _ => return self.refuse(&kind_key, format!("{kind} is not served: it is PEM or PKCS12")),
+            _ => return self.refuse(&kind_key, format!("{kind} is not supported: use PEM or PKCS12")),
         };
         let store = StoreSettings {
             keys,
@@ -90,19 +90,19 @@ impl Keys<'_> {
             certificates: self.text(certificates),
         };
         if store.certificates.is_some() && kind != StoreKind::Pem {
-            return self.refuse(certificates, format!("it counts only where {kind_key} is PEM"));
+            return self.refuse(certificates, format!("it requires {kind_key}=PEM"));
         }
         if store.certificates.is_some() && store.location.is_some() {
-            return self.refuse(certificates, format!("{keys}.location is set too: only one of them can be"));
+            return self.refuse(certificates, format!("{keys}.location is set too: set only one of them"));
         }
         if store.password.is_some() && kind == StoreKind::Pem {
-            let why = "a PEM store has no password; that of its private key is ssl.key.password";
+            let why = "a PEM store has no password; use ssl.key.password for its private key";
             return self.refuse(&format!("{keys}.password"), why);
         }
         Ok(store)
     }
 
-    /// Clients of a SASL listener show a certificate only where the listener itself says so (KIP-684).
+    /// A SASL listener requests client certificates only if the key has its listener prefix (KIP-684).
     fn client_auth(&self, protocol: SecurityProtocol) -> Result<ClientAuth, TlsError> {
         let key = "ssl.client.auth";
         let own = format!("listener.name.{}.{key}", self.listener.to_ascii_lowercase());
@@ -113,7 +113,7 @@ impl Keys<'_> {
             None | Some("none") => Ok(ClientAuth::None),
             Some("requested") => Ok(ClientAuth::Requested),
             Some("required") => Ok(ClientAuth::Required),
-            Some(other) => self.refuse(key, format!("{other} is none of none, requested, required")),
+            Some(other) => self.refuse(key, format!("{other} is invalid: use none, requested or required")),
         }
     }
 }
@@ -138,7 +138,7 @@ impl TlsSettings {
             endpoint_identification: keys.text("ssl.endpoint.identification.algorithm"),
         };
         if settings.key.is_some() != settings.key_store.certificates.is_some() {
-            let why = "it goes with ssl.keystore.certificate.chain: both must be set, or a location instead of them";
+            let why = "set it together with ssl.keystore.certificate.chain, or use ssl.keystore.location instead of both";
             return keys.refuse("ssl.keystore.key", why);
         }
         Ok(settings)
@@ -148,7 +148,7 @@ impl TlsSettings {
         PrincipalMapper::parse(&self.mapping_rules).map_err(|why| self.error("ssl.principal.mapping.rules", why))
     }
 
-    /// The files that the settings name: what is in them counts as much.
+    /// The files to watch for changes.
     pub(super) fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.key_store.location.iter().chain(&self.trust_store.location)
     }

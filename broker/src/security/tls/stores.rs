@@ -11,13 +11,13 @@ use super::TlsError;
 use super::pem::{self, Block};
 use super::settings::{StoreKind, StoreSettings, TlsSettings};
 
-/// No store is larger; what is, was named by mistake.
+/// A larger file is assumed to be the wrong file.
 const STORE_MAX_BYTES: u64 = 16 << 20;
 
-/// The first bytes of a store of Java's own old kind.
+/// The magic number of Java's legacy JKS format.
 const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
-/// Who a node is: its certificate first, then those that vouch for it.
+/// A node's private key and certificate chain, leaf first.
 pub(super) struct Identity {
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) key: PrivateKeyDer<'static>,
@@ -62,7 +62,7 @@ pub(super) fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'stat
     found.map_err(|why| settings.error(&format!("{}.location", store.keys), format!("{}: {why}", path.display())))
 }
 
-/// A whole file, unless it is larger than that.
+/// Reads a whole file of at most `size_max_bytes`.
 pub(crate) fn read_file(path: &Path, size_max_bytes: u64) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
@@ -95,7 +95,7 @@ fn private_key(text: &str, password: Option<&str>) -> Result<PrivateKeyDer<'stat
     keys.pop().ok_or_else(|| "there is no private key in it".to_owned())
 }
 
-/// `None` for what is no key.
+/// Returns `None` if the block is not a private key.
 fn key_of(Block { label, der }: Block<'_>, password: Option<&str>) -> Option<Result<PrivateKeyDer<'static>, String>> {
     Some(match label {
         "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
@@ -111,7 +111,7 @@ fn key_of(Block { label, der }: Block<'_>, password: Option<&str>) -> Option<Res
 
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(der)
-        .map_err(|_| "the private key is encrypted in a way that is not served: it must be PBES2".to_owned())?;
+        .map_err(|_| "the private key's encryption is not supported: it must be PBES2".to_owned())?;
     let decrypted = encrypted
         .decrypt(password)
         .map_err(|_| "the private key cannot be decrypted: is ssl.key.password the right one?".to_owned())?;
@@ -126,8 +126,8 @@ fn read_pkcs12<T>(
     let bytes = read_file(path, STORE_MAX_BYTES)?;
     if bytes.starts_with(&JKS_MAGIC) {
         return Err(format!(
-            "a JKS store is not read; convert it with: keytool -importkeystore -srckeystore {} -destkeystore store.p12 \
-             -deststoretype PKCS12",
+            "JKS stores are not supported; convert it with: keytool -importkeystore -srckeystore {} -destkeystore \
+             store.p12 -deststoretype PKCS12",
             path.display()
         ));
     }
@@ -148,8 +148,8 @@ fn identity_of(keys: &KeyStore) -> Result<Identity, String> {
     Ok(Identity { chain, key: PrivatePkcs8KeyDer::from(entry.key().as_der().to_vec()).into() })
 }
 
-/// Beside a private key, the rest of its chain only says who its owner is: as in Java, nobody gets in with a certificate of the same
-/// authority, unless that was imported as one to trust.
+/// The trusted certificates of a store. As in Java, the issuers in a private key's chain are trusted only if they were
+/// also imported as trusted certificates.
 fn trusted_of(bags: &Pkcs12Archive) -> Result<Vec<CertificateDer<'static>>, String> {
     let belongs_to_key = |bag: &CertificateBag| {
         let keys = bags.keys.iter().filter_map(|key| key.local_key_id.as_ref());
@@ -157,5 +157,5 @@ fn trusted_of(bags: &Pkcs12Archive) -> Result<Vec<CertificateDer<'static>>, Stri
     };
     let trusted = bags.certs.iter().filter(|bag| bags.keys.is_empty() || bag.trusted || belongs_to_key(bag));
     let trusted: Vec<_> = trusted.map(|bag| CertificateDer::from(bag.cert.as_der().to_vec())).collect();
-    if trusted.is_empty() { Err("there is no certificate to trust in it".to_owned()) } else { Ok(trusted) }
+    if trusted.is_empty() { Err("it contains no trusted certificate".to_owned()) } else { Ok(trusted) }
 }

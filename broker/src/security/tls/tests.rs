@@ -1,4 +1,4 @@
-//! Stores in all their forms, written by openssl and keytool, and what is said of wrong ones. Their password is `secret`.
+//! All store formats, as written by openssl and keytool, and the errors for invalid stores. The password is `secret`.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -114,7 +114,7 @@ fn certificates_that_end_are_warned_of() {
         let now = rcgen::date_time_ymd(year, month, day).unix_timestamp();
         super::own::doubt(certificate.der(), now).unwrap_or_default()
     };
-    assert!(doubt(2029, 12, 31).contains("good from Jan  1"), "{}", doubt(2029, 12, 31));
+    assert!(doubt(2029, 12, 31).contains("not valid before Jan  1"), "{}", doubt(2029, 12, 31));
     assert_eq!(doubt(2030, 12, 1), "");
     assert!(doubt(2030, 12, 12).contains("expires in 20 days"), "{}", doubt(2030, 12, 12));
     assert!(doubt(2031, 1, 2).contains("expired on Jan  1"), "{}", doubt(2031, 1, 2));
@@ -133,13 +133,13 @@ fn what_is_wrong_is_named_by_its_key() {
         (store("PEM", &keytool).to_vec(), "is its type PKCS12?"),
         (store("PKCS12", &encrypted).to_vec(), "set ssl.keystore.type to PEM"),
         (store("PEM", &encrypted).to_vec(), "there is no certificate in it"),
-        (with(("ssl.keystore.key", other_key)), "ssl.keystore.key (listener CLIENTS): the private key is not that"),
+        (with(("ssl.keystore.key", other_key)), "ssl.keystore.key (listener CLIENTS): the private key does not match"),
         (with(("ssl.keystore.location", "a")), "ssl.keystore.location is set too"),
         (with(("ssl.keystore.password", "a")), "a PEM store has no password"),
         (with(("ssl.client.auth", "required")), "ssl.truststore.location (listener CLIENTS): it must name"),
-        (with(("listener.name.clients.ssl.client.auth", "yes")), "yes is none of"),
-        (with(("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA")), "these are: TLS_AES_256_GCM_SHA384"),
-        (inline[..2].to_vec(), "both must be set"),
+        (with(("listener.name.clients.ssl.client.auth", "yes")), "yes is invalid"),
+        (with(("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA")), "choose from: TLS_AES_256_GCM_SHA384"),
+        (inline[..2].to_vec(), "set it together with"),
     ] {
         let Err(error) = made(&settings) else { panic!("taken, in spite of: {expected}") };
         assert!(error.contains(expected), "{error}");
@@ -191,11 +191,11 @@ fn nodes_are_who_is_listed() {
     let mapped = with(("ssl.principal.mapping.rules", "RULE:^CN=(.*?),.*$/$1/"));
     node(&mapped, &["User:test"]).unwrap_or_else(|error| panic!("{error}"));
     for (settings, super_users, expected) in [
-        (trusted.to_vec(), "User:CN=test", "super.users (listener rpc): User:CN=test,O=Thalweg is not taken"),
-        (mapped, "User:CN=test,O=Thalweg", "super.users (listener rpc): User:test is not taken"),
+        (trusted.to_vec(), "User:CN=test", "super.users (listener rpc): User:CN=test,O=Thalweg is not accepted"),
+        (mapped, "User:CN=test,O=Thalweg", "super.users (listener rpc): User:test is not accepted"),
         (with(("ssl.principal.mapping.rules", "RULE:.*//")), "User:", "must have a subject"),
         (vec![], "User:CN=test,O=Thalweg", "ssl.truststore.location (listener rpc): it must name"),
-        (with(("ssl.endpoint.identification.algorithm", "ldaps")), "User:CN=test,O=Thalweg", "it is https, or empty"),
+        (with(("ssl.endpoint.identification.algorithm", "ldaps")), "User:CN=test,O=Thalweg", "use https, or an empty"),
     ] {
         let Err(error) = node(&settings, &[super_users]) else { panic!("taken, in spite of: {expected}") };
         assert!(error.contains(expected), "{error}");

@@ -1,5 +1,5 @@
-//! Which certificates of clients are taken: those that the trust store vouches for, and those that are in it themselves. Java takes the
-//! second kind too, and many trust stores hold nothing else.
+//! Client certificate verification. A certificate is accepted if it chains to the trust store or is itself in it. Java
+//! accepts the second kind too, and many trust stores hold nothing else.
 
 use std::sync::Arc;
 
@@ -16,17 +16,17 @@ struct TrustStore {
     vouched: Arc<dyn ClientCertVerifier>,
 }
 
-/// Those of a trust store that may vouch for others.
+/// The certificates that are usable as trust anchors.
 pub(super) fn roots(certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     let (usable, _) = roots.add_parsable_certificates(certificates.iter().cloned());
     if usable == 0 {
-        return Err("there is no certificate in it that can be used: they must be X.509 version 3".to_owned());
+        return Err("it contains no usable certificate: X.509 version 3 is required".to_owned());
     }
     Ok(roots)
 }
 
-/// Takes clients that these certificates vouch for; where it is not `mandatory`, also those that show nothing.
+/// Builds a verifier that trusts these certificates. Unless `mandatory`, it also accepts clients without one.
 pub(super) fn verifier(
     certificates: Vec<CertificateDer<'static>>,
     mandatory: bool,

@@ -1,4 +1,4 @@
-//! Clients that ask and push, on a hand-turned clock.
+//! Subscription requests and pushes, with a manual clock.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

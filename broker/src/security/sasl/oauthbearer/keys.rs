@@ -1,5 +1,5 @@
-//! Keys that a provider publishes (RFC 7517), and the signatures that they make good (RFC 7518). What a provider and its clients share as
-//! a secret is no key here: whoever reads it could sign.
+//! A provider's public keys (RFC 7517) and signature verification (RFC 7518). Symmetric keys are ignored, because any
+//! reader of the key set could sign with them.
 
 use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
@@ -35,7 +35,7 @@ enum Material {
 struct Octets(Vec<u8>);
 
 impl Octets {
-    /// Without zeros in front, which some providers write (RFC 7518, 6.3.1.1).
+    /// Strips the leading zeros that some providers write (RFC 7518, 6.3.1.1).
     fn number(&self) -> &[u8] {
         let zeros = self.0.iter().take_while(|octet| **octet == 0).count();
         self.0.get(zeros..).unwrap_or_default()
@@ -50,22 +50,22 @@ impl TryFrom<String> for Octets {
     }
 }
 
-/// The keys of a set, without those that sign nothing which is taken here: perhaps none, where a provider has withdrawn them.
+/// The supported signing keys of a set. The result is empty if the provider has withdrawn them all.
 ///
 /// # Errors
-/// When it is no set of keys.
+/// If the text is not a JSON Web Key Set.
 pub(super) fn parse_set(text: &[u8]) -> Result<Vec<Key>, String> {
     #[derive(Deserialize)]
     struct Set {
         keys: Vec<Value>,
     }
-    let set: Set = serde_json::from_slice(text).map_err(|error| format!("it is no JSON Web Key Set: {error}"))?;
+    let set: Set = serde_json::from_slice(text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
     let keys = set.keys.into_iter().filter_map(|key| serde_json::from_value::<Key>(key).ok());
     Ok(keys.filter(|key| key.purpose.as_deref().is_none_or(|purpose| purpose == "sig")).collect())
 }
 
 impl Key {
-    /// Whether it goes by this name; who names none may mean any.
+    /// Whether the key has this id. `None` matches any key.
     pub(super) fn is_called(&self, name: Option<&str>) -> bool {
         name.is_none() || self.kid.as_deref() == name
     }
@@ -93,7 +93,7 @@ impl Key {
     }
 }
 
-/// Begins a point that both coordinates follow (SEC 1, 2.3.3).
+/// The prefix of an uncompressed point (SEC 1, 2.3.3).
 const UNCOMPRESSED: u8 = 4;
 
 fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {

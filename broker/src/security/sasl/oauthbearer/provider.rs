@@ -1,5 +1,5 @@
-//! The keys of those who give out tokens (`sasl.oauthbearer.jwks.endpoint.…`): fetched before clients are served, again from time to time,
-//! and soon when a token names one that is not there.
+//! The cache of token providers' keys (`sasl.oauthbearer.jwks.endpoint.…`). Keys are fetched at startup, periodically,
+//! and soon after a token names an unknown key.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,28 +15,28 @@ use crate::security::tls::{cryptography, read_file};
 
 const ANSWER_MAX_BYTES: u64 = 1 << 20;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-/// Names of keys that are made up have keys fetched no more often than this.
+/// The minimum interval between fetches triggered by unknown key ids.
 const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
 
-/// What is known of all sources; shared by the cores.
+/// The keys of all sources, shared by the cores.
 #[derive(Default)]
 pub struct ProviderKeys(Mutex<BTreeMap<KeySource, Known>>);
 
 #[derive(Default)]
 struct Known {
-    /// Nothing before they were had for the first time.
+    /// `None` until the first successful fetch.
     keys: Option<Arc<Vec<Key>>>,
-    /// When they were fetched last, or should have been; nothing before the first time.
+    /// The time of the last fetch attempt.
     tried: Option<Instant>,
     failures: u32,
-    /// Why the last time failed: it is said once.
+    /// The last error, kept so that it is logged only once.
     failure: Option<String>,
-    /// A token named a key that is not there.
+    /// A token named an unknown key.
     lacks_one: bool,
 }
 
 impl ProviderKeys {
-    /// Whether a key of this source has signed the token; `None` as long as its keys were never had.
+    /// Whether a key of this source signed the token; `None` until its keys have loaded.
     pub(super) fn vouch(&self, source: &KeySource, token: &Token<'_>) -> Option<bool> {
         let keys = self.lock().get(source)?.keys.clone()?;
         let name = token.header("kid");
@@ -55,7 +55,7 @@ impl ProviderKeys {
         settings.key_sources().any(|source| known.get(source).is_none_or(|known| known.is_due(source, now)))
     }
 
-    /// Fetches what is due; blocks. Where that fails, the keys of before go on.
+    /// Fetches the sources that are due. Blocks. After a failure, the previous keys stay in use.
     pub fn renew(&self, settings: &SaslSettings, now: Instant) {
         for source in settings.key_sources() {
             if self.lock().entry(source.clone()).or_default().is_due(source, now) {
@@ -89,9 +89,9 @@ impl Known {
                     match keys.len() {
                         0 => tracing::error!(
                             url = source.url,
-                            "no key there signs tokens that are taken: nobody gets in with one"
+                            "the key set has no usable signing key: all tokens are refused"
                         ),
-                        keys => tracing::info!(url = source.url, keys, "tokens are checked with new keys"),
+                        keys => tracing::info!(url = source.url, keys, "loaded new token verification keys"),
                     }
                     self.keys = Some(Arc::new(keys));
                 }
@@ -101,10 +101,10 @@ impl Known {
                 self.failures = self.failures.saturating_add(1);
                 if self.failure.as_ref() != Some(&why) {
                     let goes_on =
-                        if self.keys.is_some() { "those of before go on" } else { "nobody gets in with a token" };
+                        if self.keys.is_some() { "the previous keys stay in use" } else { "all tokens are refused" };
                     tracing::error!(
                         url = source.url,
-                        "cannot get the keys that tokens are checked with, {goes_on}: {why}"
+                        "cannot fetch the token verification keys, so {goes_on}: {why}"
                     );
                     self.failure = Some(why);
                 }
@@ -128,7 +128,7 @@ fn get(url: &str) -> Result<Vec<u8>, ureq::Error> {
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&trusted))
         .unversioned_rustls_crypto_provider(Arc::new(cryptography()));
-    // For any URL, as the provider may send us on to another; but not from TLS to what anybody could answer.
+    // Configure TLS for every URL, because the provider may redirect. Redirects from HTTPS to HTTP are refused.
     let config = ureq::Agent::config_builder()
         .timeout_global(Some(ANSWER_TIME_MAX))
         .https_only(url.starts_with("https:"))

@@ -1,4 +1,4 @@
-//! A JSON Web Token in its compact form (RFC 7519), taken apart. Nothing that it says is believed here.
+//! Parses a JSON Web Token in compact form (RFC 7519), without verifying it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -7,9 +7,9 @@ use serde_json::{Map, Value};
 pub(super) struct Token<'a> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
-    /// What the signature is of.
+    /// The text that the signature covers.
     pub(super) signed: &'a str,
-    /// Empty where nobody signed it.
+    /// Empty for an unsigned token.
     pub(super) signature: Vec<u8>,
 }
 
@@ -19,7 +19,7 @@ impl<'a> Token<'a> {
         let (header, claims) = signed.split_once('.')?;
         let object = |part: &str| serde_json::from_slice(&decode(part)?).ok();
         let token = Self { header: object(header)?, claims: object(claims)?, signed, signature: decode(signature)? };
-        // Names what must be understood to read the token right: none of it is.
+        // `crit` lists mandatory extensions, and none is supported.
         (!token.header.contains_key("crit")).then_some(token)
     }
 
@@ -31,7 +31,7 @@ impl<'a> Token<'a> {
         self.claims.get(name)?.as_str()
     }
 
-    /// A claim that is one text, or a list of them.
+    /// A claim that is a string or a list of strings.
     pub(super) fn texts(&self, name: &str) -> Vec<&str> {
         match self.claims.get(name) {
             Some(Value::String(text)) => vec![text],
