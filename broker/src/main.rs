@@ -97,7 +97,8 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     (shared.tls, shared.node_secrets) = (tls, node_secrets);
     let shared = Arc::new(shared);
     if let Some(listener) = admin_listener {
-        admin::start(Arc::clone(&shared), listener?).map_err(|error| format!("cannot start the admin listener: {error}"))?;
+        admin::start(Arc::clone(&shared), listener?)
+            .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
     stop_on_signals(&shared)?;
     announce(&shared);

@@ -31,7 +31,7 @@ fn a_probed_depth_is_taken_and_a_suspect_drive_named() {
     let file = broker.data_dir().join("thalweg-probe.json");
     fs::write(&file, probed(&broker.data_dir(), true)).unwrap();
     broker.restart();
-    assert_eq!(lines_with(&broker, "up to 7 writes in flight, as the probe found best"), 1, "{}", broker.log_tail());
+    assert_eq!(lines_with(&broker, "up to 7 writes in flight, as the probe recommends"), 1, "{}", broker.log_tail());
     let suspect = broker.log().lines().filter(|line| line.contains("WARN") && line.contains("is suspect:")).count();
     assert_eq!(suspect, 1, "{}", broker.log_tail());
     broker.stop();
@@ -39,6 +39,6 @@ fn a_probed_depth_is_taken_and_a_suspect_drive_named() {
     fs::write(&file, "no longer a result").unwrap();
     broker.restart();
     assert_eq!(lines_with(&broker, "thalweg-probe.json is not used:"), 1, "{}", broker.log_tail());
-    assert_eq!(lines_with(&broker, "as the probe found best"), 1, "only at the first start");
+    assert_eq!(lines_with(&broker, "as the probe recommends"), 1, "only at the first start");
     broker.stop();
 }

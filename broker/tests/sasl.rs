@@ -112,21 +112,21 @@ fn tokens_count_if_their_provider_signed_them_for_this_broker() {
         claims[claim] = value;
         provider.sign(&claims)
     };
-    refused(&but("aud", json!("elsewhere")), "it is not for sasl.oauthbearer.expected.audience");
-    refused(&but("iss", json!("https://other.example")), "it is not of sasl.oauthbearer.expected.issuer");
+    refused(&but("aud", json!("elsewhere")), "its audience does not match sasl.oauthbearer.expected.audience");
+    refused(&but("iss", json!("https://other.example")), "its issuer does not match sasl.oauthbearer.expected.issuer");
     refused(&but("exp", json!(1_000_000_000)), "it has expired");
-    refused(&but("nbf", json!(claims("alice")["iat"].as_u64().unwrap() + 600)), "it is not good yet");
-    refused(&but("iat", Value::Null), "a time in it is no number");
-    refused(&but("sub", json!(" ")), "it names nobody");
-    refused(&Signer::new("first").sign(&claims("alice")), "no key of the provider has signed it");
+    refused(&but("nbf", json!(claims("alice")["iat"].as_u64().unwrap() + 600)), "it is not valid yet");
+    refused(&but("iat", Value::Null), "a time claim is not a number");
+    refused(&but("sub", json!(" ")), "it has no principal claim");
+    refused(&Signer::new("first").sign(&claims("alice")), "its signature matches none of the provider's keys");
     // {"alg":"none"}
     let unsigned = format!("eyJhbGciOiJub25lIn0.{}.", provider.sign(&claims("alice")).split('.').nth(1).unwrap());
-    refused(&unsigned, "no key of the provider has signed it");
+    refused(&unsigned, "its signature matches none of the provider's keys");
 
     let old = provider.sign(&claims("alice"));
     provider.change_keys(Signer::new("second"));
     soon(|| show(&provider.sign(&claims("alice"))).ok());
-    refused(&old, "no key of the provider has signed it");
+    refused(&old, "its signature matches none of the provider's keys");
     broker.stop();
 }
 

@@ -168,7 +168,7 @@ fn mistakes_stop_the_start() {
     for (key, value, expected) in [
         ("ssl.keystore.location", "/nowhere/server.pem", "No such file"),
         ("ssl.keystore.location", "", "must name a file"),
-        ("ssl.keystore.location", mixed.to_str().unwrap(), "not that of the first certificate"),
+        ("ssl.keystore.location", mixed.to_str().unwrap(), "does not match the first certificate"),
         ("ssl.keystore.type", "BCFKS", "PEM or PKCS12"),
         ("ssl.enabled.protocols", "TLSv1.1", "TLSv1.2"),
         ("ssl.principal.mapping.rules", "RULE:a/b", "invalid rule"),

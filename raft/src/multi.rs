@@ -119,7 +119,11 @@ impl MultiRaft {
         check_change(change, &Membership::from_library(&raft.prs().conf().to_conf_state()))?;
         let (index, term) = self.propose_entry(group, convert::membership_proposal(change))?;
         let pending = self.groups.get(&group).map(|it| it.node.raft.pending_conf_index);
-        assert_eq!(pending, Some(index.0), "group {group}: the Raft library did not append the proposal as a membership change");
+        assert_eq!(
+            pending,
+            Some(index.0),
+            "group {group}: the Raft library did not append the proposal as a membership change"
+        );
         Ok((index, term))
     }
 

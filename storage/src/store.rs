@@ -254,7 +254,11 @@ impl Store {
     /// When there is no such group, or it has more than that already: both are bugs of the caller.
     pub fn install_snapshot(&self, group: GroupId, start: LogPoint, members: Bytes) -> LogRef {
         let old = self.existing(group);
-        assert!(old.borrow().commit < start.index, "group {group} has already committed snapshot index {}", start.index);
+        assert!(
+            old.borrow().commit < start.index,
+            "group {group} has already committed snapshot index {}",
+            start.index
+        );
         let log = old.borrow_mut().begin_again(start, members.clone());
         let descriptor = log.descriptor.encode();
         self.inner.wal.append(&WalRecord::Snapshot { group, index: start.index, members, descriptor });

@@ -267,9 +267,6 @@ pub const DEADLINE_INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// Interval between checks for idle connections and fetch sessions.
 pub const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Kafka's default for the broker setting `fetch.max.bytes`.
-pub const FETCH_SIZE_MAX_BYTES: i32 = 55 * 1024 * 1024;
-
 /// Share-partitions that one core keeps in memory.
 pub const SHARE_PARTITIONS_PER_CORE_MAX: usize = 100_000;
 

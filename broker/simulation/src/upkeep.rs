@@ -134,7 +134,7 @@ impl SimCore {
         let log = self.store.begin_anew(group, is_lost.then(|| self.place(group, &name)));
         let (descriptor, hard_state) = (log.borrow().descriptor().as_ref().clone(), log.borrow().hard_state());
         let LogDescriptor { votes_from, remembers, .. } = descriptor;
-        tracing::info!(node = %self.birth.node, %group, %votes_from, %remembers, "a damaged replica begins anew");
+        tracing::info!(node = %self.birth.node, %group, %votes_from, %remembers, "rebuilding a damaged replica");
         self.open(RecoveredGroup { group, descriptor, hard_state, log });
         let image = Arc::clone(&self.image.borrow());
         if let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) {

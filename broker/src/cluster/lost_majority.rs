@@ -178,7 +178,9 @@ impl Core {
         match answer {
             Ok(Reply::Done) => Ok(()),
             Ok(Reply::Refused(why)) => Err(why),
-            Ok(_) => Err(format!("node {node} does not support this request: upgrade it to the release of the other nodes")),
+            Ok(_) => {
+                Err(format!("node {node} does not support this request: upgrade it to the release of the other nodes"))
+            }
             // The recovery reopens the peer connections, which can lose the response.
             Err(error) => match self.await_metadata_leader(node).await {
                 Some((leader, generation)) if (leader, generation.node) == (node, node) => Ok(()),
@@ -302,7 +304,10 @@ impl Core {
 fn may_go_on(answers: &Answers, own: Generation) -> Result<(), String> {
     let there = || answers.iter().filter_map(|(node, answer)| Some((node, answer.as_ref()?)));
     if let Some((node, other)) = there().find(|(_, other)| other.generation > own) {
-        return Err(format!("node {node} already has recovered metadata (generation {}): check the state again", other.generation));
+        return Err(format!(
+            "node {node} already has recovered metadata (generation {}): check the state again",
+            other.generation
+        ));
     }
     if let Some(leader) = leader(answers) {
         return Err(format!(

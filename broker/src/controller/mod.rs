@@ -82,9 +82,7 @@ impl Controller {
         for entry in committed.iter().filter(|entry| entry.kind == EntryKind::Batch) {
             if let Err(error) = self.apply_batch(Some((entry.index, entry.term)), &entry.data) {
                 let index = entry.index;
-                crate::errors::fatal(&format!(
-                    "cannot apply committed entry {index} of the controller's log: {error}"
-                ));
+                crate::errors::fatal(&format!("cannot apply committed entry {index} of the controller's log: {error}"));
             }
         }
     }

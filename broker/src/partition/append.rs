@@ -73,8 +73,7 @@ impl Partition {
         let mut claim = self.claim(core, &valid.header, guard);
         if !self.knows_producer(&valid.header) {
             if !core.has_room_for_producer() {
-                let why =
-                    "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
+                let why = "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
                 return self.turn_away(records, now, rejection(ErrorCode::ThrottlingQuotaExceeded, why));
             }
             let first_sequence = self.turned_away.first_sequence(&valid.header, now);

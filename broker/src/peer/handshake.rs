@@ -98,9 +98,7 @@ pub(super) enum Answer {
 /// Why a handshake message is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HandshakeError {
-    #[error(
-        "the other side does not speak Thalweg's peer protocol, or has a different security.inter.broker.protocol"
-    )]
+    #[error("the other side does not speak Thalweg's peer protocol, or has a different security.inter.broker.protocol")]
     Magic,
     #[error("a handshake message of {0} bytes exceeds the limit of {TEXT_MAX_BYTES}")]
     TooLong(usize),

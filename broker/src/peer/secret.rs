@@ -72,10 +72,15 @@ impl NodeSecrets {
         let text = String::from_utf8(read_file(file, FILE_MAX_BYTES)?).map_err(|_| "it is not UTF-8 text")?;
         let secrets: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         if !(1..=SECRETS_MAX).contains(&secrets.len()) {
-            return Err(format!("it must have 1 to {SECRETS_MAX} lines with one secret each, but has {}", secrets.len()));
+            return Err(format!(
+                "it must have 1 to {SECRETS_MAX} lines with one secret each, but has {}",
+                secrets.len()
+            ));
         }
         if secrets.iter().any(|secret| secret.chars().count() < SECRET_MIN_CHARACTERS) {
-            return Err(format!("a secret needs at least {SECRET_MIN_CHARACTERS} characters; generate one with: openssl rand -hex 32"));
+            return Err(format!(
+                "a secret needs at least {SECRET_MIN_CHARACTERS} characters; generate one with: openssl rand -hex 32"
+            ));
         }
         Ok(secrets.into_iter().map(|secret| secret.as_bytes().to_vec()).collect())
     }
@@ -118,7 +123,11 @@ pub(super) async fn prove(wire: &mut Wire, call: &Call, secrets: Option<&NodeSec
             let is_good = exchange.is_some_and(|(exchange, secrets)| {
                 secrets.secrets.iter().any(|secret| exchange.is_good(secret, "called", &proof))
             });
-            if is_good { Ok(facts) } else { Err(CallError::Refused(format!("it sent an invalid proof of the secret in {KEY}"))) }
+            if is_good {
+                Ok(facts)
+            } else {
+                Err(CallError::Refused(format!("it sent an invalid proof of the secret in {KEY}")))
+            }
         }
         Answer::Prove(_) => Err(CallError::Refused(format!("it sent an unexpected challenge for the secret in {KEY}"))),
         Answer::Refused(why) => Err(CallError::Refused(why)),

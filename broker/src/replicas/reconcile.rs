@@ -224,7 +224,9 @@ impl Core {
         let first = Membership { voters, learners, ..Membership::default() };
         let restore = match restore_of(&log.borrow(), hard_state, first, votes_from) {
             Ok(restore) => restore,
-            Err(error) => fatal(&format!("invalid membership of {}-{}: {error}", descriptor.topic, descriptor.partition)),
+            Err(error) => {
+                fatal(&format!("invalid membership of {}-{}: {error}", descriptor.topic, descriptor.partition))
+            }
         };
         let partition = Partition::open(group, log, &self.config());
         if let Err(error) = self.replicas.raft.borrow_mut().open(group, restore) {

@@ -76,7 +76,7 @@ pub fn strangers(target: &Target<'_>) {
         node.send(b"GET / HTTP/1.1\r\n\r\n");
         node.closed();
     }
-    target.one_line("does not speak the protocol between Thalweg's nodes");
+    target.one_line("does not speak Thalweg's peer protocol");
 }
 
 /// Introductions that never end.
@@ -118,10 +118,10 @@ pub fn misconfigured(target: &Target<'_>) {
     };
     refused(Facts { cluster: "somebody-elses".to_owned(), ..member(7) }, "belongs to cluster somebody-elses");
     refused(Facts { versions: (9, 12), ..member(7) }, "speaks versions 9 to 12");
-    refused(Facts { levels: (1, 1), ..member(7) }, "knows levels 1 to 1: install a newer release on node 7");
-    refused(Facts { levels: (7, 9), ..member(7) }, "knows levels 7 to 9: upgrade all other nodes");
+    refused(Facts { levels: (1, 1), ..member(7) }, "supports levels 1 to 1: install a newer release on node 7");
+    refused(Facts { levels: (7, 9), ..member(7) }, "supports levels 7 to 9: upgrade all other nodes");
     refused(member(BROKER), "node.id 1 of an unknown address is in use by another live node");
-    refused(member(-1), "-1 is no node id");
+    refused(member(-1), "-1 is not a valid node id");
     refused(Facts { cores: 0, ..member(8) }, "a node cannot have 0 cores");
     refused(Facts { cores: 1 << 40, ..member(8) }, "a node cannot have 1099511627776 cores");
     // Another's node id, while that one is alive: it goes on as if nothing had happened.
@@ -153,7 +153,7 @@ pub fn those_who_do_not_belong_yet(target: &Target<'_>) {
         target.rpc
     );
     let refused = ask(&frame(REQUEST, 3, &[&[2][..], join.as_bytes()].concat())).answer(3);
-    assert!(String::from_utf8_lossy(&refused).contains("is where node 1 listens"), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused).contains("is the address of node 1"), "{refused:?}");
     let propose = [&[3][..], br#"{"propose":[]}"#].concat();
     // As what it is, and as what it is not.
     ask(&frame(REQUEST, 3, &propose)).closed();

@@ -25,7 +25,7 @@ fn check(command: &mut Command, code: i32, says: &[&str]) {
 #[test]
 fn bad_arguments() {
     refused(&["--bogus"], 2, &["there is no option --bogus"]);
-    refused(&["--override"], 2, &["--override needs key=value behind it"]);
+    refused(&["--override"], 2, &["--override must be followed by key=value"]);
     refused(&["a.properties", "b.properties"], 2, &["b.properties is the second"]);
     refused(&["/nonexistent/server.properties"], 1, &["/nonexistent/server.properties"]);
 }

@@ -80,7 +80,7 @@ pub(crate) fn lead(node: &Broker, bootstrap: &str, topic: &str) {
 }
 
 pub(crate) fn await_repaired(node: &Broker, topic: &str) {
-    let begins = format!("a damaged replica begins anew topic={topic} ");
+    let begins = format!("rebuilding a damaged replica topic={topic} ");
     let until = Instant::now() + PATIENCE;
     while node.metric("thalweg_damaged_partitions") > 0 || !node.log().contains(&begins) {
         assert!(Instant::now() < until, "{topic} is not made again:\n{}", node.log_tail());

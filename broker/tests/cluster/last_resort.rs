@@ -44,7 +44,7 @@ fn a_partition_without_most_of_its_replicas_goes_on_when_that_is_wanted() {
     await_leader(&left, ASKED, -1);
     assert_eq!(elect(cluster.node(4)), 0);
     await_leader(&left, ASKED, 3);
-    assert!(cluster.node(4).log().contains("this replica alone is kept"));
+    assert!(cluster.node(4).log().contains("keeping only this replica"));
     send(&writer_with_one(&left), ASKED, 0, "d");
     assert_eq!(read(&left, ASKED, 0), ["a", "b", "c", "d"]);
 

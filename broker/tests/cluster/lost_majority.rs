@@ -81,12 +81,12 @@ fn keep_first(cluster: &mut Cluster) {
     let last = left.changes.last().unwrap();
     assert!(last.what.contains(SHARED) || last.what.contains(ALONE), "{left:?}");
     assert!(keep(first, 2).unwrap_err().contains("node 2 is down"));
-    assert!(keep(first, 9).unwrap_err().contains("node 9 is down, or there is none"));
+    assert!(keep(first, 9).unwrap_err().contains("node 9 is down or unknown"));
     await_that("the metric does not tell", first, || first.metric("thalweg_metadata_leaderless") == 1);
     keep(first, 1).unwrap();
     assert!(keep(first, 1).unwrap_err().contains("node 1 leads the metadata"));
     let log = first.log();
-    assert!(log.contains("go on with this node alone") && log.contains("gone=[2, 3]"), "{log}");
+    assert!(log.contains("forced metadata recovery from this node") && log.contains("gone=[2, 3]"), "{log}");
     await_that("the metric tells of no leader", first, || first.metric("thalweg_metadata_leaderless") == 0);
     assert_eq!(first.metric("thalweg_metadata_recoveries"), 1);
 }
@@ -139,7 +139,7 @@ fn a_node_that_finds_nobody_when_it_starts_can_be_kept() {
     left.kill9();
     left.spawn();
     let until = Instant::now() + PATIENCE;
-    while !left.log().contains("operators can see what is left") {
+    while !left.log().contains("serving only operators' requests") {
         assert!(Instant::now() < until, "{}", left.log_tail());
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -196,7 +196,9 @@ fn nodes_that_are_up_follow_the_one_that_is_kept() {
     assert!(kept.iter().filter(|one| one.is_ok()).count() <= 1, "{kept:?}");
     for why in kept.iter().filter_map(|one| one.as_ref().err()) {
         assert!(
-            ["somebody else keeps", "leads the metadata", "went on already"].iter().any(|known| why.contains(known)),
+            ["another recovery", "leads the metadata", "already has recovered metadata"]
+                .iter()
+                .any(|known| why.contains(known)),
             "{why}"
         );
     }
@@ -252,7 +254,7 @@ fn metadata_that_lack_something_can_be_kept_and_no_records_are_lost() {
         let late = found.changes.iter().filter(|change| change.what.contains("topic late created"));
         late.flat_map(|change| change.missing_on.clone()).collect::<Vec<i32>>()
     };
-    await_that("it does not wait", &nodes[0], || nodes[0].log().contains("operators can see what is left"));
+    await_that("it does not wait", &nodes[0], || nodes[0].log().contains("serving only operators' requests"));
     for node in [0, 3].map(|at| &nodes[at]) {
         await_that("node 1 is not missed", node, || missing(&report(node)) == [1]);
     }
@@ -283,7 +285,7 @@ fn who_knows_that_it_was_outlived_elects_nobody_after_another_start() {
     }
     // Long after they would have elected one of them.
     for node in &cluster.nodes[1..] {
-        await_that("it does not wait", node, || node.log().contains("operators can see what is left"));
+        await_that("it does not wait", node, || node.log().contains("serving only operators' requests"));
         assert_eq!(node.log().matches("serving clients").count(), 1, "only before all of this: {}", node.log_tail());
     }
     cluster.node(1).spawn();
@@ -315,8 +317,8 @@ fn lost_nodes_that_come_back_with_their_data_give_way_and_keep_their_replicas() 
     await_all_vote(&cluster);
     for back in [2, 3] {
         let log = cluster.nodes[back as usize - 1].log();
-        assert!(log.contains("went on without this node") && log.contains("taken in again"), "{log}");
-        assert!(!log.contains("removing a replica that was moved"), "{log}");
+        assert!(log.contains("was recovered without this node") && log.contains("rejoined the cluster"), "{log}");
+        assert!(!log.contains("removing a replica that was reassigned"), "{log}");
         // Nobody decided that these are to go.
         let is_stray = |name: &str| name.starts_with("elsewhere-0.") && name.ends_with("-stray");
         let names = || fs::read_dir(cluster.nodes[back as usize - 1].data_dir()).unwrap();

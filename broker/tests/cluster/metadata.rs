@@ -14,9 +14,9 @@ use crate::wire::Client;
 
 const REQUEST_TIMED_OUT: i16 = 7;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
-const GIVEN: &str = "a node is given a snapshot of the cluster's metadata";
-const BEGINS_AGAIN: &str = "this replica begins again where its leader's log does";
-const BEGINS: &str = "beginning with a snapshot of the cluster's metadata";
+const GIVEN: &str = "sending a snapshot of the cluster's metadata";
+const BEGINS_AGAIN: &str = "this replica's log restarts at the leader's log start";
+const BEGINS: &str = "starting from a snapshot of the cluster's metadata";
 
 fn log_dir(node: &Broker) -> PathBuf {
     node.data_dir().join("__cluster_metadata-0")

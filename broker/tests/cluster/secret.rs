@@ -63,5 +63,5 @@ fn a_running_cluster_is_given_a_secret_and_then_hears_no_strangers() {
     assert!(stranger.introduction().contains("prove"));
     stranger.send(&introduction(r#"{"proofs":["","AAAA"]}"#));
     let refused = stranger.introduction();
-    assert!(refused.contains("refused") && refused.contains("node 9 has another secret"), "{refused}");
+    assert!(refused.contains("refused") && refused.contains("node 9 has a secret that differs"), "{refused}");
 }

@@ -16,8 +16,8 @@ use crate::cluster::reassign::{
 };
 use crate::support::{Broker, Cluster, Options};
 
-const TAKING_IN: &str = "taking in a partition's segments";
-const INSTALLED: &str = "this replica goes on behind the segments that were shipped to it";
+const TAKING_IN: &str = "receiving a partition's segments";
+const INSTALLED: &str = "installing shipped segments; replication continues after them";
 
 fn options() -> Options {
     Options::default()

@@ -14,7 +14,7 @@ use crate::cluster::reassign::{TOPIC, await_replicas, directory, reassign};
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
-const BEGINS_AGAIN: &str = "this replica begins again where its leader's log does";
+const BEGINS_AGAIN: &str = "this replica's log restarts at the leader's log start";
 
 fn start() -> Cluster {
     let options = Options::default()

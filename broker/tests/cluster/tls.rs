@@ -119,7 +119,7 @@ fn nodes_with_certificates_replicate_and_hear_nobody_else() {
     assert_eq!(read(&bootstrap, "secret", 0), written);
     drop(held);
     let log = secured.cluster.nodes[0].log();
-    for line in ["peer sent no certificates", "UnknownIssuer", "User:O=Thalweg,CN=alice is not taken for a node"] {
+    for line in ["peer sent no certificates", "UnknownIssuer", "User:O=Thalweg,CN=alice is not accepted as a node"] {
         assert_eq!(log.matches(line).count(), 1, "{line}:\n{}", secured.cluster.nodes[0].log_tail());
     }
 }
@@ -138,7 +138,7 @@ fn a_certificate_that_is_replaced_counts_for_new_connections() {
     // One that no other node would take is not taken here either.
     let wrong = secured.authority.vouch_for("somebody").pem();
     write(secured.dir.path(), "node-1.pem", &wrong);
-    await_line(&secured.cluster.nodes[0], "new connections get the TLS settings of before: super.users");
+    await_line(&secured.cluster.nodes[0], "new connections keep the previous TLS settings: super.users");
     assert_eq!(shown(&secured), before);
     write(secured.dir.path(), "node-1.pem", &secured.authority.vouch_for("node-1").pem());
     await_line(&secured.cluster.nodes[0], "new connections get the new TLS settings");

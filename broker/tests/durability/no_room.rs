@@ -30,7 +30,7 @@ pub(crate) fn run() {
     write(&broker, "before", 1);
     create(&broker, "many", PARTITIONS);
     assert!(broker.is_running(), "a full disk ends nothing");
-    assert!(broker.log().contains("no room for this replica"), "{}", broker.log_tail());
+    assert!(broker.log().contains("no disk space for this replica"), "{}", broker.log_tail());
     write(&broker, "before", 1);
     assert!(led(&broker, "many") < PARTITIONS as usize, "there was room after all");
 

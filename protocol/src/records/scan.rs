@@ -26,7 +26,11 @@ pub(super) enum ScanError {
 
 impl From<io::Error> for ScanError {
     fn from(error: io::Error) -> Self {
-        if error.kind() == ErrorKind::UnexpectedEof { Self::Bad("it extends past the end of the batch") } else { Self::Read(error) }
+        if error.kind() == ErrorKind::UnexpectedEof {
+            Self::Bad("it extends past the end of the batch")
+        } else {
+            Self::Read(error)
+        }
     }
 }
 

@@ -219,7 +219,10 @@ fn check_batch(view: &BatchView<'_>, rules: &BatchRules) -> Result<(), ProduceRe
         ));
     }
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.records_count) {
-        return invalid(format!("record count {} does not match last offset delta {}", header.records_count, header.last_offset_delta));
+        return invalid(format!(
+            "record count {} does not match last offset delta {}",
+            header.records_count, header.last_offset_delta
+        ));
     }
     if header.attributes.is_control() {
         return invalid("clients may not write control records".to_owned());

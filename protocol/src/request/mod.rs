@@ -39,7 +39,10 @@ pub fn decode_request<T: Request>(body: &mut Bytes, version: i16) -> Result<T, D
         check_body(api_key, version, body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
     let request = T::decode(body, version).map_err(|error| message(error.to_string()))?;
     if body.len() != behind {
-        return Err(message(format!("the decoder left {} trailing bytes, but the schema check left {behind}", body.len())));
+        return Err(message(format!(
+            "the decoder left {} trailing bytes, but the schema check left {behind}",
+            body.len()
+        )));
     }
     body.clear();
     Ok(request)

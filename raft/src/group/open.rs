@@ -74,7 +74,10 @@ fn check_changes(changes: &[LogEntry], applied: u64) -> Result<(), String> {
     let mut before = 0;
     for change in changes {
         if change.kind != EntryKind::Membership || change.index.0 <= before || change.index.0 > applied {
-            return Err(format!("entry {} is not a membership change at or before applied index {applied}", change.index));
+            return Err(format!(
+                "entry {} is not a membership change at or before applied index {applied}",
+                change.index
+            ));
         }
         before = change.index.0;
     }

@@ -79,8 +79,9 @@ pub(super) async fn find_missing(
         let before = missing.get_or_insert(LostCores { of, lost, migrated }).of;
         if before != of {
             // Which groups were on the lost ones cannot be known.
-            let problem =
-                format!("the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {BEGIN_ANEW}");
+            let problem = format!(
+                "the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {BEGIN_ANEW}"
+            );
             return Err(StorageError::FileDamaged { file, problem });
         }
     }

@@ -226,7 +226,8 @@ impl Replay {
         if self.logs.contains_key(&group) {
             return Ok(());
         }
-        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
+        let descriptor =
+            LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         let log = PartitionLog::new(group, descriptor, Rc::clone(&self.log_config), Rc::clone(&self.shared));
         self.logs.insert(group, log);
         Ok(())
@@ -235,7 +236,8 @@ impl Replay {
     /// A snapshot took the log's place, or it began anew. A checkpoint that has the new log already has more.
     fn begin_again(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
-        let descriptor = LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
+        let descriptor =
+            LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         if descriptor.start.index == RaftIndex::ZERO {
             // All that it read again stands behind this record, so a checkpoint that has more of it is of no use.
             *log = log.begin_anew(descriptor);

@@ -162,7 +162,7 @@ fn a_node_starts_itself_anew_without_a_drive_that_dies_under_it() {
 
     drive.fail();
     write("meanwhile");
-    await_that("the log does not tell", || nodes.log(1).contains("this drive is dead: starting anew without it"));
+    await_that("the log does not tell", || nodes.log(1).contains("this drive is dead: restarting without it"));
     await_that("it does not serve again", || nodes.log(1).matches("serving clients").count() == 2);
     await_health(&bootstrap, |report| {
         report["nodes_with_dead_drives"] == json!([1]) && report["under_replicated"] == json!([])

@@ -195,7 +195,7 @@ fn judge(setting: &Setting) -> Result<Option<String>, String> {
         let mut message = invalid.to_string();
         let valid = key.check.describe();
         if !valid.is_empty() {
-            message.push_str(&format!(" (a {}, {valid})", key.kind.name()));
+            message.push_str(&format!(" ({}, {valid})", key.kind.name()));
         }
         message
     })?;

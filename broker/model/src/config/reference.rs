@@ -30,14 +30,18 @@ To regenerate it, run `THALWEG_WRITE_DOCS=1 cargo test -p thalweg-model referenc
 pub fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     page.push_str("\n## Topics\n");
-    page.push_str("\nA setting that a topic does not override comes from the broker: from the first key under *default from* \
-         that is set.\n");
+    page.push_str(
+        "\nA setting that a topic does not override comes from the broker: from the first key under *default from* \
+         that is set.\n",
+    );
     for area in TOPIC_AREAS {
         write_area(&mut page, area, synonyms);
     }
     page.push_str("\n## Groups\n");
-    page.push_str("\nThese settings belong to resources of type GROUP. A setting that a group does not override comes from the \
-         broker.\n");
+    page.push_str(
+        "\nThese settings belong to resources of type GROUP. A setting that a group does not override comes from the \
+         broker.\n",
+    );
     for area in GROUP_AREAS {
         write_area(&mut page, area, |key| tables::group_synonyms(key.name).default.map_or_else(String::new, code));
     }

@@ -74,7 +74,10 @@ impl Core {
         let read = unblock(move || Snapshot::decode(&bytes)).await;
         let snapshot = read.map_err(|error| error.to_string())?;
         if (snapshot.point.index, snapshot.point.term) != (offer.index, offer.term) {
-            return Err(format!("it ends at entry {}, but the offer names entry {}", snapshot.point.index, offer.index));
+            return Err(format!(
+                "it ends at entry {}, but the offer names entry {}",
+                snapshot.point.index, offer.index
+            ));
         }
         files.write(snapshot.point, offer.data).await.map_err(|error| error.to_string())?;
         controller.received.replace(Some(snapshot));

@@ -217,7 +217,7 @@ fn login_modules_are_read_as_java_writes_them() {
         ("a.b.Module", "control flag not specified"),
         ("a.b.Module required", "not terminated by semi-colon"),
         ("a.b.Module required user_a;", "Value not specified for key 'user_a'"),
-        ("a.b.Module required user_a=\"x;", "has no end"),
+        ("a.b.Module required user_a=\"x;", "has no closing quote"),
         ("a.b.Module required; c.d.Module required;", "should be 1 module"),
     ] {
         let error = LoginModule::parse(text).unwrap_err();

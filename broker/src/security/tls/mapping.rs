@@ -83,7 +83,8 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
     if let Some(behind) = text.strip_prefix("DEFAULT") {
         return Ok((Rule::Default, behind));
     }
-    let form = || format!("invalid rule {text}: expected DEFAULT or RULE:pattern/replacement/, optionally followed by L or U");
+    let form =
+        || format!("invalid rule {text}: expected DEFAULT or RULE:pattern/replacement/, optionally followed by L or U");
     let rest = text.strip_prefix("RULE:").ok_or_else(form)?;
     let (pattern, rest) = split_at_slash(rest).ok_or_else(form)?;
     let (replacement, rest) = split_at_slash(rest).ok_or_else(form)?;

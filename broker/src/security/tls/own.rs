@@ -91,7 +91,9 @@ fn provider(settings: &TlsSettings) -> Result<CryptoProvider, TlsError> {
         if provider.cipher_suites.is_empty() {
             let served: Vec<_> = ring::ALL_CIPHER_SUITES.iter().map(|suite| format!("{:?}", suite.suite())).collect();
             let served = served.join(", ").replace("TLS13_", "TLS_");
-            return Err(settings.error("ssl.cipher.suites", format!("none of them is supported; choose from: {served}")));
+            return Err(
+                settings.error("ssl.cipher.suites", format!("none of them is supported; choose from: {served}"))
+            );
         }
     }
     Ok(provider)

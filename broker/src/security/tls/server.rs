@@ -19,7 +19,8 @@ pub(super) fn server_config(settings: &TlsSettings, own: &Own) -> Result<Arc<Ser
             let location = "ssl.truststore.location";
             let trusted = stores::trusted(settings)?;
             if trusted.is_empty() {
-                let why = "it must name a file with the trusted certificates for clients, because ssl.client.auth is enabled";
+                let why =
+                    "it must name a file with the trusted certificates for clients, because ssl.client.auth is enabled";
                 return Err(settings.error(location, why));
             }
             let verifier = verifier::verifier(trusted, asked == ClientAuth::Required, &own.provider)

@@ -138,7 +138,8 @@ impl TlsSettings {
             endpoint_identification: keys.text("ssl.endpoint.identification.algorithm"),
         };
         if settings.key.is_some() != settings.key_store.certificates.is_some() {
-            let why = "set it together with ssl.keystore.certificate.chain, or use ssl.keystore.location instead of both";
+            let why =
+                "set it together with ssl.keystore.certificate.chain, or use ssl.keystore.location instead of both";
             return keys.refuse("ssl.keystore.key", why);
         }
         Ok(settings)

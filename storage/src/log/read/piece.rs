@@ -72,7 +72,9 @@ impl SegmentView {
         self.check()?;
         let bytes = read?;
         if (bytes.len() as u64) < len {
-            return Err(self.damaged(from + bytes.len() as u64, format!("the file is truncated: expected at least {to} bytes")));
+            return Err(
+                self.damaged(from + bytes.len() as u64, format!("the file is truncated: expected at least {to} bytes"))
+            );
         }
         Ok(bytes)
     }
@@ -133,8 +135,10 @@ impl SegmentView {
         position: u64,
     ) -> Result<Option<BatchHeader>, StorageError> {
         match BatchHeader::parse(bytes.get(at..).unwrap_or_default()) {
-            Ok(header) if position + header.size_bytes() as u64 > self.size_bytes => Err(self
-                .damaged(position, format!("a batch of {} bytes extends past the end of the segment", header.size_bytes()))),
+            Ok(header) if position + header.size_bytes() as u64 > self.size_bytes => Err(self.damaged(
+                position,
+                format!("a batch of {} bytes extends past the end of the segment", header.size_bytes()),
+            )),
             Ok(header) => Ok(Some(header)),
             Err(RecordError::Truncated { .. }) => Ok(None),
             Err(error) => Err(self.damaged(position, error.to_string())),

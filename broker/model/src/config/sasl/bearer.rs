@@ -54,7 +54,11 @@ impl Own<'_> {
             return Err(invalid(&mechanisms, named.unwrap_or_default(), expected));
         }
         if takes_unsigned {
-            return Err(invalid(&handler, class, format!("this handler checks no signatures, but {key} requires them: remove one of the two")));
+            return Err(invalid(
+                &handler,
+                class,
+                format!("this handler checks no signatures, but {key} requires them: remove one of the two"),
+            ));
         }
         if !["https://", "http://", "file:/"].iter().any(|scheme| url.starts_with(scheme)) {
             return Err(invalid(&key, url, "must begin with https://, http:// or file:/".to_owned()));

@@ -4,14 +4,14 @@
 
 pub(super) const CHECKPOINT: &str = "these offsets are kept in the write-ahead log and its checkpoints";
 pub(super) const CLEANER: &str = "each core compacts its own partitions";
-pub(super) const COORDINATOR: &str =
-    "the write-ahead log batches coordinator records without tuning";
+pub(super) const COORDINATOR: &str = "the write-ahead log batches coordinator records without tuning";
 pub(super) const CORDON: &str = "partitions are placed on all data directories";
 pub(super) const DIR_FAILURE: &str = "after a drive fails, the process restarts without it or stops";
 pub(super) const FLUSH: &str = "every batch is durable before it is acknowledged";
 pub(super) const HEARTBEAT: &str = "nodes detect failures with their own heartbeats, at a fixed interval";
 pub(super) const JVM: &str = "there is no JVM";
-pub(super) const KRAFT: &str = "there is no KRaft quorum: the controller is Raft group 0, which runs on the nodes themselves";
+pub(super) const KRAFT: &str =
+    "there is no KRaft quorum: the controller is Raft group 0, which runs on the nodes themselves";
 pub(super) const KERBEROS: &str = "Kerberos is not supported, and a listener that enables it is refused";
 pub(super) const LISTENERS: &str = "all listeners open at once, when the node is ready";
 pub(super) const LOGIN: &str = "only clients need it, because the broker never logs in to another service";
@@ -24,15 +24,13 @@ pub(super) const OFFSETS_CODEC: &str = "offset records are stored uncompressed";
 pub(super) const OFFLOAD: &str = "assignments are computed on the core that owns the group";
 pub(super) const PLUGIN: &str = "Java classes cannot be loaded";
 pub(super) const POLICY: &str = "Java classes cannot be loaded, so the policy would not be enforced";
-pub(super) const PREALLOCATE: &str =
-    "the write-ahead log makes appends durable, and its files are always preallocated";
+pub(super) const PREALLOCATE: &str = "the write-ahead log makes appends durable, and its files are always preallocated";
 pub(super) const PROVIDERS: &str = "values are read literally, so ${provider:key} would not be replaced";
 pub(super) const PURGATORY: &str = "there is no purgatory: waiting requests are removed when they complete";
 pub(super) const QUOTA: &str = "replication throttles keep no samples";
 pub(super) const RECOVERY: &str = "each core recovers its own partitions";
 pub(super) const REPLICA: &str = "followers do not fetch: each partition is a Raft group";
-pub(super) const RPC: &str =
-    "nodes communicate over thalweg.rpc.listener, using security.inter.broker.protocol";
+pub(super) const RPC: &str = "nodes communicate over thalweg.rpc.listener, using security.inter.broker.protocol";
 pub(super) const SHARE: &str = "Thalweg's share groups do not use it";
 pub(super) const SHUTDOWN: &str = "leadership is always handed over before a node stops";
 pub(super) const THREADS: &str = "the cores do this work; thalweg.cores sets their number";

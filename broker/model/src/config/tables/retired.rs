@@ -38,7 +38,10 @@ pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
     ("quota.consumer.default", NoEffect(GONE)),
     ("quota.producer.default", NoEffect(GONE)),
     ("reserved.broker.max.id", NoEffect(GONE)),
-    ("sasl.oauthbearer.header.urlencode", NoEffect("only clients need it, because the broker never logs in to another service")),
+    (
+        "sasl.oauthbearer.header.urlencode",
+        NoEffect("only clients need it, because the broker never logs in to another service"),
+    ),
     ("unstable.metadata.versions.enable", NoEffect(GONE)),
 ];
 

@@ -119,7 +119,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("listener.name.plaintext.max.connectoins=1", "unknown key"),
     (
         "num.partitions=many",
-        "Invalid value many for configuration num.partitions: Not a number of type INT (a int, 1 or more)",
+        "Invalid value many for configuration num.partitions: Not a number of type INT (int, 1 or more)",
     ),
     ("num.partitions=0", "Value must be at least 1"),
     ("num.partitions=3000000000", "Not a number of type INT"),

@@ -102,10 +102,7 @@ impl Known {
                 if self.failure.as_ref() != Some(&why) {
                     let goes_on =
                         if self.keys.is_some() { "the previous keys stay in use" } else { "all tokens are refused" };
-                    tracing::error!(
-                        url = source.url,
-                        "cannot fetch the token verification keys, so {goes_on}: {why}"
-                    );
+                    tracing::error!(url = source.url, "cannot fetch the token verification keys, so {goes_on}: {why}");
                     self.failure = Some(why);
                 }
             }

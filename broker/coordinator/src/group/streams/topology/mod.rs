@@ -65,7 +65,8 @@ impl Topology {
         }
         let names = from.subtopologies.iter().map(count_names).sum::<usize>();
         if names > TOPOLOGY_NAMES_MAX {
-            let message = format!("The topology has {names} topics and subtopologies. The limit is {TOPOLOGY_NAMES_MAX}.");
+            let message =
+                format!("The topology has {names} topics and subtopologies. The limit is {TOPOLOGY_NAMES_MAX}.");
             return Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message));
         }
         let subtopologies: Vec<Subtopology> = from.subtopologies.iter().map(Subtopology::from).collect();
