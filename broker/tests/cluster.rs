@@ -1,36 +1,23 @@
 //! Several real processes: forming a cluster, replicating, and going on when one is killed.
 
-mod balance;
 mod client;
 mod closest;
 mod controller;
-mod damaged;
-mod damaged_log;
-mod dead_drive;
 mod dead_letters;
 mod direct;
 mod failover;
 mod fenced;
 mod forming;
-mod full_node;
-mod last_resort;
 mod leaders;
 mod levels;
 mod listeners;
-mod log_dirs;
-mod lost_majority;
-mod maintenance;
+mod losses;
 mod members;
 mod metadata;
-mod migration;
 pub mod min_in_sync;
+mod moves;
 mod quorum;
-mod reassign;
-mod recovery;
 mod secret;
 mod share;
-mod shipments;
 mod snapshots;
 mod tls;
-mod truncation;
-mod wiped;

@@ -4,8 +4,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
-use crate::cluster::damaged::{await_repaired, lead};
-use crate::cluster::reassign::{await_replicas_of, replicas};
+use crate::cluster::losses::damaged::{await_repaired, lead};
+use crate::cluster::moves::reassign::{await_replicas_of, replicas};
 use crate::support::{Cluster, Options};
 
 const TOPIC: &str = "large";

@@ -2,8 +2,8 @@
 
 use crate::cluster::client::{create_topic, producer, send};
 use crate::cluster::fenced::await_metadata;
-use crate::cluster::reassign::reassign_topic;
-use crate::cluster::recovery::{TOPIC_RESOURCE, configure};
+use crate::cluster::moves::reassign::reassign_topic;
+use crate::cluster::moves::recovery::{TOPIC_RESOURCE, configure};
 use crate::support::{Broker, Cluster, Options};
 
 #[test]

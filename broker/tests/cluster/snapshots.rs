@@ -10,7 +10,7 @@ use thalweg_protocol::messages::delete_records_request::{DeleteRecordsPartition,
 use thalweg_protocol::messages::{DeleteRecordsRequest, TopicName};
 
 use crate::cluster::client::{PATIENCE, config, leader, producer, read, send};
-use crate::cluster::reassign::{TOPIC, await_replicas, directory, reassign};
+use crate::cluster::moves::reassign::{TOPIC, await_replicas, directory, reassign};
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 

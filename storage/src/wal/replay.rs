@@ -100,7 +100,9 @@ impl<'a> Replay<'a> {
             // It began in a file that was recycled since, which only happens to what the checkpoint covers.
             _ if sequence <= self.from => self.partial = Some((sequence, BytesMut::new())),
             _ => {
-                return Err(place.malformed(format!("record {sequence} continues here, but its first frame is missing")));
+                return Err(
+                    place.malformed(format!("record {sequence} continues here, but its first frame is missing"))
+                );
             }
         }
         if frame.kind.ends() { self.finish(sequence, place) } else { Ok(()) }

@@ -7,17 +7,17 @@ use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, send};
-use crate::cluster::reassign::{TOPIC, await_replicas, reassign, under_way};
+use crate::cluster::moves::reassign::{TOPIC, await_replicas, reassign, under_way};
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
-pub(super) const TOPIC_RESOURCE: i8 = 2;
+pub(crate) const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 /// As `kafka-reassign-partitions.sh --throttle` sets it, and takes it away with `None`.
-pub(super) fn configure(node: &Broker, resource: (i8, &str), name: &'static str, value: Option<&str>) {
+pub(crate) fn configure(node: &Broker, resource: (i8, &str), name: &'static str, value: Option<&str>) {
     let config = AlterableConfig::default()
         .with_name(StrBytes::from_static_str(name))
         .with_config_operation(if value.is_some() { SET } else { DELETE })

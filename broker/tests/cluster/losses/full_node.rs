@@ -7,7 +7,7 @@ use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigs
 
 use crate::asker::string;
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
-use crate::cluster::reassign::{await_replicas_of, reassign_topic, replicas};
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic, replicas};
 use crate::small_disk::SmallDisk;
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;

@@ -11,7 +11,7 @@ use rdkafka::producer::{BaseProducer, FutureProducer, FutureRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read};
-use crate::cluster::reassign::{
+use crate::cluster::moves::reassign::{
     TOPIC, await_replicas, await_replicas_of, directory, reassign, reassign_topic, replicas,
 };
 use crate::support::{Broker, Cluster, Options};

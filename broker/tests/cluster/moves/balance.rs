@@ -7,7 +7,7 @@ use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, MoveReaso
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send, write_while};
 use crate::cluster::fenced::{await_metadata, ids, partitions};
-use crate::cluster::maintenance::{ask, set_state};
+use crate::cluster::moves::maintenance::{ask, set_state};
 use crate::support::{Cluster, Options};
 
 const TOPIC: &str = "shared";

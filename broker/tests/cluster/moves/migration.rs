@@ -5,8 +5,8 @@ use std::time::Instant;
 use rdkafka::producer::FutureProducer;
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
-use crate::cluster::damaged::lead;
-use crate::cluster::reassign::{await_replicas_of, reassign_topic};
+use crate::cluster::losses::damaged::lead;
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::support::{Broker, Cluster, Options};
 
 /// Groups 1 to 3: the first and the last are on core 1.

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
-use crate::cluster::damaged::lead;
-use crate::cluster::reassign::{await_replicas_of, reassign_topic};
+use crate::cluster::losses::damaged::lead;
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::support::{Cluster, Options};
 
 /// On both cores.

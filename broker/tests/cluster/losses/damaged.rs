@@ -9,7 +9,7 @@ use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 use thalweg_protocol::messages::{ElectLeadersRequest, TopicName};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
-use crate::cluster::reassign::{await_replicas_of, replicas};
+use crate::cluster::moves::reassign::{await_replicas_of, replicas};
 use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 

@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
-use crate::cluster::reassign::{await_replicas_of, reassign_topic, replicas};
-use crate::cluster::wiped::votes_owed;
+use crate::cluster::losses::wiped::votes_owed;
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic, replicas};
 use crate::small_disk::SmallDisk;
 use crate::support::{Broker, Cluster, Options};
 

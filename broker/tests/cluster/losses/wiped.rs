@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
-use crate::cluster::maintenance::ask;
-use crate::cluster::reassign::{TOPIC, await_replicas, directory};
+use crate::cluster::moves::maintenance::ask;
+use crate::cluster::moves::reassign::{TOPIC, await_replicas, directory};
 use crate::support::{Broker, Cluster, Options};
 
 #[test]

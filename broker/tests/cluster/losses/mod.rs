@@ -1,0 +1,10 @@
+//! Damaged files, dead or full drives, and lost majorities.
+
+pub(super) mod damaged;
+mod damaged_log;
+mod dead_drive;
+mod full_node;
+mod last_resort;
+mod lost_majority;
+mod truncation;
+pub(super) mod wiped;

@@ -1,0 +1,9 @@
+//! Replicas and leaders that change their node, directory or core.
+
+mod balance;
+mod log_dirs;
+pub(super) mod maintenance;
+mod migration;
+pub(super) mod reassign;
+pub(super) mod recovery;
+mod shipments;
