@@ -77,18 +77,8 @@ impl Core {
     /// Deletes the committed offsets of a deleted topic. Loads shards if necessary, because a new topic with the same
     /// name must not inherit the offsets.
     pub(crate) fn forget_offsets(self: &Rc<Self>, topic: &Topic) {
-        let image = self.image();
-        let offsets = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|offsets| &offsets.partitions);
-        for group in offsets.filter(|info| self.hosts(info)).map(|info| info.group) {
-            let (core, name, id) = (Rc::clone(self), StrBytes::from_string(topic.name.to_string()), topic.id);
-            thalweg_reactor::spawn(async move {
-                // If another node leads the partition, that node deletes the offsets.
-                let Ok(hosted) = core.shard::<GroupShard>(group).await else { return };
-                let effects = hosted.shard.borrow_mut().topic_deleted(&name, id, core.now());
-                core.act_on(&hosted, effects);
-            })
-            .detach();
-        }
+        let (name, id) = (StrBytes::from_string(topic.name.to_string()), topic.id);
+        self.notify_shards(OFFSETS_TOPIC, move |shard: &mut GroupShard, now| shard.topic_deleted(&name, id, now));
     }
 
     fn group_config(&self, group: GroupId) -> GroupConfig {

@@ -105,6 +105,26 @@ impl Core {
         }
     }
 
+    /// Gives an event to every shard of an internal topic that this core leads. Shards that are not loaded yet are loaded first.
+    pub(super) fn notify_shards<S: Kind>(
+        self: &Rc<Self>,
+        topic: &str,
+        handle: impl FnOnce(&mut S, TimestampMs) -> Effects<S> + Clone + 'static,
+    ) {
+        let image = self.image();
+        let partitions = image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
+        for group in partitions.filter(|info| self.hosts(info)).map(|info| info.group) {
+            let (core, handle) = (Rc::clone(self), handle.clone());
+            thalweg_reactor::spawn(async move {
+                // If another node leads the partition, that node handles the event.
+                let Ok(hosted) = core.shard::<S>(group).await else { return };
+                let effects = handle(&mut hosted.shard.borrow_mut(), core.now());
+                core.act_on(&hosted, effects);
+            })
+            .detach();
+        }
+    }
+
     pub(super) fn act_on<S: Kind>(self: &Rc<Self>, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
         drive::act_on(self, hosted, effects);
     }

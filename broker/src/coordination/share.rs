@@ -291,11 +291,10 @@ impl Core {
         self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
     }
 
-    /// Deletes the share state of a deleted topic from the loaded shards.
+    /// Deletes the share state of a deleted topic.
     pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
-        for hosted in self.coordination.share_states.all().into_iter().filter(|hosted| hosted.loaded.get()) {
-            let effects = hosted.shard.borrow_mut().delete(|key| key.topic == topic, None, self.now());
-            self.act_on(&hosted, effects);
-        }
+        self.notify_shards(STATE_TOPIC, move |shard: &mut ShareStateShard, now| {
+            shard.delete(|key| key.topic == topic, None, now)
+        });
     }
 }

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use thalweg_client::{text, topic_name};
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
+use thalweg_protocol::messages::{DeleteTopicsRequest, ReadShareGroupStateRequest};
 use uuid::Uuid;
 
 use crate::share_member::{Ack, Delivered, Member, create_group, create_topic, produce};
@@ -68,4 +72,24 @@ pub(crate) fn while_another_waits() {
     drop(first);
     assert_eq!(waits.join().unwrap().unwrap(), all(2));
     broker.stop();
+}
+
+/// After a restart no shard of the share coordinator is loaded yet.
+#[test]
+fn state_ends_with_its_topic_after_a_restart() {
+    let (mut broker, topic) = start();
+    assert_eq!(member(&broker, 2, topic).fetch(10, 10_000, &[]).unwrap().delivered, all(1));
+    broker.stop();
+    broker.restart();
+    let mut client = Client::connect(broker.bootstrap());
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]).with_timeout_ms(30_000);
+    assert_eq!(client.ask(5, &delete).responses[0].error_code, 0);
+    let of_topic = ReadStateData::default().with_topic_id(topic).with_partitions(vec![PartitionData::default()]);
+    let read = ReadShareGroupStateRequest::default().with_group_id(text(GROUP)).with_topics(vec![of_topic]);
+    // State that outlives its topic gives UNKNOWN_TOPIC_OR_PARTITION.
+    let is_gone = (0..200).any(|_| {
+        std::thread::sleep(Duration::from_millis(50));
+        client.ask(0, &read).results[0].partitions[0].error_code == ErrorCode::InvalidRequest.code()
+    });
+    assert!(is_gone, "the state of the deleted topic is kept");
 }
