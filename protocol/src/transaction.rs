@@ -1,8 +1,8 @@
-//! The types that coordinators and partition logs share about transactions.
+//! Transaction types shared by coordinators and partition logs.
 
 use crate::{ProducerEpoch, ProducerId};
 
-/// The end of a transaction, as a coordinator asks a leader to write it.
+/// A coordinator's request that a partition leader write a transaction's end marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EndRequest {
     pub producer: ProducerId,

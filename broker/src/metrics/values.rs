@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// Threads that count without sharing a cache line.
+/// The number of threads that can update a counter without sharing a cache line.
 const STRIPES: usize = 64;
 
 thread_local! {
@@ -12,7 +12,7 @@ thread_local! {
     };
 }
 
-/// Only grows. Each core adds to a cache line of its own, and a reader sums them.
+/// A monotonic counter. Each core adds to its own cache line, and a reader sums them.
 pub struct Counter(Box<[Stripe]>);
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ impl Default for Counter {
     }
 }
 
-/// A value as of now.
+/// A current value that can rise or fall.
 #[derive(Default)]
 pub struct Gauge(AtomicU64);
 

@@ -1,5 +1,5 @@
-//! One connection: a reader that takes frames apart and starts requests in order, and a writer that sends the answers in
-//! the same order, whenever each is there.
+//! One client connection. A reader splits the stream into frames and starts requests in order. A writer sends the
+//! responses in the same order, each as soon as it is ready.
 
 use std::net::{SocketAddr, TcpStream};
 use std::pin::pin;
@@ -30,7 +30,7 @@ use crate::cores::Core;
 use crate::dispatch::{self, Answer, Started, Starting};
 use crate::security::sasl;
 
-/// A request on its way: its answer, and the memory it holds until that answer is sent.
+/// A request in flight: its future response, and the memory it holds until the response is sent.
 struct InFlight {
     answer: LocalBoxFuture<'static, Answer>,
     memory: Rc<RequestMemory>,
@@ -55,23 +55,23 @@ enum Ended {
     Tls(String),
 }
 
-/// A connection that comes to a core: new, or from another core.
+/// A connection handed to a core, either just accepted or moved from another core.
 pub struct Arrival {
     stream: TcpStream,
     address: SocketAddr,
     listener: usize,
-    /// How often it has moved.
+    /// The number of times the connection has moved between cores.
     moves: u32,
-    /// What was received behind its last request.
+    /// Bytes received after the last request.
     received: BytesMut,
-    /// Of a connection that has moved and speaks TLS.
+    /// The TLS session of a moved connection.
     session: Option<Box<Session>>,
     luggage: Luggage,
 }
 
 impl Arrival {
     pub fn new(stream: TcpStream, address: SocketAddr, listener: usize) -> Self {
-        // Without it, a small answer waits for the acknowledgement of the one before.
+        // With Nagle's algorithm, a small response would wait for the TCP acknowledgement of the previous one.
         let _ = stream.set_nodelay(true);
         let principal = Arc::new(Principal::anonymous());
         let luggage = Luggage { name: None, principal, sasl: None, software: Software::default(), share_session: None };
@@ -79,10 +79,10 @@ impl Arrival {
     }
 }
 
-/// Why a connection is no longer served here, without an error.
+/// How a connection leaves this core without an error.
 enum Left {
     Closed,
-    /// All that was asked is answered; it goes on elsewhere.
+    /// All responses are sent, and the connection continues on another core.
     Moves {
         to: CoreId,
         stream: TcpStream,
@@ -135,7 +135,7 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
         greet(&core, &client, secured).await?;
     }
     let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
-    // The writer is a task of its own: answers go out while the reader waits for bytes.
+    // The writer is a separate task, so responses are sent while the reader waits for bytes.
     let (writer, writer_abort) = abortable(write_answers(Rc::clone(&client), frames.transport.clone(), queued));
     let writer = thalweg_reactor::spawn(writer);
     let to = match read_requests(&core, &client, &mut frames, queue).await {
@@ -146,7 +146,7 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
             return Err(ended);
         }
     };
-    // What was asked before the client closed its side, or the connection moves, is still answered.
+    // Requests read before a half-close or a move still get their responses.
     match (writer.await, to) {
         (Ok(Err(error)), _) => Err(Ended::Io(error)),
         (Ok(Ok(())), Some(to)) => {
@@ -157,7 +157,8 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
     }
 }
 
-/// Shakes hands with a new client of a TLS listener, and learns from its certificate who it is. It has as long as a request has.
+/// Performs the TLS handshake with a new client and derives the principal from its certificate. The timeout is
+/// `thalweg.request.receive.max.ms`.
 async fn greet(core: &Core, client: &Client, secured: &Secured) -> Result<(), Ended> {
     let Some(tls) = core.shared.tls.of(client.listener) else { return Err(Ended::ByClient) };
     let time_max = core.shared.config.request_receive_max;
@@ -165,19 +166,19 @@ async fn greet(core: &Core, client: &Client, secured: &Secured) -> Result<(), En
         Some(Ok(true)) => {}
         Some(Ok(false)) => return Err(Ended::ByClient),
         Some(Err(error)) => return Err(Ended::Tls(format!("the handshake failed: {error}"))),
-        None => return Err(Ended::Tls(format!("the handshake was not done within {time_max:?}"))),
+        None => return Err(Ended::Tls(format!("the handshake did not complete within {time_max:?}"))),
     }
     client.touch();
-    // Who has SASL to do has yet to say who it is.
+    // On a SASL listener, the SASL exchange sets the principal.
     if !tls.protocol.has_sasl() {
         let principal = tls.principal(secured.peer_certificate().as_ref()).map_err(Ended::Tls)?;
-        tracing::debug!(client = %client.address, %principal, "a TLS connection");
+        tracing::debug!(client = %client.address, %principal, "accepted a TLS connection");
         client.authenticate(Arc::new(principal));
     }
     Ok(())
 }
 
-/// Starts one request after the other, until the connection ends or is to move: then it says where to.
+/// Starts requests in order until the connection ends or must move. Returns the destination core of the move.
 async fn read_requests(
     core: &Rc<Core>,
     client: &Rc<Client>,
@@ -190,7 +191,7 @@ async fn read_requests(
             None => return Err(Ended::ByClient),
         };
         frames.make_room(length.min(FRAME_ROOM_BYTES));
-        // A frame takes memory from the budget only when its beginning is there: a length alone claims nothing.
+        // The budget is charged only after the start of the body arrives, so a length prefix alone cannot use it up.
         frames.buffer_up_to(length.min(READ_BUFFER_BYTES)).await?;
         let permit = admit(core, client, length).await;
         frames.make_room(length.min(LARGE_FRAME_BYTES));
@@ -198,7 +199,7 @@ async fn read_requests(
         client.frame_began.set(None);
         client.touch();
         if core.shared.is_stopping() {
-            // Not taken: the client asks again, elsewhere or later. What was taken before is still answered.
+            // Drop the request: the client retries later or elsewhere. Earlier requests still get their responses.
             return Err(Ended::ByClient);
         }
         core.shared.metrics.request_bytes.add(length as u64 + 4);
@@ -229,7 +230,7 @@ async fn read_requests(
     }
 }
 
-/// Waits until a request is answered. It is given up where its client has left: what it waits for may be far away.
+/// Waits until the response is sent. Abandons the request if the client disconnects, because the wait can be long.
 async fn await_answer(client: &Client, transport: &Transport, mut done: oneshot::Receiver<()>) -> Result<(), Ended> {
     let mut seen = client.looks.count();
     loop {
@@ -243,7 +244,7 @@ async fn await_answer(client: &Client, transport: &Transport, mut done: oneshot:
     }
 }
 
-/// Who has not said who it is may say little.
+/// The frame size limit, which is lower until the client completes SASL authentication.
 fn limits(config: &Config, client: &Client) -> FrameLimits {
     let known = config.socket_request_max_bytes;
     let request_size_max_bytes =
@@ -251,13 +252,15 @@ fn limits(config: &Config, client: &Client) -> FrameLimits {
     FrameLimits { request_size_max_bytes }
 }
 
-/// Waits for a frame's memory; a spent budget leaves the rest of it in the socket. Large frames have a budget of their own,
-/// so that a few of them cannot keep everybody else waiting; and so have small ones, which are here already: clients that send the rest
-/// of theirs slowly must not keep others from their heartbeats. The wait is not counted against the client.
+/// Waits for a frame's memory. While the budget is exhausted, the rest of the frame stays in the socket. The wait does
+/// not count towards the client's receive timeout.
+///
+/// Large frames have their own budget, so a few of them cannot block all other requests. Small frames are complete at
+/// this point and also have their own budget, so slow senders cannot delay the heartbeats of other clients.
 async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
     let began = client.frame_began.take();
     let budget = if length > READ_BUFFER_BYTES && client.is_stranger() {
-        // Nobody else waits for one who may never say who it is.
+        // Unauthenticated clients must not use up the budgets of authenticated ones.
         &core.budgets.unauthenticated
     } else if length > LARGE_FRAME_BYTES {
         &core.budgets.large_requests
@@ -304,29 +307,29 @@ async fn write_answers(
         client.touch();
         client.requests_in_flight.set(client.requests_in_flight.get() - 1);
         if let Some(done) = done {
-            // The reader may be gone; its answers are sent all the same.
+            // The reader may have ended. The remaining responses are still sent.
             let _ = done.send(());
         }
     }
     Ok(())
 }
 
-/// Cuts a byte stream into frames. What small requests follow each other closely share one read; a large frame gets memory
-/// of its own, exactly as large.
+/// Splits a byte stream into frames. Small requests that arrive together share one read. For a large frame, the buffer
+/// grows to hold the whole frame.
 struct Frames {
     transport: Transport,
     buffer: BytesMut,
 }
 
 impl Frames {
-    /// The four bytes before a frame; `None` where the client closed between frames.
+    /// Reads the 4-byte length prefix. Returns `None` if the client closed the connection between frames.
     async fn prefix(&mut self, client: &Client) -> Result<Option<[u8; 4]>, Ended> {
         if !self.buffer.is_empty() && client.frame_began.get().is_none() {
             client.frame_began.set(Some(Instant::now()));
         }
         while self.buffer.len() < 4 {
             if self.buffer.is_empty() {
-                // An idle connection holds little, and nothing of the frame before.
+                // Drop the previous frame's allocation, so an idle connection holds little memory.
                 self.buffer = BytesMut::new();
             }
             if !self.receive(IDLE_READ_BYTES, false).await? {
@@ -338,7 +341,7 @@ impl Frames {
         Ok(prefix.as_ref().try_into().ok())
     }
 
-    /// Room for a frame of usual size at once: what was received need not be copied as it grows.
+    /// Reserves space up front, so a frame of typical size is not copied as the buffer grows.
     fn make_room(&mut self, length: usize) {
         self.buffer.reserve(length.saturating_sub(self.buffer.len()));
     }
@@ -348,7 +351,7 @@ impl Frames {
         Ok(self.buffer.split_to(length).freeze())
     }
 
-    /// Receives until at least `length` bytes are there.
+    /// Receives until the buffer holds at least `length` bytes.
     async fn buffer_up_to(&mut self, length: usize) -> Result<(), Ended> {
         while self.buffer.len() < length {
             let missing = (length - self.buffer.len()).min(FRAME_GROWTH_MAX_BYTES);
@@ -359,7 +362,7 @@ impl Frames {
         Ok(())
     }
 
-    /// Receives up to `room` bytes behind what is there, or exactly so many; false at the end of the stream.
+    /// Appends up to `room` bytes to the buffer, or exactly `room` with `whole`. Returns false at end of stream.
     async fn receive(&mut self, room: usize, whole: bool) -> Result<bool, Ended> {
         let (received, buffer) = self.transport.receive(std::mem::take(&mut self.buffer), room, whole).await;
         self.buffer = buffer;

@@ -1,4 +1,4 @@
-//! Accepting: one core listens and hands each connection to the core with the fewest.
+//! Accepts connections. One core listens and hands each connection to the core with the fewest connections.
 
 use std::net::{TcpListener, TcpStream};
 use std::rc::Rc;
@@ -12,11 +12,11 @@ use thalweg_reactor::{Listener, sleep, spawn};
 use super::connection::{Arrival, serve};
 use crate::cores::Core;
 
-/// How long a port may still be taken at start: after `kill -9` the kernel closes a ring's sockets a moment later than it
-/// reports the process gone.
+/// How long startup retries a port that is in use. After `kill -9`, the kernel closes the sockets of an `io_uring`
+/// shortly after it reports the exit of the process.
 const BIND_PATIENCE: Duration = Duration::from_millis(1500);
 
-/// Binds a listener before any core starts, or says in one line why not and what to do.
+/// Binds a listener before any core starts. The error is one line with the cause and the setting to change (`key`).
 pub fn bind(address: &str, key: &str) -> Result<TcpListener, String> {
     let deadline = Instant::now() + BIND_PATIENCE;
     loop {
@@ -27,7 +27,8 @@ pub fn bind(address: &str, key: &str) -> Result<TcpListener, String> {
             }
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
                 return Err(format!(
-                    "cannot listen on {address}: address already in use; stop what uses it, or set `{key}` to another"
+                    "cannot listen on {address}: address already in use; stop the process that uses it, \
+                     or set `{key}` to another address"
                 ));
             }
             Err(error) => return Err(format!("cannot listen on {address}: {error}; check `{key}`")),
@@ -35,11 +36,11 @@ pub fn bind(address: &str, key: &str) -> Result<TcpListener, String> {
     }
 }
 
-/// Accepts until the process stops.
+/// Accepts connections until the process stops.
 pub async fn run_accept(core: Rc<Core>, listener: TcpListener, index: usize) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
-        Err(error) => crate::errors::fatal(&format!("a listener cannot be used: {error}")),
+        Err(error) => crate::errors::fatal(&format!("cannot accept connections on a listener: {error}")),
     };
     loop {
         match listener.accept().await {
@@ -47,17 +48,18 @@ pub async fn run_accept(core: Rc<Core>, listener: TcpListener, index: usize) {
             Ok(accepted) => admit(&core, accepted, index).await,
             Err(error) => {
                 tracing::warn!(%error, "accepting a connection failed");
-                // Out of descriptors, most likely: trying again at once would only spin.
+                // The likely cause is a lack of file descriptors, so an immediate retry would spin.
                 sleep(Duration::from_millis(100)).await;
             }
         }
     }
 }
 
-/// Holds connections that come too fast: all of them until there may be more, or those of one address until they are closed.
+/// Enforces the connection rate limits. Above the broker's limit, accepting pauses. Above the limit of one address, its
+/// new connections are held and then closed.
 async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
     let Ok(address) = accepted.peer_addr() else {
-        return; // the client went away already
+        return; // the client has already disconnected
     };
     let (now, per_second) = (core.shared.quotas.now(), core.config().max_connection_creation_rate);
     let quotas = &core.image().security.quotas;
@@ -76,7 +78,7 @@ async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
     }
 }
 
-/// A client that is turned away at once would be back at once.
+/// Delays the close, because a client that is rejected immediately would reconnect immediately.
 fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
     let connections = &core.clients.quotas.connections;
     if connections.borrow().held >= QUOTA_CONNECTIONS_HELD_MAX {
@@ -92,10 +94,10 @@ fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
     spawn(held).detach();
 }
 
-/// Hands a connection to the least loaded core, or closes it where a limit says so.
+/// Hands a connection to the least loaded core, or closes it if a connection limit is reached.
 fn place(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
     let Ok(address) = accepted.peer_addr() else {
-        return; // the client went away already
+        return; // the client has already disconnected
     };
     let config = core.config();
     match core.shared.admission.admit(address.ip(), config.connections_max(), config.max_connections_from(address.ip()))

@@ -1,4 +1,4 @@
-//! Sockets: who is connected to this core, and how frames come in and answers go out.
+//! Client networking: the connections of a core, request framing and response delivery.
 
 mod connection;
 mod listener;
@@ -40,7 +40,7 @@ pub struct Connections {
     next_id: Cell<u64>,
 }
 
-/// A connection by the core that it came to first, and as which of its connections: the same wherever it moves.
+/// Identifies a connection by its first core and its id on that core. Stable across moves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConnectionName(CoreId, u64);
 
@@ -51,33 +51,33 @@ impl ConnectionName {
     }
 }
 
-/// One client, as handlers and housekeeping see it.
+/// The state of one client connection, used by handlers and housekeeping.
 pub struct Client {
     pub id: u64,
     pub name: ConnectionName,
     pub address: SocketAddr,
-    /// Name of the listener it came in by: Metadata answers with that listener's advertised address.
+    /// The index of the listener that accepted the connection. Metadata returns that listener's advertised address.
     pub listener: usize,
-    /// When the last whole request came in or the last answer went out.
+    /// When the last complete request arrived or the last response was sent.
     active: Cell<Instant>,
-    /// Who the client has proved to be.
+    /// The authenticated principal, or the anonymous one.
     principal: RefCell<Arc<Principal>>,
-    /// How far it has come with that, on a listener with SASL.
+    /// The authentication state, on a SASL listener.
     sasl: Option<RefCell<Session>>,
-    /// What the client says it is.
+    /// The library name and version that the client reported.
     software: RefCell<Software>,
-    /// The share session that began here last: it ends with the connection, as in Kafka.
+    /// The last share session opened on this connection. It ends with the connection, as in Kafka.
     share_session: RefCell<Option<Member>>,
-    /// When the frame that is being received began.
+    /// The start of the receive timeout for the current, incomplete frame.
     frame_began: Cell<Option<Instant>>,
-    /// When the client was last given a part of an answer that is not wholly sent.
+    /// When the latest chunk of an unfinished response was passed to the socket.
     sending: Cell<Option<Instant>>,
     requests_in_flight: Cell<usize>,
-    /// Raised now and then while a request waits: its client may be gone.
+    /// Raised periodically while a request waits, so that the reader checks for a disconnect.
     looks: Signal,
-    /// Until when the client is throttled.
+    /// The pending throttle delay.
     pause: Cell<Option<Pause>>,
-    /// Those that count for the client, as it was when it last asked.
+    /// The client's quotas, cached from the last lookup.
     quotas: RefCell<Option<Rc<ClientQuotas>>>,
     placement: Placement,
     abort: AbortHandle,
@@ -91,13 +91,13 @@ pub struct Software {
 }
 
 impl Default for Software {
-    /// In Kafka's words.
+    /// Kafka uses the same placeholder.
     fn default() -> Self {
         Self { name: "unknown".to_owned(), version: "unknown".to_owned() }
     }
 }
 
-/// What a connection takes along when it moves to another core.
+/// The state that moves with a connection to another core.
 struct Luggage {
     name: Option<ConnectionName>,
     principal: Arc<Principal>,
@@ -148,13 +148,13 @@ impl Connections {
         self.open.borrow().len()
     }
 
-    /// Requests that were read and are not answered yet.
+    /// The number of requests that have been read and still await their response.
     pub fn requests_in_flight(&self) -> usize {
         self.open.borrow().values().map(|client| client.requests_in_flight.get()).sum()
     }
 
-    /// Closes connections that said nothing for `idle_max`, those that began a frame and never finished it, and those that take nothing of
-    /// their answer for `unread_max`.
+    /// Closes connections that are idle for `idle_max`, leave a frame incomplete for `frame_max`, stop reading a
+    /// response for `unread_max`, or do not authenticate within `AUTHENTICATION_TIME_MAX`.
     pub fn reap(&self, now: Instant, idle_max: Duration, frame_max: Duration, unread_max: Duration) {
         for client in self.open.borrow().values() {
             let idle = client.requests_in_flight.get() == 0 && now.duration_since(client.active.get()) > idle_max;
@@ -164,7 +164,7 @@ impl Connections {
             }
             let unread = client.sending.get().is_some_and(|last| now.duration_since(last) > unread_max);
             if unread {
-                tracing::warn!(client = %client.address, "closing a connection that read nothing of its answer for {unread_max:?}");
+                tracing::warn!(client = %client.address, "closing a connection whose client stopped reading its response for {unread_max:?}");
             }
             let undecided = client.sasl().map_or(Duration::ZERO, |session| session.borrow().undecided_for(now));
             if undecided > AUTHENTICATION_TIME_MAX {
@@ -188,18 +188,18 @@ impl Connections {
 }
 
 impl Client {
-    /// A request of this client, one of many like it, concerns these cores.
+    /// Records the cores that a request needs. A streak of requests for one other core moves the connection.
     pub fn asks(&self, owners: impl Iterator<Item = CoreId>) {
         self.placement.note(owners);
     }
 
-    /// A fetch that begins a session concerns these cores. True if the connection moves before the next request: a
-    /// session that began here would be lost.
+    /// Records the cores of a fetch that opens a session. Returns true if the connection moves before the next request,
+    /// in which case a session created on this core would be lost.
     pub fn moves_to_fetch_from(&self, owners: impl Iterator<Item = CoreId>) -> bool {
         self.placement.settle(owners)
     }
 
-    /// The client has proved who it is.
+    /// Sets the principal after successful authentication.
     pub fn authenticate(&self, principal: Arc<Principal>) {
         self.principal.replace(principal);
     }
@@ -208,17 +208,17 @@ impl Client {
         Arc::clone(&self.principal.borrow())
     }
 
-    /// How the client proves who it is; nothing on a listener without SASL.
+    /// The SASL state, or `None` on a listener without SASL.
     pub fn sasl(&self) -> Option<&RefCell<Session>> {
         self.sasl.as_ref()
     }
 
-    /// Whether the client has yet to say by SASL who it is.
+    /// Whether the client still has to complete SASL authentication.
     pub fn is_stranger(&self) -> bool {
         self.sasl().is_some_and(|session| !session.borrow().is_done())
     }
 
-    /// The client says what it is.
+    /// Records the library name and version that the client reported.
     pub fn introduce(&self, software: Software) {
         self.software.replace(software);
     }
@@ -227,12 +227,12 @@ impl Client {
         self.software.borrow().clone()
     }
 
-    /// A share session of this member begins.
+    /// Records the member's share session, so that it ends with the connection.
     pub fn begins_share_session(&self, member: Member) {
         self.share_session.replace(Some(member));
     }
 
-    /// The quotas that count for the client, if any do.
+    /// The quotas that apply to the client, if any.
     pub fn quotas(&self, core: &Core, client_id: Option<&StrBytes>) -> Option<Rc<ClientQuotas>> {
         let (principal, generation) = (self.principal(), core.clients.quotas.generation());
         let mut known = self.quotas.borrow_mut();
@@ -244,14 +244,14 @@ impl Client {
         known.as_ref().filter(|known| known.any()).map(Rc::clone)
     }
 
-    /// Nothing more is read from the client until then.
+    /// Suspends reading from the client until the pause ends. Of two pauses, the one that ends later applies.
     pub fn pause(&self, pause: Pause) {
         if self.pause.get().is_none_or(|known| known.until < pause.until) {
             self.pause.set(Some(pause));
         }
     }
 
-    /// What is to be waited for before the next request.
+    /// Removes and returns the delay to apply before the next request.
     pub fn take_pause(&self) -> Option<Pause> {
         self.pause.take()
     }

@@ -1,18 +1,18 @@
-//! Where a connection lives: first on the core with the fewest, then where what it asks for is.
+//! Chooses a connection's core: first the core with the fewest connections, later the owner of its partitions.
 //!
-//! A request that concerns another core costs two hops, each about half a durable write. A client that produces to, or
-//! fetches from, partitions of one other core only is therefore moved there: between two requests, with its socket and
-//! what was received behind the last one.
+//! A request for another core costs two hops, each about half a durable write. A connection therefore moves if it
+//! produces to or fetches from the partitions of only one other core. It moves between two requests, with its socket
+//! and any bytes received after the last request.
 
 use std::cell::Cell;
 
 use thalweg_model::CoreId;
 
-/// Requests in a row that concern one other core alone, before a connection moves there the first time. Each move
-/// doubles it, so that a client whose interest wanders comes to rest.
+/// The number of consecutive requests for a single other core that triggers a connection's first move. Each move
+/// doubles the threshold, so a client that alternates between cores moves less and less often.
 const STREAK_BEFORE_MOVE: u32 = 16;
 
-/// Which core a connection should be on, as its requests tell.
+/// Tracks a connection's requests to decide which core should serve it.
 pub(super) struct Placement {
     me: CoreId,
     moves: u32,
@@ -25,12 +25,12 @@ impl Placement {
         Self { me, moves, streak: Cell::new((me, 0)), destination: Cell::new(None) }
     }
 
-    /// Where the connection is.
+    /// The connection's current core.
     pub(super) fn here(&self) -> CoreId {
         self.me
     }
 
-    /// A request that concerns these cores.
+    /// Records a request for partitions on these cores.
     pub(super) fn note(&self, owners: impl Iterator<Item = CoreId>) {
         let Some(owner) = only(owners) else { return self.streak.set((self.me, 0)) };
         let (core, streak) = self.streak.get();
@@ -41,7 +41,8 @@ impl Placement {
         }
     }
 
-    /// A request that names all the connection will ask for (a fetch that begins a session): says whether it moves.
+    /// Records a fetch that opens a session, which lists all partitions that the connection will read. Returns whether
+    /// the connection moves.
     pub(super) fn settle(&self, owners: impl Iterator<Item = CoreId>) -> bool {
         let Some(owner) = only(owners) else { return false };
         let moves = owner != self.me && self.moves == 0;
@@ -51,18 +52,18 @@ impl Placement {
         moves
     }
 
-    /// Where to move before the next request.
+    /// The core to move to before the next request.
     pub(super) fn destination(&self) -> Option<CoreId> {
         self.destination.get()
     }
 
-    /// Moves so far, with the one that is due.
+    /// The number of moves, including the pending one.
     pub(super) fn moves_after(&self) -> u32 {
         self.moves + 1
     }
 }
 
-/// The one core, if it is one.
+/// Returns the core if `owners` yields exactly one.
 fn only(mut owners: impl Iterator<Item = CoreId>) -> Option<CoreId> {
     owners.next().filter(|_| owners.next().is_none())
 }

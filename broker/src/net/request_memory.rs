@@ -1,16 +1,16 @@
-//! The memory that a request holds, from its first bytes until its answer is sent.
+//! The memory that a request holds, from its first bytes until its response is sent.
 
 use std::cell::Cell;
 
 use thalweg_reactor::{Budget, Permit};
 
-/// Shared by the connection and whoever handles the request.
+/// A request's budget permits, shared by the connection and the handler.
 pub struct RequestMemory {
-    /// For what was received.
+    /// Covers the received frame.
     received: Cell<Option<Permit>>,
-    /// For what a large one is decoded to.
+    /// Covers the decoded form of a large request.
     decoded: Cell<Option<Permit>>,
-    /// For what it keeps while it waits.
+    /// Covers the state that the request keeps while it waits.
     waiting: Cell<Option<Permit>>,
 }
 
@@ -19,13 +19,13 @@ impl RequestMemory {
         Self { received: Cell::new(Some(received)), decoded: Cell::new(None), waiting: Cell::new(None) }
     }
 
-    /// Waits until `budget` has so many bytes for what the request is decoded to.
+    /// Reserves `bytes` of `budget` for the decoded request, waiting until they are available.
     pub async fn make_room(&self, budget: &Budget, bytes: usize) {
         self.decoded.set(Some(budget.take(bytes).await));
     }
 
-    /// Whether the request may wait for something to happen with so many bytes, of those that `budget` has for all who do. Who may not is
-    /// answered at once.
+    /// Tries to reserve `bytes` of `budget`, which waiting requests share. On false, the handler must respond
+    /// immediately.
     pub fn may_wait(&self, budget: &Budget, bytes: usize) -> bool {
         let permit = budget.try_take(bytes);
         let may = permit.is_some();
@@ -33,13 +33,13 @@ impl RequestMemory {
         may
     }
 
-    /// Nothing is left of what was received: others may use its memory.
+    /// Releases the permits for the frame and its decoded form. Call it after dropping both.
     pub fn let_go(&self) {
         self.received.take();
         self.decoded.take();
     }
 
-    /// The answer was sent.
+    /// Releases all permits after the response is sent.
     pub(super) fn release(&self) {
         self.let_go();
         self.waiting.take();

@@ -1,5 +1,5 @@
-//! One TLS connection without its socket: encrypted bytes in and out, and what they mean. It belongs to no core, so it moves with its
-//! connection, and its handshake can be computed elsewhere.
+//! The state of one TLS connection, without its socket: converts between ciphertext and plaintext. A session is not
+//! tied to a core, so it can move with its connection and run its handshake on another thread.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead as _, IoSlice, Write as _};
@@ -9,19 +9,19 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 
-/// Bytes that are encrypted at a time: some dozen microseconds, in which nobody else on this core is served.
+/// The maximum bytes encrypted in one step. A step blocks the core for a few dozen microseconds.
 const PORTION_BYTES: usize = 64 << 10;
 
-/// Pieces that go into one portion.
+/// The maximum number of buffers encrypted in one step.
 const PIECES_MAX: usize = 64;
 
 pub(crate) struct Session {
     tls: Connection,
-    /// Received and not decrypted yet: what is decrypted finds no room.
+    /// Received ciphertext. It stays encrypted until a read has space for the plaintext.
     received: BytesMut,
 }
 
-/// How far a handshake is.
+/// The progress of a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Handshake {
     UnderWay,
@@ -29,12 +29,12 @@ pub(crate) enum Handshake {
 }
 
 impl Session {
-    /// Our side of a connection that somebody made to us.
+    /// Creates the server side of an incoming connection.
     pub(crate) fn accept(config: &Arc<ServerConfig>) -> io::Result<Self> {
         Ok(Self::new(ServerConnection::new(Arc::clone(config)).map_err(io::Error::other)?.into()))
     }
 
-    /// Our side of a connection that we made to the host of this name.
+    /// Creates the client side of an outgoing connection to `host`.
     pub(crate) fn connect(config: &Arc<ClientConfig>, host: ServerName<'static>) -> io::Result<Self> {
         Ok(Self::new(ClientConnection::new(Arc::clone(config), host).map_err(io::Error::other)?.into()))
     }
@@ -44,12 +44,12 @@ impl Session {
         Self { tls, received: BytesMut::new() }
     }
 
-    /// What the other side has shown of itself, its own certificate first.
+    /// The remote side's own certificate: the first of the chain that it presented.
     pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         self.tls.peer_certificates()?.first()
     }
 
-    /// Encrypted bytes came in. They are looked at when somebody asks for what they mean.
+    /// Buffers received ciphertext for the next read or handshake step.
     pub(crate) fn take_in(&mut self, received: BytesMut) {
         if self.received.is_empty() {
             self.received = received;
@@ -58,7 +58,7 @@ impl Session {
         }
     }
 
-    /// Goes on with the handshake as far as what was received allows; this is what costs milliseconds.
+    /// Advances the handshake as far as the received bytes allow. This can take milliseconds of CPU time.
     pub(crate) fn shake_hands(&mut self) -> io::Result<Handshake> {
         while self.tls.is_handshaking() && !self.received.is_empty() {
             self.decrypt()?;
@@ -66,8 +66,8 @@ impl Session {
         Ok(if self.tls.is_handshaking() { Handshake::UnderWay } else { Handshake::Done })
     }
 
-    /// Decrypts up to `room` bytes behind what the buffer has. `None` where the other side has said that there is no more, and 0
-    /// where more must be received first.
+    /// Appends up to `room` decrypted bytes to `buffer` and returns their count. Returns `None` after the remote side's
+    /// `close_notify`, and `Some(0)` if more ciphertext is needed.
     pub(crate) fn read(&mut self, buffer: &mut BytesMut, room: usize) -> io::Result<Option<usize>> {
         let mut read = 0;
         while read < room {
@@ -88,23 +88,23 @@ impl Session {
         Ok(Some(read))
     }
 
-    /// One step: the library takes some of what was received.
+    /// Passes one chunk of the received ciphertext to rustls.
     fn decrypt(&mut self) -> io::Result<()> {
         let taken = self.tls.read_tls(&mut self.received.as_ref())?;
         self.received.advance(taken);
         if self.received.is_empty() {
-            // An idle connection holds nothing of the request before.
+            // Drop the allocation, so an idle connection does not keep the previous request's buffer.
             self.received = BytesMut::new();
         }
         self.tls.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if taken == 0 {
-            // The other side said goodbye and went on talking.
+            // Discard data that the remote side sent after `close_notify`.
             self.received.clear();
         }
         Ok(())
     }
 
-    /// Encrypts the next portion of `pieces`, and takes it away from them.
+    /// Removes up to `PORTION_BYTES` from the front of `pieces` and returns the ciphertext.
     pub(crate) fn write(&mut self, pieces: &mut VecDeque<Bytes>) -> io::Result<Bytes> {
         let mut room = PORTION_BYTES;
         let mut slices = Vec::with_capacity(pieces.len().min(PIECES_MAX));
@@ -120,7 +120,7 @@ impl Session {
         if written == 0 && slices.iter().any(|slice| !slice.is_empty()) {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        // With headers and tags, so that the records are not copied again as their buffer grows.
+        // Allow for headers and tags, so the output buffer does not have to grow and copy the records.
         let encrypted_bytes = written + written / 256 + 64;
         while let Some(piece) = pieces.front_mut() {
             let gone = written.min(piece.len());
@@ -134,7 +134,7 @@ impl Session {
         self.outgoing_in(encrypted_bytes)
     }
 
-    /// What is to be sent: handshakes, alerts, and what was encrypted.
+    /// Drains the bytes to send: handshake messages, alerts and encrypted data.
     pub(crate) fn outgoing(&mut self) -> io::Result<Bytes> {
         self.outgoing_in(0)
     }
@@ -150,7 +150,7 @@ impl Session {
         Ok(Bytes::from(out))
     }
 
-    /// Says that nothing more will come, so that the other side can tell an end from a cut.
+    /// Queues `close_notify`, so the remote side can distinguish a clean close from truncation.
     pub(crate) fn say_goodbye(&mut self) {
         self.tls.send_close_notify();
     }

@@ -1,4 +1,4 @@
-//! What a connection's bytes go through: the socket itself, or TLS over it.
+//! The byte stream of a connection: plain TCP or TLS.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -16,10 +16,10 @@ use thalweg_reactor::{Budget, Stream, unblock, within};
 
 use super::session::{Handshake, Session};
 
-/// How long a last word may take: it is small, and fits the socket's buffer unless the other side does not read.
+/// The timeout for sending the final TLS alert. It fits in the socket buffer unless the remote side stopped reading.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// A connection of this core; clones are the same connection.
+/// A connection on this core. Clones share the connection.
 #[derive(Clone)]
 pub(crate) enum Transport {
     Plain(Stream),
@@ -29,14 +29,14 @@ pub(crate) enum Transport {
 /// A socket that speaks TLS.
 pub(crate) struct Secured {
     stream: Stream,
-    /// Not there before the handshake, while a part of it is computed, and when the connection has moved.
+    /// `None` before the handshake, while another thread runs a handshake step, and after the connection has moved.
     session: RefCell<Option<Box<Session>>>,
-    /// Whether something is being sent: nothing may come between the parts of a record.
+    /// Whether a send is incomplete. No other bytes may be written in the middle of a TLS record.
     sending: Cell<bool>,
 }
 
 impl Transport {
-    /// A connection that is new, or has come from another core with its TLS session.
+    /// Wraps a new connection, or one that moved from another core with its TLS session.
     pub(crate) fn new(stream: Stream, is_tls: bool, session: Option<Box<Session>>) -> Self {
         if is_tls { Self::Tls(Rc::new(Secured::new(stream, session))) } else { Self::Plain(stream) }
     }
@@ -48,8 +48,8 @@ impl Transport {
         }
     }
 
-    /// Receives up to `room` bytes behind what the buffer has; with `whole` it waits for all of them. 0 means that the other side
-    /// has closed its side, and fewer than `room` with `whole` that it did so meanwhile.
+    /// Appends up to `room` bytes to `buffer`. With `whole`, waits for all of them. A count of 0, or a short count with
+    /// `whole`, means end of stream.
     pub(crate) async fn receive(
         &self,
         mut buffer: BytesMut,
@@ -68,7 +68,7 @@ impl Transport {
         }
     }
 
-    /// Whether the other side has closed its side, whatever it sent before that.
+    /// Whether the remote side has closed its end, even if unread data remains.
     pub(crate) fn is_hung_up(&self) -> bool {
         match self {
             Self::Plain(stream) => stream.is_hung_up(),
@@ -76,13 +76,13 @@ impl Transport {
         }
     }
 
-    /// Sends the pieces in order, all of them.
+    /// Sends all pieces in order.
     pub(crate) async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
         self.send_and_tell(pieces, || ()).await
     }
 
-    /// The same; `begins` is called before each portion, so that one who reads slowly can be told from
-    /// one who does not read.
+    /// Like [`Self::send`], and calls `begins` before each chunk. The caller uses this to distinguish a slow reader
+    /// from a stalled one.
     pub(crate) async fn send_and_tell(&self, pieces: Vec<Bytes>, begins: impl Fn()) -> io::Result<()> {
         match self {
             Self::Plain(stream) => stream.send_and_tell(pieces, begins).await,
@@ -90,7 +90,7 @@ impl Transport {
         }
     }
 
-    /// The connection itself, to be sent to another core.
+    /// Extracts the socket and the TLS session for a move to another core.
     pub(crate) fn into_inner(self) -> io::Result<(TcpStream, Option<Box<Session>>)> {
         match self {
             Self::Plain(stream) => Ok((stream.into_inner()?, None)),
@@ -114,12 +114,12 @@ impl Secured {
         }
     }
 
-    /// Shakes hands with a client. False where it left without a word.
+    /// Performs the server side of the handshake. Returns false if the client closed without sending a byte.
     pub(crate) async fn accept(&self, config: &Arc<ServerConfig>, turns: &Budget) -> io::Result<bool> {
         self.shake_hands(Session::accept(config)?, turns).await
     }
 
-    /// Shakes hands with a server, which is asked for the certificate of this host.
+    /// Performs the client side of the handshake, with `host` as the server name.
     pub(crate) async fn connect(
         &self,
         config: &Arc<ClientConfig>,
@@ -129,8 +129,8 @@ impl Secured {
         self.shake_hands(Session::connect(config, host)?, turns).await
     }
 
-    /// What costs time is computed on a thread of its own, as many at once as `turns` has, so that a crowd of new clients does not hold up
-    /// those that are there.
+    /// Runs the CPU-heavy steps on another thread, so a burst of new clients does not delay established connections.
+    /// `turns` limits the number of concurrent steps.
     async fn shake_hands(&self, session: Session, turns: &Budget) -> io::Result<bool> {
         self.session.replace(Some(Box::new(session)));
         self.flush().await?;
@@ -144,7 +144,7 @@ impl Secured {
                 return if received == 0 { Ok(false) } else { Err(why()) };
             }
             if received > TLS_HANDSHAKE_MAX_BYTES {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "it is too long"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "handshake size limit exceeded"));
             }
             let turn = turns.take(1).await;
             let Some(mut session) = self.session.take() else { return Err(io::ErrorKind::NotConnected.into()) };
@@ -164,7 +164,7 @@ impl Secured {
         }
     }
 
-    /// What the other side has shown of itself.
+    /// The certificate that the remote side presented.
     pub(crate) fn peer_certificate(&self) -> Option<CertificateDer<'static>> {
         self.session.borrow().as_ref()?.peer_certificate().cloned()
     }
@@ -206,7 +206,7 @@ impl Secured {
         if outgoing.is_empty() { Ok(()) } else { self.send_encrypted(outgoing).await }
     }
 
-    /// Stays marked as sending where it is given up midway.
+    /// `sending` stays set if the send is cancelled or fails.
     async fn send_encrypted(&self, bytes: Bytes) -> io::Result<()> {
         self.sending.set(true);
         self.stream.send(vec![bytes]).await?;
@@ -214,7 +214,7 @@ impl Secured {
         Ok(())
     }
 
-    /// The last word: why the connection ends, or only that it does. Nothing where something else is half sent.
+    /// Sends the final TLS alert: a pending error alert or `close_notify`. Does nothing if a record is partly sent.
     pub(crate) async fn say_goodbye(&self) {
         if self.sending.get() {
             return;
