@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A compiler that also lints, and ends with an error where it has something to say. Cargo takes it for the workspace's own crates
-# (RUSTC_WORKSPACE_WRAPPER), and names the compiler first.
+# A compiler wrapper that runs Clippy and fails on any warning. Cargo uses it for the workspace's own crates
+# (RUSTC_WORKSPACE_WRAPPER). The first argument is the path of rustc, which is dropped.
 shift
 exec clippy-driver "$@" -D warnings

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what is missing on a fresh Debian machine to build Thalweg and to run every client suite of
-# broker/tests/clients. What is there already is left alone, whatever its version.
+# Installs the tools that a fresh Debian host needs to build Thalweg and run all client suites in broker/tests/clients.
+# Installed tools are kept at any version, except Go older than 1.21.
 set -euo pipefail
 
 have() { command -v "$1" > /dev/null 2>&1; }
@@ -8,23 +8,23 @@ have() { command -v "$1" > /dev/null 2>&1; }
 packages=()
 want() { have "$1" || packages+=("$2"); }
 
-# To build: a C and C++ toolchain for librdkafka and zstd.
+# A C and C++ toolchain, to build librdkafka and zstd.
 want cc build-essential
 want make build-essential
 want c++ build-essential
 # Hosts in network namespaces (broker/tests/netns.rs).
 want ip iproute2
 want nft nftables
-# A drive that fails (tools/tests/support/failing_drive.rs).
+# Drive failure tests (tools/tests/support/failing_drive.rs).
 want mkfs.ext4 e2fsprogs
-# The suites.
+# The client suites.
 want kcat kcat
 want mvn maven
 want go golang-go
 want python3 python3
 want node nodejs
 want npm npm
-# On Debian, Python's venv lacks ensurepip until this is there.
+# On Debian, venv needs ensurepip from the python3-venv package.
 python3 -c 'import venv, ensurepip' > /dev/null 2>&1 || packages+=(python3-venv)
 
 as_root() {
@@ -35,7 +35,7 @@ if ! have javac || [ "${#packages[@]}" -gt 0 ]; then
   export DEBIAN_FRONTEND=noninteractive
   as_root apt-get update -qq
   if ! have javac; then
-    # 17 is the oldest that Kafka's tools run on; releases that no longer have it bring a newer one.
+    # Kafka's tools require Java 17 or later. Debian releases without 17 have a later default JDK.
     if apt-cache show openjdk-17-jdk-headless > /dev/null 2>&1; then packages+=(openjdk-17-jdk-headless); else packages+=(default-jdk-headless); fi
   fi
   mapfile -t packages < <(printf '%s\n' "${packages[@]}" | sort -u)
@@ -43,14 +43,14 @@ if ! have javac || [ "${#packages[@]}" -gt 0 ]; then
   as_root apt-get install -y -qq --no-install-recommends "${packages[@]}"
 fi
 
-# A Go older than this cannot fetch the newer toolchain that go.mod asks for. Debian 12 has a newer one in its backports.
+# Go before 1.21 cannot download the toolchain that go.mod requires. Debian 12 has a later Go in its backports.
 go_version=$(go env GOVERSION | sed 's/^go//')
 if [ "$(printf '%s\n1.21\n' "$go_version" | sort -V | head -1)" != 1.21 ]; then
   . /etc/os-release
   backports=$VERSION_CODENAME-backports
   echo "Go $go_version is older than 1.21; installing the one of $backports"
   if ! apt-cache policy | grep -q "n=$backports"; then
-    # From where this machine has its other packages.
+    # Use the mirror that the host already uses for its other packages.
     mirror=$(apt-get indextargets --format '$(REPO_URI)' "Created-By: Packages" "Codename: $VERSION_CODENAME" | head -1)
     [ -n "$mirror" ] || { echo "no source of $VERSION_CODENAME's packages is set up: install Go 1.21 or newer" >&2; exit 1; }
     echo "adding $backports of $mirror to /etc/apt/sources.list.d/$backports.list"
