@@ -1,4 +1,4 @@
-//! The command line's grammar. What a command takes stands beside the command.
+//! The command-line grammar. Each command defines its arguments in its own module.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use crate::commands::{cluster, completion, config, consume, group, log, node, produce, topic, txn};
 use crate::output::Output;
 
-/// Works with a Thalweg cluster, or any other that speaks Kafka's protocol.
+/// Command-line client for Thalweg and other Kafka-protocol clusters.
 #[derive(Debug, Parser)]
 #[command(name = "thalweg", version, arg_required_else_help = true, subcommand_required = true)]
 pub(crate) struct Cli {
@@ -18,11 +18,11 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// What every command understands.
+/// Options that all commands accept.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Options of every command")]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Brokers to ask first: HOST:PORT, several with commas
+    /// Bootstrap brokers: HOST:PORT, separated by commas
     #[arg(
         short,
         long,
@@ -32,13 +32,13 @@ pub(crate) struct Global {
         default_value = "127.0.0.1:9092"
     )]
     pub(crate) bootstrap: String,
-    /// A client's properties file, for brokers with TLS or SASL, as Kafka's tools take it
+    /// A client properties file with TLS and SASL settings, as for Kafka's tools
     #[arg(long, global = true, value_name = "FILE", env = "THALWEG_COMMAND_CONFIG")]
     pub(crate) command_config: Option<PathBuf>,
-    /// Write JSON, for programs
+    /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// Seconds to wait for a broker before giving up
+    /// Seconds to wait for a broker
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub(crate) timeout: u64,
 }
@@ -73,16 +73,16 @@ pub(crate) enum Command {
     /// Transactions: list, describe, abort, find hanging ones
     #[command(subcommand)]
     Txn(txn::Command),
-    /// The cluster and its brokers
+    /// Cluster: info, health, members, balance, recovery
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Nodes: who votes, maintenance, and moving everything away from one
+    /// Nodes: decommission, forget, maintenance, controller voters
     #[command(subcommand)]
     Node(node::Command),
     /// Settings of topics and brokers
     #[command(subcommand)]
     Config(config::Command),
-    /// Data files, read without a broker
+    /// Inspect data files without a broker
     #[command(subcommand)]
     Log(log::Command),
     /// Print a completion script for a shell

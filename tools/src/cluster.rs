@@ -53,8 +53,8 @@ impl Cluster {
     /// Asks any node what only a Thalweg knows.
     pub(crate) fn admin(&mut self, request: &AdminRequest) -> Result<AdminReply, Failure> {
         call_admin(self.any()?, request)?.ok_or_else(|| {
-            Failure::new("the broker does not know this request")
-                .hint("is it a Thalweg, and not an older one than `thalweg`?")
+            Failure::new("the broker does not support this request")
+                .hint("this command needs a Thalweg broker at least as recent as `thalweg`")
         })
     }
 
@@ -90,7 +90,7 @@ impl Cluster {
     /// What one node is to do; an error that names those that there are.
     pub(crate) fn state_of(&mut self, node: i32) -> Result<NodeState, Failure> {
         let AdminReply::Nodes(nodes) = self.admin(&AdminRequest::Nodes)? else {
-            return Err(Failure::new("the broker does not say which nodes there are"));
+            return Err(Failure::new("cannot list the nodes"));
         };
         nodes.iter().find(|duty| duty.node == node).map(|duty| duty.state).ok_or_else(|| {
             let known: Vec<i32> = nodes.iter().map(|duty| duty.node).collect();
@@ -132,7 +132,7 @@ impl Cluster {
         let topics = self.topics().unwrap_or_default();
         let similar = near(name, topics.iter().map(|topic| topic.name.as_str()));
         let hint = if similar.is_empty() {
-            format!("`thalweg topic list` shows all; create it with: thalweg topic create {name}")
+            format!("`thalweg topic list` shows all topics; create it with: thalweg topic create {name}")
         } else {
             format!("did you mean {}? Create it with: thalweg topic create {name}", either(&similar))
         };

@@ -1,11 +1,11 @@
-//! Bytes that are not text: base64 (RFC 4648, with padding) and hexadecimal, both ways.
+//! Encodes and decodes base64 (RFC 4648, with padding) and hexadecimal.
 
 use clap::ValueEnum;
 
-/// How keys and values are shown, or given.
+/// The encoding of keys and values in input and output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Default)]
 pub(crate) enum Encoding {
-    /// As they are
+    /// Plain text
     #[default]
     Text,
     /// Base64

@@ -1,4 +1,4 @@
-//! What went wrong, and what the reader can do about it.
+//! Errors for the user: a message and a hint.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -125,13 +125,13 @@ impl From<Error> for Failure {
             Error::NoBootstrap => Self::usage(plain).hint("-b HOST:PORT"),
             Error::Connect { peer, error } => unreachable(&peer, &error),
             Error::Tls { .. } => Self::new(plain)
-                .hint("is that a listener with TLS, and does ssl.truststore.location vouch for its certificate?"),
+                .hint("check that the listener uses TLS and that ssl.truststore.location holds the CA of its certificate"),
             Error::NoResponse { peer, request, error } => broken(&peer, &request, &error),
             Error::Unsupported { peer, request, .. } => {
-                Self::new(format!("the broker at {peer} does not offer {request} in a version we speak"))
-                    .hint("`thalweg cluster info --apis` lists what it offers")
+                Self::new(format!("the broker at {peer} offers no compatible version of {request}"))
+                    .hint("`thalweg cluster info --apis` lists the supported versions")
             }
-            Error::Decode { .. } => Self::new(plain).hint("is `thalweg` of the same version as the broker?"),
+            Error::Decode { .. } => Self::new(plain).hint("check that `thalweg` and the broker have the same version"),
             Error::Refused { context, code, message } => Self::refused(context, code, message.as_deref()),
             Error::UnknownBroker { known, .. } => {
                 let known: Vec<_> = known.iter().map(i32::to_string).collect();
@@ -145,15 +145,15 @@ impl From<Error> for Failure {
 
 fn unreachable(peer: &str, error: &io::Error) -> Failure {
     Failure::new(format!("cannot reach a broker at {peer}: {}", io_reason(error)))
-        .hint("is thalwegd running there? Another address: -b HOST:PORT, or THALWEG_BOOTSTRAP in the environment")
+        .hint("is thalwegd running there? Set another address with -b HOST:PORT or THALWEG_BOOTSTRAP")
 }
 
 fn broken(peer: &str, what: &str, error: &io::Error) -> Failure {
-    let failure = Failure::new(format!("{peer} did not answer {what}: {}", io_reason(error)));
+    let failure = Failure::new(format!("{peer} did not respond to {what}: {}", io_reason(error)));
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => failure.hint("wait longer with --timeout SECONDS"),
         _ => failure.hint(
-            "is that the Kafka listener? For one with TLS or SASL, --command-config FILE says how; the broker's log may say more",
+            "is that the Kafka listener? TLS and SASL need --command-config FILE; the broker's log may have details",
         ),
     }
 }
@@ -162,7 +162,7 @@ fn broken(peer: &str, what: &str, error: &io::Error) -> Failure {
 fn hint_for(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::TopicAlreadyExists => {
-            Some("`thalweg topic describe` shows it; `--if-not-exists` makes this no error")
+            Some("`thalweg topic describe` shows it; `--if-not-exists` ignores existing topics")
         }
         ErrorCode::InvalidReplicationFactor => {
             Some("a topic cannot have more replicas than there are brokers: see `thalweg cluster info`")
@@ -183,8 +183,8 @@ fn hint_for(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable => {
             Some("the group's coordinator is starting or moving: try again in a moment")
         }
-        ErrorCode::NonEmptyGroup => Some("stop the group's members first: `thalweg group describe` names them"),
-        ErrorCode::UnsupportedVersion => Some("this broker is older than what the command needs"),
+        ErrorCode::NonEmptyGroup => Some("stop the group's members first: `thalweg group describe` lists them"),
+        ErrorCode::UnsupportedVersion => Some("this command needs a newer broker"),
         ErrorCode::TopicDeletionDisabled => Some("the brokers run with delete.topic.enable=false"),
         _ => None,
     }

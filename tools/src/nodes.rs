@@ -1,4 +1,4 @@
-//! What several commands ask of a cluster: its nodes, those that are down included, and the controller's group.
+//! Queries that several commands share: all nodes, including down ones, and the controller's members.
 
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;

@@ -1,4 +1,4 @@
-//! What a command says on stdout: text for people, or one JSON document per command.
+//! Command output on stdout: text, or one JSON document per command.
 
 use std::io::{self, Write};
 

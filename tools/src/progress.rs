@@ -1,4 +1,4 @@
-//! How far long work has come: one line on stderr, and only when that is a terminal.
+//! A progress line on stderr, shown only on a terminal.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};

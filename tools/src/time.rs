@@ -1,4 +1,4 @@
-//! Points in time as people write them: RFC 3339 in UTC or with an offset, milliseconds, or "so long ago".
+//! Parses and formats times: RFC 3339 in UTC or with an offset, milliseconds, or relative to now.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! `thalweg` from outside: the binary against a broker, by its arguments, its output and its exit code.
+//! End-to-end tests of the `thalweg` binary: arguments, output and exit codes.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! The rows of docs/failures.md as operators see them: what clients get, and what `cluster health`, the metrics and the log say.
+//! The rows of docs/failures.md as operators see them: client errors, `cluster health`, metrics and the log.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

@@ -1,4 +1,4 @@
-//! `thalweg log …`, over files made here and over a broker's own.
+//! `thalweg log …` on generated files and on a broker's files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -70,8 +70,8 @@ fn verify_finds_what_is_wrong_and_where() {
         (good[..good.len() - 1].to_vec(), "cut"),
         ([&good[..second], &[0; 4096]].concat(), "zeros"),
         ([&good[..second], &[7; 4096]].concat(), "message format 7"),
-        ([&good[..second], &good[..second]].concat(), "offset 0 where none below 2 can be"),
-        ([&good[..second], &batch(4, Compression::None)].concat(), "offset 4 where none below 6 can be"),
+        ([&good[..second], &good[..second]].concat(), "offset 0, expected at least 2"),
+        ([&good[..second], &batch(4, Compression::None)].concat(), "offset 4, expected at least 6"),
     ] {
         fs::write(&files[0], damaged).unwrap();
         let outcome = whole(dir.path());

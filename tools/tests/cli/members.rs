@@ -1,4 +1,4 @@
-//! `thalweg cluster …` of several nodes, one of which goes.
+//! `thalweg cluster …` with several nodes, one of which goes down.
 
 use std::thread;
 use std::time::{Duration, Instant};

@@ -34,7 +34,7 @@ fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
     assert_eq!((&found[0]["node"], &found[0]["end_offset"]), (&json!(left), &json!(3)));
 
     let keep = left.to_string();
-    assert!(run(&["cluster", "recover", "pair:0", "--keep", &lost.to_string()]).failed().contains("no replica of it"));
+    assert!(run(&["cluster", "recover", "pair:0", "--keep", &lost.to_string()]).failed().contains("no live replica"));
     assert!(run(&["cluster", "recover", "pair:0", "--keep", &keep]).ok().contains("nothing was changed"));
     assert!(run(&["cluster", "recover"]).ok().contains("pair"), "it has no leader yet");
     let done = run(&["cluster", "recover", "pair:0", "--keep", &keep, "--execute"]);

@@ -40,7 +40,7 @@ fn the_metadata_of_one_node_go_on_when_somebody_says_so_and_lost_nodes_follow() 
     assert!(text.contains("topic orders created") && text.contains("down") && text.contains("--keep NODE"), "{text}");
     let health = run(&["cluster", "health"]);
     assert!(health.code == Some(1) && health.text().contains("nobody leads it"), "{health}");
-    assert!(recover(&["--keep", "2"]).failed().contains("node 2 does not answer"));
+    assert!(recover(&["--keep", "2"]).failed().contains("node 2 does not respond"));
     assert!(recover(&["--keep", "9"]).failed().contains("no node has the id 9"));
     assert!(recover(&["--keep", "1"]).ok().contains("nothing was changed"));
     assert!(recover(&["--json"]).json()["leader"].is_null(), "it was only shown");

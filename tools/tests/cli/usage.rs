@@ -1,4 +1,4 @@
-//! What needs no broker: wrong command lines, brokers that are not there, completion.
+//! Tests without a broker: invalid command lines, unreachable brokers and completion.
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
@@ -27,7 +27,7 @@ fn a_wrong_command_line_exits_with_2_and_says_what_is_near() {
         (&["produce", "t", "v", "--acks", "2"], "possible values"),
         (&["produce", "t", "v", "-X", "lingr.ms=1"], "did you mean `linger.ms`"),
         (&["consume", "t", "-X", "fetch.min.bytes=0"], "expected 1..100000000"),
-        (&["config", "get", "broker", "one"], "is no broker id"),
+        (&["config", "get", "broker", "one"], "is not a broker id"),
         (&["config", "get", "tpic", "t"], "topic"),
         (&["completion", "tcsh"], "possible values"),
         (&["-b", "", "cluster", "info"], "bootstrap address is empty"),
@@ -60,7 +60,7 @@ fn a_port_that_speaks_something_else_is_no_broker() {
         std::io::Write::write_all(&mut stream, b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap();
     });
     let outcome = thalweg(&address, &["topic", "list"]);
-    assert!(outcome.failed().contains("did not answer ApiVersions"), "{outcome}");
+    assert!(outcome.failed().contains("did not respond to ApiVersions"), "{outcome}");
     assert!(outcome.stderr.contains("Kafka listener"), "{outcome}");
     server.join().unwrap();
 }

@@ -1,4 +1,4 @@
-//! Running `thalweg` as a person does.
+//! Runs the `thalweg` binary.
 
 use std::fmt;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! A drive whose writes and syncs fail when a test says so: a file system in an image, which the kernel is told has an error.
+//! A drive whose writes and syncs fail on demand: a file system image with an injected error.
 
 use std::fs;
 use std::path::{Path, PathBuf};

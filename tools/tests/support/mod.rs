@@ -1,4 +1,4 @@
-//! A broker to talk to, and `thalweg` itself.
+//! Test support: brokers and the `thalweg` binary.
 
 mod broker;
 mod cluster;

@@ -1,4 +1,4 @@
-//! The program `thalwegd`, for the tests of packages that do not hold it: built, started, and asked whether it serves.
+//! Builds and starts `thalwegd` and checks its readiness, for the tests of other packages.
 //!
 //! The tests of `bench` include this file too: neither package may link the other, or the broker.
 

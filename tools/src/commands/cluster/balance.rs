@@ -19,10 +19,10 @@ const SAY_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
-    /// Only show what would move where
+    /// Show the planned reassignments without starting them
     #[arg(long)]
     dry_run: bool,
-    /// Do not wait until everything has moved
+    /// Do not wait for the reassignments to finish
     #[arg(long)]
     no_wait: bool,
     #[command(subcommand)]
@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show what every node has and does, and what is moving
+    /// Show each node's load and the reassignments in progress
     Status,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         return global.output().emit(&report(&mut cluster)?, text_of);
     }
     let AdminReply::Plan(moves) = cluster.admin(&AdminRequest::Plan { without: None })? else {
-        return Err(Failure::new("the broker does not say what would move"));
+        return Err(Failure::new("cannot fetch the reassignment plan"));
     };
     if !arguments.dry_run {
         cluster.admin(&AdminRequest::Rebalance)?;
@@ -63,7 +63,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
     match cluster.admin(&AdminRequest::Balance)? {
         AdminReply::Balance(report) => Ok(report),
-        _ => Err(Failure::new("the broker does not say how the load is spread")),
+        _ => Err(Failure::new("cannot fetch the balance status")),
     }
 }
 
@@ -97,9 +97,9 @@ fn text_of_moves(balanced: &Balanced, is_plan: bool) -> String {
         ]);
     }
     let end = match (is_plan, balanced.done) {
-        (true, _) => "nothing was moved: without --dry-run it is",
+        (true, _) => "nothing was moved: run without --dry-run to apply the plan",
         (false, true) => "every node has its share now",
-        (false, false) => "it goes on in the cluster: `thalweg cluster balance status` shows how far it is",
+        (false, false) => "balancing continues in the background: `thalweg cluster balance status` shows the progress",
     };
     format!("{}{end}\n", table.render())
 }

@@ -1,4 +1,4 @@
-//! `thalweg cluster health`: exit code 0 for a cluster in which everything is up and in sync, 1 for others.
+//! `thalweg cluster health`: exits with 0 if all nodes are up and all replicas are in sync, otherwise with 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     }
     let hint = match health.controller {
         Some(_) => "`thalweg cluster members` shows every node",
-        None => "`thalweg cluster recover --metadata` shows who is left to decide about topics, settings and rights",
+        None => "`thalweg cluster recover --metadata` shows the controller's remaining voters",
     };
     Err(Failure::new("the cluster is not healthy").hint(hint))
 }
@@ -123,7 +123,7 @@ fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
 fn coming(cluster: &mut Cluster) -> Result<BTreeSet<(String, i32, i32)>, Failure> {
     let answer = cluster.any()?.call(&ListPartitionReassignmentsRequest::default().with_topics(None))?;
     if answer.error_code != 0 {
-        let what = "cannot see which replicas are on the move";
+        let what = "cannot list the reassignments in progress";
         return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
     }
     let mut coming = BTreeSet::new();
@@ -154,7 +154,8 @@ fn text_of(health: &Health) -> String {
     let open = match health.nodes_open_to_strangers.as_slice() {
         [] => String::new(),
         nodes => format!(
-            "open to strangers {}: whoever reaches them can become a node (thalweg.rpc.secret.file, docs/security.md)\n",
+            "open to strangers {}: any host that reaches them can join as a node (thalweg.rpc.secret.file, \
+             docs/security.md)\n",
             commas(nodes)
         ),
     };

@@ -12,7 +12,7 @@ use crate::output::{Table, or_dash};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Also the requests that the broker answers, with their versions
+    /// Also list the broker's APIs and their versions
     #[arg(long)]
     apis: bool,
 }

@@ -1,4 +1,4 @@
-//! `thalweg cluster join-info`: what is to stand in the `server.properties` of a further node.
+//! `thalweg cluster join-info`: the `server.properties` lines for a new node.
 
 use serde::Serialize;
 
@@ -29,9 +29,9 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     let servers = entries.into_iter().find_map(|entry| entry.value).filter(|servers| !servers.is_empty());
     let bootstrap_servers = servers.ok_or_else(|| {
         Failure::new(format!(
-            "this is a cluster of one node that takes no others in: it was started without {BOOTSTRAP}"
+            "this single-node cluster cannot accept more nodes: it was started without {BOOTSTRAP}"
         ))
-        .hint("docs/operations.md, \"Several nodes\"")
+        .hint("docs/cluster.md, \"Forming a cluster\"")
     })?;
     let node_id = nodes.iter().max().map_or(1, |id| id.saturating_add(1));
     let info = JoinInfo { cluster_id, bootstrap_servers, node_id, nodes };
@@ -40,7 +40,8 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
 
 fn text_of(info: &JoinInfo) -> String {
     format!(
-        "# For a further node of cluster {}. The last line is where the other nodes reach it.\nnode.id={}\n{BOOTSTRAP}={}\nthalweg.rpc.listener=HOST:PORT\n",
+        "# Settings for a new node of cluster {}. The last line is its address for \
+         peers.\nnode.id={}\n{BOOTSTRAP}={}\nthalweg.rpc.listener=HOST:PORT\n",
         info.cluster_id, info.node_id, info.bootstrap_servers
     )
 }

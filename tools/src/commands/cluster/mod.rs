@@ -16,17 +16,17 @@ use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the cluster's id, its brokers and how much they hold
+    /// Show the cluster's id, brokers and partition counts
     Info(info::Arguments),
-    /// Spread replicas and leaders over the nodes now; what would move, and how things are
+    /// Spread replicas and leaders evenly over the nodes
     Balance(balance::Arguments),
-    /// Say what is wrong: nodes that are down, partitions without leader or with replicas that are not in sync
+    /// Report down nodes, leaderless partitions and under-replicated partitions
     Health,
-    /// Show every node, whether it is up, and its part in the controller's group
+    /// Show each node's state and its role in the controller
     Members,
-    /// Show partitions that lost most of their replicas, or the metadata without most of their voters, and go on with what is left
+    /// Show or recover partitions, or the cluster's metadata, after a lost majority
     Recover(recover::Arguments),
-    /// Show what a further node is to be started with
+    /// Print the settings that a new node needs to join
     JoinInfo,
 }
 

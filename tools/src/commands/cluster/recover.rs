@@ -1,4 +1,4 @@
-//! `thalweg cluster recover`: partitions that lost most of their replicas, and going on with what is left of them; with `--metadata` the same for
+//! `thalweg cluster recover`: lists and recovers partitions that lost their majority. `--metadata` does the same for
 //! the cluster's metadata.
 //!
 //! Nothing is decided here: without `--execute` it only says what there is, and what each choice may lose.
@@ -16,23 +16,23 @@ use crate::output::Table;
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").args(["partition", "metadata"])))]
 pub(crate) struct Arguments {
-    /// The partition to go on with, as `topic:partition`; not given: show all that have no leader
+    /// The partition to recover, as `topic:partition`; omit it to list all leaderless partitions
     #[arg(value_parser = partition)]
     partition: Option<(String, i32)>,
-    /// The cluster's metadata instead: topics, settings and rights, when most of the nodes that vote on them are lost
+    /// Recover the cluster's metadata (topics, settings, ACLs) after losing a majority of the voters
     #[arg(long)]
     metadata: bool,
-    /// The node whose replica, or whose metadata, are kept; the others get everything from it
+    /// Keep this node's replica or metadata; the other nodes copy it
     #[arg(long, value_name = "NODE", requires = "what")]
     keep: Option<i32>,
-    /// Do it; without this it is only shown
+    /// Perform the recovery; the default is a dry run
     #[arg(long, requires = "keep")]
     execute: bool,
 }
 
 fn partition(text: &str) -> Result<(String, i32), String> {
     let parsed = text.rsplit_once(':').and_then(|(topic, number)| Some((topic.to_owned(), number.parse().ok()?)));
-    parsed.ok_or_else(|| "write it as topic:partition".to_owned())
+    parsed.ok_or_else(|| "expected topic:partition".to_owned())
 }
 
 #[derive(Serialize)]
@@ -49,7 +49,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let mut cluster = Cluster::connect(global)?;
     let AdminReply::Leftovers(mut partitions) = cluster.admin(&AdminRequest::Leftovers)? else {
-        return Err(Failure::new("the broker does not say which partitions have no leader"));
+        return Err(Failure::new("cannot list the leaderless partitions"));
     };
     if let Some((topic, number)) = &arguments.partition {
         partitions.retain(|one| one.topic == *topic && one.partition == *number);
@@ -61,7 +61,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
         if known.is_none_or(|replica| replica.end_offset.is_none()) {
-            return Err(Failure::new(format!("node {node} has no replica of it that is up")));
+            return Err(Failure::new(format!("node {node} has no live replica of this partition")));
         }
         if arguments.execute {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
@@ -85,12 +85,13 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
         }
     }
     let what = match (report.kept, arguments.keep) {
-        (Some(node), _) => format!("node {node} went on alone; the others get its records when they are up\n"),
+        (Some(node), _) => format!("node {node} went on alone; the other replicas copy its records when they return\n"),
         (None, Some(node)) => format!(
-            "nothing was changed: --execute has node {node} go on alone; what only others have is lost then, for good\n"
+            "nothing was changed: --execute recovers from node {node} alone; records held only by other replicas \
+             are then lost permanently\n"
         ),
-        (None, None) => "start the nodes that are down with their data, and nothing is lost; only if that cannot be, keep the replica with the \
-                         highest epoch, and of these the highest end offset: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
+        (None, None) => "to lose nothing, restart the down nodes with their data. If that is impossible, keep the replica with \
+         the highest epoch, then the highest end offset: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
             .to_owned(),
     };
     table.render() + &what

@@ -1,4 +1,4 @@
-//! `thalweg cluster recover --metadata`: the cluster's metadata without the majority of the nodes that vote on them.
+//! `thalweg cluster recover --metadata`: recovers the metadata after the controller lost its majority.
 
 use std::fmt::Write as _;
 
@@ -22,7 +22,7 @@ struct Report {
 pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let AdminReply::Metadata(metadata) = cluster.admin(&AdminRequest::Metadata)? else {
-        return Err(Failure::new("the broker does not say how the cluster's metadata are"));
+        return Err(Failure::new("cannot fetch the state of the cluster's metadata"));
     };
     if let Some(node) = keep {
         check(&metadata, node)?;
@@ -39,10 +39,10 @@ fn check(metadata: &MetadataReport, node: i32) -> Result<(), Failure> {
         return Err(Failure::new(why).hint("thalweg cluster members"));
     }
     let up: Vec<i32> = metadata.nodes.iter().filter(|one| one.index.is_some()).map(|one| one.node).collect();
-    let hint = format!("those that answer: {}", commas(&up));
+    let hint = format!("responding nodes: {}", commas(&up));
     match metadata.nodes.iter().find(|one| one.node == node) {
         None => Err(Failure::new(format!("no node has the id {node}")).hint(hint)),
-        Some(one) if one.index.is_none() => Err(Failure::new(format!("node {node} does not answer")).hint(hint)),
+        Some(one) if one.index.is_none() => Err(Failure::new(format!("node {node} does not respond")).hint(hint)),
         Some(_) => Ok(()),
     }
 }
@@ -53,8 +53,8 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
     let said = match (report.kept, keep) {
         (Some(node), _) => writeln!(
             text,
-            "the metadata of node {node} went on alone; the others are taken in again by themselves. Partitions that lost most of their replicas: \
-             thalweg cluster recover"
+            "the metadata of node {node} went on alone; the other nodes rejoin automatically. For partitions that \
+             lost their majority, run: thalweg cluster recover"
         ),
         (None, Some(node)) => {
             for warning in losses(metadata, node) {
@@ -62,17 +62,17 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
             }
             writeln!(
                 text,
-                "nothing was changed: --execute has the metadata of node {node} go on without the nodes that are down; what only others have of \
-                 them is lost then, for good"
+                "nothing was changed: --execute recovers the metadata from node {node}, without the down nodes; \
+                 changes held only by other nodes are then lost permanently"
             )
         }
         (None, None) => match &metadata.refused {
             Some(why) => writeln!(text, "{why}"),
             None => writeln!(
                 text,
-                "nothing of the metadata can be changed. Start the nodes that are down with their data, and nothing is lost; only if that cannot \
-                 be, keep the node with the highest term, and of these the highest index: thalweg cluster recover --metadata --keep NODE\n\
-                 what was changed last may have reached only nodes that are down, and is lost then"
+                "the metadata cannot be changed. To lose nothing, restart the down nodes with their data. If that \
+                 is impossible, keep the node with the highest term, then the highest index: thalweg cluster \
+                 recover --metadata --keep NODE\nrecent changes that reached only the down nodes are then lost"
             ),
         },
     };
@@ -93,7 +93,7 @@ fn nodes_of(metadata: &MetadataReport) -> String {
 
 fn changes_of(metadata: &MetadataReport) -> String {
     if metadata.changes.is_empty() {
-        return "no change of topics, settings or rights is in the end of any log\n".to_owned();
+        return "no log has a recent change of topics, settings or ACLs\n".to_owned();
     }
     let mut table = Table::new(["changed last", "index", "not on", "what"]);
     for change in &metadata.changes {
@@ -109,7 +109,7 @@ fn losses(metadata: &MetadataReport, node: i32) -> Vec<String> {
     let own = metadata.nodes.iter().find(|one| one.node == node).and_then(end);
     let best = metadata.nodes.iter().filter(|one| end(one).is_some()).max_by_key(|one| end(one));
     let longer = best.filter(|best| end(best) > own).map(|best| {
-        format!("the log of node {} goes farther than that of node {node}: keep that one, and less is lost", best.node)
+        format!("the log of node {} is ahead of node {node}: keep that node to lose less", best.node)
     });
     let lost = metadata.changes.iter().filter(|change| change.missing_on.contains(&node));
     longer.into_iter().chain(lost.map(|change| format!("lost with node {node}: {}", change.what))).collect()
@@ -134,7 +134,7 @@ mod tests {
         let metadata = MetadataReport { leader: None, refused: None, nodes, changes: vec![change] };
         assert_eq!(losses(&metadata, 3), Vec::<String>::new());
         let [longer, lost] = losses(&metadata, 1).try_into().unwrap_or_default();
-        assert!(longer.contains("node 3 goes farther"), "{longer}");
+        assert!(longer.contains("node 3 is ahead"), "{longer}");
         assert_eq!(lost, "lost with node 1: topic late created");
     }
 }

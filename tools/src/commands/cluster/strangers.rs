@@ -1,4 +1,4 @@
-//! Which nodes anybody who reaches them can join: their port for other nodes has neither TLS nor a secret.
+//! Finds nodes that accept unauthenticated peers: their peer listener has neither TLS nor a secret.
 
 use std::net::SocketAddr;
 

@@ -13,16 +13,16 @@ use super::{Entry, Kind, Resource, describe, keys};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Whose settings
+    /// The resource type
     kind: Kind,
-    /// The topic; or the broker's id, or `default` for what all brokers were given
+    /// A topic name, a broker id, or `default` for the cluster-wide broker settings
     name: String,
     /// Only these settings
     keys: Vec<String>,
-    /// Also settings at their default
+    /// Include settings at their default
     #[arg(short, long, conflicts_with = "keys")]
     all: bool,
-    /// Say what each setting is for
+    /// Show each setting's description
     #[arg(short, long)]
     docs: bool,
 }
@@ -76,6 +76,6 @@ fn value(entry: &Entry) -> String {
 
 fn paragraph(entry: &Entry) -> String {
     let read_only = if entry.read_only { ", read-only" } else { "" };
-    let about = entry.documentation.as_deref().unwrap_or("(the broker says nothing about it)");
+    let about = entry.documentation.as_deref().unwrap_or("(no description available)");
     format!("{}={}\n  {}, {}{read_only}\n  {about}\n", entry.key, value(entry), entry.kind, entry.source)
 }

@@ -1,4 +1,4 @@
-//! Keys of settings, as people type them.
+//! Parses `KEY=VALUE` arguments and suggests corrections for unknown keys.
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -11,7 +11,7 @@ use thalweg_protocol::error::ErrorCode;
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err("this is not KEY=VALUE".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
@@ -52,9 +52,9 @@ pub(crate) fn hint(key: &str, known: &[Entry], resource: &Resource) -> String {
         return format!("did you mean {}?", either(&similar));
     }
     match resource {
-        Resource::Topic(name) => format!("`thalweg config get topic {name} --all` lists the settings there are"),
-        Resource::Broker(id) => format!("`thalweg config get broker {id} --all` lists the settings there are"),
-        Resource::Brokers => "`thalweg config get broker ID --all` lists the settings there are".to_owned(),
+        Resource::Topic(name) => format!("`thalweg config get topic {name} --all` lists all settings"),
+        Resource::Broker(id) => format!("`thalweg config get broker {id} --all` lists all settings"),
+        Resource::Brokers => "`thalweg config get broker ID --all` lists all settings".to_owned(),
     }
 }
 

@@ -23,9 +23,9 @@ use crate::failure::Failure;
 pub(crate) enum Command {
     /// Show settings
     Get(get::Arguments),
-    /// Give settings a value
+    /// Change settings
     Set(set::Arguments),
-    /// Take settings back to their default
+    /// Reset settings to their defaults
     Unset(unset::Arguments),
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
     }
 }
 
-/// What kind of thing a setting belongs to, as it is typed.
+/// The resource type of a setting, as named on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Kind {
     Topic,
@@ -59,8 +59,8 @@ impl Resource {
             Kind::Topic => Ok(Self::Topic(name.to_owned())),
             Kind::Broker if name == "default" => Ok(Self::Brokers),
             Kind::Broker => i32::from_str(name).map(Self::Broker).map_err(|_| {
-                Failure::usage(format!("`{name}` is no broker id"))
-                    .hint("a number from `thalweg cluster info`, or `default` for all brokers")
+                Failure::usage(format!("`{name}` is not a broker id"))
+                    .hint("use an id from `thalweg cluster info`, or `default` for all brokers")
             }),
         }
     }
@@ -183,7 +183,7 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
         None => cluster.any()?.call(&request)?,
     };
     let result =
-        answer.results.first().ok_or_else(|| Failure::new(format!("the broker says nothing about {resource}")))?;
+        answer.results.first().ok_or_else(|| Failure::new(format!("the broker's response omits {resource}")))?;
     if result.error_code != 0 {
         let what = format!("cannot read the settings of {resource}");
         return Err(Failure::refused(what, result.error_code, result.error_message.as_deref()));

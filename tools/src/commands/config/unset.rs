@@ -10,13 +10,13 @@ use super::{Change, Kind, Resource, alter_and_say};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Whose settings
+    /// The resource type
     kind: Kind,
-    /// The topic; or the broker's id, or `default` for all brokers
+    /// A topic name, a broker id, or `default` for all brokers
     name: String,
     #[arg(required = true, value_name = "KEY")]
     keys: Vec<String>,
-    /// Only check whether it would work
+    /// Validate the request without applying it
     #[arg(long)]
     validate_only: bool,
 }

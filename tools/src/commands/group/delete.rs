@@ -16,7 +16,7 @@ use crate::failure::Failure;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// A group that does not exist is fine
+    /// Ignore groups that do not exist
     #[arg(long)]
     if_exists: bool,
 }

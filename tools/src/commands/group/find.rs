@@ -64,7 +64,7 @@ pub(crate) fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Fa
 pub(crate) fn unknown(groups: &[Listed], name: &str) -> Failure {
     let similar = near(name, groups.iter().map(|listed| listed.group.as_str()));
     let hint = if similar.is_empty() {
-        "`thalweg group list` shows all".to_owned()
+        "`thalweg group list` shows all groups".to_owned()
     } else {
         format!("did you mean {}?", either(&similar))
     };

@@ -17,7 +17,7 @@ use crate::output::{Table, or_dash};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Groups; all that have offsets if none is named
+    /// The groups to show; by default, all groups with offsets
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
     /// Only these topics

@@ -1,4 +1,4 @@
-//! A group's members and what each reads, whatever the group's protocol.
+//! A group's members and assignments, for every group protocol.
 
 use bytes::{Buf, Bytes};
 use serde::Serialize;
@@ -175,7 +175,7 @@ fn check(group: &str, code: i16, message: Option<&StrBytes>) -> Result<(), Failu
 }
 
 fn silent(group: &str) -> Failure {
-    Failure::new(format!("the coordinator of group `{group}` says nothing of it"))
+    Failure::new(format!("the coordinator's response omits group `{group}`"))
 }
 
 fn assigned<'a>(topics: impl Iterator<Item = (&'a str, &'a Vec<i32>)>) -> Vec<Assigned> {

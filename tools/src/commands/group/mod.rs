@@ -24,11 +24,11 @@ pub(crate) enum Command {
     /// List groups
     #[command(visible_alias = "ls")]
     List(list::Arguments),
-    /// Show groups with their members and what each reads
+    /// Show groups with their members and assignments
     Describe(describe::Arguments),
-    /// Show how far groups are behind
+    /// Show consumer lag
     Lag(lag::Arguments),
-    /// Move a group's offsets while none of its members runs
+    /// Reset the offsets of an inactive group
     ResetOffsets(reset::Arguments),
     /// Delete groups and their offsets
     #[command(visible_alias = "rm")]

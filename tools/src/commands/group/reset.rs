@@ -26,37 +26,37 @@ use crate::time;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// Partitions of this topic, all or those named; may be repeated
+    /// A topic, or the listed partitions of it; may be repeated
     #[arg(long = "topic", value_name = "TOPIC[:0,1]", value_parser = reset_scope::parse, group = "scope")]
     topics: Vec<Scope>,
-    /// Every partition that the group has committed an offset of
+    /// Every partition with a committed offset
     #[arg(long, conflicts_with = "topics", group = "scope")]
     all_topics: bool,
-    /// To where partitions begin
+    /// Reset to the earliest offset
     #[arg(long, group = "target")]
     to_earliest: bool,
-    /// To where partitions end
+    /// Reset to the latest offset
     #[arg(long, group = "target")]
     to_latest: bool,
-    /// To where they are, and to the end where there are none: to export them, or to keep them from expiring
+    /// Keep the committed offset, or use the latest if there is none; for exports, or to prevent expiry
     #[arg(long, group = "target")]
     to_current: bool,
-    /// To this offset, or the nearest that there is
+    /// Reset to this offset, or to the nearest valid one
     #[arg(long, value_name = "OFFSET", group = "target", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// So many records on; back, if negative
+    /// Shift forward by this many records; backward if negative
     #[arg(long, value_name = "N", group = "target", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// To the first record from this time on: 2026-11-20, 2026-11-20T07:00:00Z, milliseconds
+    /// Reset to the first record at or after this time: 2026-11-20, 2026-11-20T07:00:00Z, milliseconds since 1970
     #[arg(long, value_name = "TIME", group = "target", value_parser = time_of)]
     to_datetime: Option<i64>,
-    /// To the first record that is at most so old: 90s, 10m, 2h, 7d, or ISO 8601's PT1H30M
+    /// Reset to the first record no older than this: 90s, 10m, 2h, 7d, or ISO 8601's PT1H30M
     #[arg(long, value_name = "DURATION", group = "target", value_parser = duration_of)]
     by_duration: Option<i64>,
-    /// To what a file says, as `--export` writes it
+    /// Reset to the offsets in a file written by `--export`
     #[arg(long, value_name = "FILE", groups = ["target", "scope"])]
     from_file: Option<PathBuf>,
-    /// Do it; without this, only show what would be done
+    /// Commit the new offsets; the default is a dry run
     #[arg(long)]
     execute: bool,
     /// Write the new offsets as CSV, for `--from-file` and for Kafka's tools
@@ -109,19 +109,19 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let reset = Reset { executed: arguments.execute, offsets };
     if !arguments.execute && !arguments.export && !global.json {
-        eprintln!("nothing was changed: --execute does it");
+        eprintln!("nothing was changed: add --execute to commit these offsets");
     }
     let several = arguments.groups.len() > 1;
     global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
 }
 
 fn time_of(text: &str) -> Result<i64, String> {
-    let why = "this is no time: 2026-11-20, 2026-11-20T07:00:00Z or milliseconds since 1970";
+    let why = "expected a time such as 2026-11-20, 2026-11-20T07:00:00Z or milliseconds since 1970";
     time::parse(text, time::now_ms()).ok_or_else(|| why.to_owned())
 }
 
 fn duration_of(text: &str) -> Result<i64, String> {
-    time::parse_duration(text).ok_or_else(|| "this is no duration: 90s, 10m, 2h, 7d or PT1H30M".to_owned())
+    time::parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h, 7d or PT1H30M".to_owned())
 }
 
 fn read(path: &PathBuf, groups: &[String]) -> Result<Vec<Row>, Failure> {
@@ -129,7 +129,7 @@ fn read(path: &PathBuf, groups: &[String]) -> Result<Vec<Row>, Failure> {
         .map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
     let rows = reset_file::parse(&text).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
     if groups.len() > 1 && rows.iter().any(|row| row.group.is_none()) {
-        return Err(Failure::usage(format!("{} does not say which group its offsets are of", path.display()))
+        return Err(Failure::usage(format!("{} has no group column", path.display()))
             .hint("name one group, or write GROUP,TOPIC,PARTITION,OFFSET"));
     }
     Ok(rows)
@@ -142,7 +142,7 @@ fn check_idle(all: &[Listed], group: &str) -> Result<(), Failure> {
         None | Some("Empty" | "Dead") => Ok(()),
         Some(state) => Err(Failure::new(format!("group `{group}` is in use: its state is {state}"))
             .with_code(ErrorCode::NonEmptyGroup)
-            .hint(format!("stop its members first: thalweg group describe {group} names them"))),
+            .hint(format!("stop its members first: `thalweg group describe {group}` lists them"))),
     }
 }
 
@@ -180,7 +180,7 @@ impl Plan<'_> {
         };
         if mine.is_empty() {
             let what = if self.arguments.all_topics { "has committed no offsets" } else { "is not in that file" };
-            return Err(Failure::new(format!("group `{}` {what}", self.group)).hint("`thalweg group list` shows all"));
+            return Err(Failure::new(format!("group `{}` {what}", self.group)).hint("`thalweg group list` shows all groups"));
         }
         let mut partitions: BTreeMap<String, Option<BTreeSet<i32>>> = BTreeMap::new();
         for (topic, partition) in mine {
@@ -226,7 +226,7 @@ impl Plan<'_> {
         };
         let moved = moved(&target, known).map_err(|why| {
             Failure::new(format!("cannot shift partition {partition} of topic `{topic}`: {why}"))
-                .hint("name an offset, or --to-earliest or --to-latest")
+                .hint("use --to-offset, --to-earliest or --to-latest")
         })?;
         if let Some(wanted) = moved.wanted {
             eprintln!("warning: {topic}:{partition} has no offset {wanted}; the nearest is {}", moved.offset);

@@ -1,4 +1,4 @@
-//! Committing a group's new offsets, in the name of nobody: that is allowed while the group has no members.
+//! Commits a group's new offsets without a member id. Brokers allow this while the group is empty.
 
 use std::collections::BTreeMap;
 
@@ -67,11 +67,11 @@ fn check(group: &str, answer: &OffsetCommitResponse) -> Result<(), Failure> {
                 Some(code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                     return Err(Failure::new(format!("group `{group}` has members again: {}", code.name()))
                         .with_code(code)
-                        .hint("stop them first; nothing of this group was changed"));
+                        .hint("stop the members first; the group's offsets are unchanged"));
                 }
                 _ => {
                     let what =
-                        format!("cannot move partition {} of topic `{}`", partition.partition_index, topic.name.0);
+                        format!("cannot reset the offset of partition {} of topic `{}`", partition.partition_index, topic.name.0);
                     return Err(Failure::refused(what, partition.error_code, None));
                 }
             }

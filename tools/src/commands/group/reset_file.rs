@@ -1,5 +1,5 @@
-//! Offsets in a file, as `kafka-consumer-groups --export` writes them: `topic,partition,offset` a line, or
-//! `group,topic,partition,offset` of several groups.
+//! The CSV format of `kafka-consumer-groups --export`: `topic,partition,offset` per line, or
+//! `group,topic,partition,offset` for several groups.
 
 /// One line.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Where each partition's offset goes: nothing here asks a broker.
+//! Computes each partition's new offset, without I/O.
 
 use std::fmt;
 

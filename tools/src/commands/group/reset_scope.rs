@@ -1,4 +1,4 @@
-//! Which partitions to move, as the command line names them.
+//! The partitions to reset, as named on the command line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(crate) fn parse(text: &str) -> Result<Scope, String> {
 
 fn index(text: &str) -> Result<i32, String> {
     let index = text.trim().parse().ok().filter(|index: &i32| *index >= 0);
-    index.ok_or_else(|| format!("`{text}` is no partition; expected TOPIC or TOPIC:0,1"))
+    index.ok_or_else(|| format!("`{text}` is not a partition; expected TOPIC or TOPIC:0,1"))
 }
 
 /// Topics, each with its partitions; who names a topic once without partitions wants all of it.

@@ -1,5 +1,5 @@
-//! Where share groups (KIP-932) are. They commit no offsets: the share coordinator keeps where each begins in a partition, and how
-//! much it is done with behind that.
+//! Offsets of share groups (KIP-932). These groups do not commit: the share coordinator tracks each partition's start
+//! offset and the completed records after it.
 
 use std::collections::BTreeMap;
 
@@ -64,12 +64,12 @@ pub(super) fn alter(cluster: &mut Cluster, group: &str, changes: &[&Change]) -> 
     let code_of = |answer: &AlterShareGroupOffsetsResponse| answer.error_code;
     let answer = cluster.call_coordinator(Key::Group(group), &request, code_of)?;
     if answer.error_code != ErrorCode::None.code() {
-        let what = format!("cannot move the offsets of group `{group}`");
+        let what = format!("cannot reset the offsets of group `{group}`");
         return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
     }
     for topic in &answer.responses {
         if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
-            let what = format!("cannot move partition {} of topic `{}`", partition.partition_index, topic.topic_name.0);
+            let what = format!("cannot reset the offset of partition {} of topic `{}`", partition.partition_index, topic.topic_name.0);
             return Err(Failure::refused(what, partition.error_code, partition.error_message.as_deref()));
         }
     }

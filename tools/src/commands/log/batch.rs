@@ -1,4 +1,4 @@
-//! A batch and its records, described.
+//! Formats a batch and its records.
 
 use serde::Serialize;
 use thalweg_protocol::records::{BatchView, ControlRecord, Record, RecordError, TimestampType};

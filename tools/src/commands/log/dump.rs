@@ -14,19 +14,20 @@ use super::wal;
 use crate::cli::Global;
 use crate::failure::Failure;
 
-/// Segments (.log), their indexes (.index, .timeindex, .txnindex), the write-ahead log (.wal) and its checkpoint. With --json, one line of JSON for each batch or entry.
+/// Reads segments (.log), their indexes (.index, .timeindex, .txnindex), the write-ahead log (.wal) and its checkpoint.
+/// With --json, prints one line of JSON per batch or entry.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Data files, or directories with some
+    /// Data files, or directories that contain them
     #[arg(required = true)]
     paths: Vec<PathBuf>,
-    /// Also every record
+    /// Also print each record
     #[arg(short, long)]
     records: bool,
     /// Only batches that hold this offset or later ones
     #[arg(long, value_name = "OFFSET")]
     from: Option<i64>,
-    /// Stop after so many batches or entries of each file
+    /// Stop after this many batches or entries per file
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<usize>,
 }

@@ -1,4 +1,4 @@
-//! Which data files a path on the command line means.
+//! Resolves command-line paths to data files.
 
 use std::fs;
 use std::io;
@@ -66,7 +66,7 @@ pub(super) fn find(paths: &[PathBuf]) -> Result<Vec<DataFile>, Failure> {
         let before = found.len();
         collect(path, DEPTH_MAX, &mut found).map_err(|error| unreadable(path, &error))?;
         if found.len() == before {
-            return Err(Failure::new(format!("{} is or holds no data file", path.display())).hint(
+            return Err(Failure::new(format!("no data file found at {}", path.display())).hint(
                 "give a segment (00000000000000000000.log), a partition's directory, or a whole log.dirs directory",
             ));
         }
@@ -78,7 +78,7 @@ pub(super) fn find(paths: &[PathBuf]) -> Result<Vec<DataFile>, Failure> {
 pub(super) fn unreadable(path: &Path, error: &io::Error) -> Failure {
     let failure = Failure::new(format!("cannot read {}: {error}", path.display()));
     match error.kind() {
-        io::ErrorKind::PermissionDenied => failure.hint("run it as the user that the broker runs as"),
+        io::ErrorKind::PermissionDenied => failure.hint("run this command as the broker's user"),
         _ => failure,
     }
 }

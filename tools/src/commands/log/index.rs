@@ -105,7 +105,7 @@ fn parse_aborted(entry: &[u8]) -> Option<Entry> {
 pub(super) fn problem(entries: &[Entry]) -> Option<String> {
     entries.windows(2).enumerate().find_map(|(number, pair)| match pair {
         [before, after] if after.order() <= before.order() => {
-            Some(format!("entry {} does not come behind the one before it", number + 1))
+            Some(format!("entry {} is out of order", number + 1))
         }
         _ => None,
     })

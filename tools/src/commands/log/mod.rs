@@ -15,7 +15,7 @@ use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show what data files hold
+    /// Print the contents of data files
     Dump(dump::Arguments),
     /// Check every byte of data files
     Verify(verify::Arguments),

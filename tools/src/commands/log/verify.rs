@@ -16,11 +16,11 @@ use crate::failure::Failure;
 use crate::output::{bytes, count};
 use crate::progress::Progress;
 
-/// Every batch's checksum, compression, records and place in the order of offsets; every index entry's order. Exit code 1
-/// when something is wrong. A broker that runs is still writing: what its newest segments lack is in its write-ahead log.
+/// Checks each batch's checksum, compression, records and offset order, and the order of index entries. Exits with 1 if
+/// a check fails. The newest segments of a running broker may be incomplete: the rest is in its write-ahead log.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Data files, or directories with some: a partition's, or all of log.dirs
+    /// Data files, partition directories or whole data directories (log.dirs)
     #[arg(required = true)]
     paths: Vec<PathBuf>,
 }
@@ -80,7 +80,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     match report.problems.len() {
         0 => Ok(()),
         number => Err(Failure::new(format!("{} found", count(number as u64, "problem"))).hint(
-            "delete nothing; with other replicas, the broker makes this one again by itself once it reads the damage",
+            "do not delete any files; if other replicas exist, the broker rebuilds this one when it reads the \
+             damaged data",
         )),
     }
 }
@@ -104,7 +105,7 @@ impl Segment<'_> {
                     continue;
                 }
                 Next::End => {}
-                Next::Cut { bytes } => self.unfinished(position, format!("{bytes} B of a batch that is cut")),
+                Next::Cut { bytes } => self.unfinished(position, format!("{bytes} B of a truncated batch")),
                 Next::Zeros { bytes } => self.unfinished(position, format!("{bytes} B of zeros at the end")),
                 Next::Damaged(error) => self.problem(position, error.to_string()),
             }
@@ -120,7 +121,7 @@ impl Segment<'_> {
         }
         let (offset, expected) = (batch.header.base_offset.0, self.next_offset);
         if offset < expected {
-            self.problem(batch.position, format!("offset {offset} where none below {expected} can be"));
+            self.problem(batch.position, format!("offset {offset}, expected at least {expected}"));
         }
         self.next_offset = expected.max(batch.header.next_offset().0);
     }
@@ -128,7 +129,7 @@ impl Segment<'_> {
     /// Normal in the newest segment of a broker that runs or was killed: the write-ahead log has the rest.
     fn unfinished(&mut self, position: u64, what: String) {
         if self.file.newest {
-            let problem = format!("{what}: written so far; the write-ahead log has the rest");
+            let problem = format!("{what}: partly written; the write-ahead log has the rest");
             self.report.notes.push(Problem { file: self.file.path.clone(), position, problem });
         } else {
             self.problem(position, what);

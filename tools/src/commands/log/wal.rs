@@ -1,4 +1,4 @@
-//! A core's write-ahead log and its checkpoint, described.
+//! Decodes a core's write-ahead log and checkpoint for display.
 
 use std::path::{Path, PathBuf};
 
@@ -132,7 +132,8 @@ impl Verified {
             Finding::Malformed { position, problem } => self.problems.push((path.to_owned(), position, problem)),
             Finding::NoBlock { position, reason: reason @ NoBlock::Checksum { .. }, .. } => {
                 let note =
-                    format!("{reason}: a write under way, or cut by a kill, unless a problem names a block here");
+                    format!("{reason}: a write in flight or interrupted by a kill, unless a problem is reported for a \
+                     block here");
                 self.notes.push((path.to_owned(), position, note));
             }
             Finding::NoBlock { .. } | Finding::Stale { .. } => {}

@@ -29,13 +29,13 @@ const STUCK_AFTER: Duration = Duration::from_secs(15);
 pub(crate) struct Arguments {
     /// The node's id
     id: i32,
-    /// Only show what would move where
+    /// Show the planned reassignments without starting them
     #[arg(long)]
     dry_run: bool,
-    /// Do not wait until everything has moved
+    /// Do not wait for the reassignments to finish
     #[arg(long)]
     no_wait: bool,
-    /// Keep the node after all: what has moved stays where it is, the node takes its share again
+    /// Cancel the decommission: reassigned replicas stay where they are, and the node accepts replicas again
     #[arg(long, conflicts_with_all = ["dry_run", "no_wait"])]
     cancel: bool,
 }
@@ -83,7 +83,7 @@ fn plan(cluster: &mut Cluster, node: i32) -> Result<Vec<PlannedMove>, Failure> {
     })?;
     match planned {
         AdminReply::Plan(moves) => Ok(moves),
-        _ => Err(Failure::new("the broker does not say what would move")),
+        _ => Err(Failure::new("cannot fetch the reassignment plan")),
     }
 }
 
@@ -114,14 +114,15 @@ fn wait(cluster: &mut Cluster, node: i32) -> Result<usize, Failure> {
         if left > stuck.len() {
             moved = Instant::now();
         } else if moved.elapsed() > STUCK_AFTER {
-            let what = format!("{left} partitions cannot leave node {node}, as nobody leads them: {}", commas(&stuck));
+            let what = format!("{left} leaderless partitions cannot leave node {node}: {}", commas(&stuck));
             return Err(Failure::new(what)
-                .hint("most of their replicas are lost; `thalweg cluster recover` shows what is left"));
+                .hint("they have lost their majority; `thalweg cluster recover` shows the remaining replicas"));
         }
         if said.elapsed() > SAY_INTERVAL {
             said = Instant::now();
             eprintln!(
-                "{left} replicas are still on node {node}; `thalweg cluster balance status` shows who has room for them"
+                "{left} replicas are still on node {node}; `thalweg cluster balance status` shows which nodes \
+                 have space"
             );
         }
         thread::sleep(LOOK_INTERVAL);

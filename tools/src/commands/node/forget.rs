@@ -1,4 +1,4 @@
-//! `thalweg node forget`: Kafka's UnregisterBroker, for a node that left for good.
+//! `thalweg node forget`: removes a node permanently with Kafka's UnregisterBroker.
 
 use clap::Args;
 use serde::Serialize;
@@ -24,7 +24,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(node));
     let answer = Cluster::connect(global)?.any()?.call(&request)?;
     if answer.error_code != 0 {
-        let what = format!("node {node} stays in the cluster");
+        let what = format!("cannot remove node {node} from the cluster");
         return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
     }
     global.output().emit(&Forgotten { node }, |done| format!("node {} is no longer in the cluster\n", done.node))

@@ -21,9 +21,9 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Arguments {
     /// The node's id
     id: i32,
-    /// Whether it is to be in maintenance; not given: say whether it is
+    /// Turn maintenance on or off; omit it to show the current state
     switch: Option<Switch>,
-    /// Do not wait until the node has given its leaders away
+    /// Do not wait for the leadership transfers to finish
     #[arg(long)]
     no_wait: bool,
 }
@@ -46,7 +46,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let wanted =
         arguments.switch.map(|switch| if switch == Switch::On { NodeState::Maintenance } else { NodeState::Active });
     if before == NodeState::Decommissioning && wanted.is_some() {
-        return Err(Failure::new(format!("node {id} is being decommissioned, and leads nothing already"))
+        return Err(Failure::new(format!("node {id} is being decommissioned, which already moves its leadership away"))
             .hint(format!("to keep it: thalweg node decommission {id} --cancel")));
     }
     if let Some(state) = wanted {
@@ -57,7 +57,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     while wanted == Some(NodeState::Maintenance) && !arguments.no_wait && standing.leads > standing.alone {
         if Instant::now() > until {
             return Err(Failure::new(format!("node {id} still leads {}", count(standing.leads as u64, "partition")))
-                .hint("it goes on giving them away; `thalweg cluster health` says whether others are in sync"));
+                .hint("leadership transfers continue; `thalweg cluster health` shows whether the other replicas are in sync"));
         }
         thread::sleep(LOOK_INTERVAL);
         standing = self::standing(&mut cluster, id, NodeState::Maintenance)?;

@@ -1,4 +1,4 @@
-//! `thalweg node`: a node votes, rests, or leaves.
+//! `thalweg node`: voters, maintenance and removal.
 
 mod decommission;
 mod forget;
@@ -12,13 +12,13 @@ use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Move all replicas of a node to others, and wait until they are there
+    /// Reassign all replicas of a node to other nodes, and wait for completion
     Decommission(decommission::Arguments),
-    /// Strike a node off the cluster that has no replicas and is stopped
+    /// Remove a stopped node that has no replicas from the cluster
     Forget(forget::Arguments),
-    /// Have a node give its leaders away and get no new ones, while its replicas stay in sync
+    /// Move leadership off a node and keep it off; its replicas stay in sync
     Maintenance(maintenance::Arguments),
-    /// Have a node vote on the cluster's metadata, or only read it
+    /// Make a node a voter or a learner of the controller
     Voter(voter::Arguments),
 }
 

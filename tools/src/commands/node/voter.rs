@@ -1,4 +1,4 @@
-//! `thalweg node voter`: who votes on the cluster's metadata (KIP-853).
+//! `thalweg node voter`: adds and removes controller voters (KIP-853).
 //!
 //! One change at a time, each refused unless most of those that vote behind it are up.
 
@@ -20,7 +20,7 @@ use crate::output::commas;
 pub(crate) struct Arguments {
     /// The node's id
     id: i32,
-    /// Whether it is to vote; not given: say whether it does
+    /// Turn voting on or off; omit it to show the current state
     switch: Option<Switch>,
 }
 
@@ -80,7 +80,7 @@ fn successor<'a>(
 
 fn quorum(cluster: &mut Cluster) -> Result<PartitionData, Failure> {
     nodes::quorum(cluster)?
-        .ok_or_else(|| Failure::new("nobody leads the cluster's metadata now").hint("try again in a moment"))
+        .ok_or_else(|| Failure::new("the controller has no leader").hint("try again in a moment"))
 }
 
 fn voters(quorum: &PartitionData) -> Vec<i32> {
@@ -95,7 +95,7 @@ fn voter(quorum: &PartitionData, node: i32) -> Option<&ReplicaState> {
 
 fn observer(quorum: &PartitionData, node: i32) -> Result<&ReplicaState, Failure> {
     quorum.observers.iter().find(|observer| observer.replica_id.0 == node).ok_or_else(|| {
-        Failure::new(format!("node {node} does not read the cluster's metadata yet")).hint("try again in a moment")
+        Failure::new(format!("node {node} does not replicate the cluster's metadata yet")).hint("try again in a moment")
     })
 }
 
@@ -105,7 +105,7 @@ fn add(cluster: &mut Cluster, node: &ReplicaState) -> Result<(), Failure> {
         .with_voter_id(node.replica_id.0)
         .with_voter_directory_id(node.replica_directory_id);
     let code = cluster.any()?.call(&request)?.error_code;
-    changed(code, || format!("node {} does not become a voter", node.replica_id.0))
+    changed(code, || format!("cannot add node {} to the voters", node.replica_id.0))
 }
 
 fn remove(cluster: &mut Cluster, node: &ReplicaState) -> Result<(), Failure> {
@@ -114,7 +114,7 @@ fn remove(cluster: &mut Cluster, node: &ReplicaState) -> Result<(), Failure> {
         .with_voter_id(node.replica_id.0)
         .with_voter_directory_id(node.replica_directory_id);
     let code = cluster.any()?.call(&request)?.error_code;
-    changed(code, || format!("node {} stays a voter", node.replica_id.0))
+    changed(code, || format!("cannot remove node {} from the voters", node.replica_id.0))
 }
 
 fn changed(code: i16, what: impl Fn() -> String) -> Result<(), Failure> {
@@ -124,7 +124,7 @@ fn changed(code: i16, what: impl Fn() -> String) -> Result<(), Failure> {
     let failure = Failure::refused(what(), code, None);
     Err(match failure.code() {
         Some(ErrorCode::InvalidRequest) => {
-            failure.hint("most of those that vote then must be up: `thalweg cluster members` shows who is")
+            failure.hint("a majority of the resulting voters must be up: see `thalweg cluster members`")
         }
         _ => failure,
     })

@@ -15,13 +15,13 @@ use crate::failure::Failure;
 #[command(group = clap::ArgGroup::new("how-many").required(true).args(["to", "add"]))]
 pub(crate) struct Arguments {
     topic: String,
-    /// How many partitions the topic shall have then
+    /// The total number of partitions afterwards
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     to: Option<i32>,
-    /// How many to add
+    /// The number of partitions to add
     #[arg(value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     add: Option<i32>,
-    /// Only check whether it would work
+    /// Validate the request without applying it
     #[arg(long)]
     validate_only: bool,
 }

@@ -11,13 +11,13 @@ use crate::failure::Failure;
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["set", "unset"]))]
 pub(crate) struct Arguments {
     topic: String,
-    /// Give a setting a value; may be repeated
+    /// Change a setting; may be repeated
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = keys::pair)]
     set: Vec<(String, String)>,
-    /// Take a setting back to the broker's default; may be repeated
+    /// Reset a setting to the broker's default; may be repeated
     #[arg(short, long, value_name = "KEY")]
     unset: Vec<String>,
-    /// Only check whether it would work
+    /// Validate the request without applying it
     #[arg(long)]
     validate_only: bool,
 }

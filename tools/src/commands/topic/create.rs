@@ -20,19 +20,19 @@ use crate::output::count;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// How many partitions; the broker's num.partitions where not given
+    /// The number of partitions; by default, the broker's num.partitions
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// How many replicas of each; the broker's default.replication.factor where not given
+    /// Replicas per partition; by default, the broker's default.replication.factor
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A setting, for example retention.ms=3600000; may be repeated
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = keys::pair)]
     config: Vec<(String, String)>,
-    /// A topic that exists is fine
+    /// Ignore topics that already exist
     #[arg(long)]
     if_not_exists: bool,
-    /// Only check whether it would work
+    /// Validate the request without applying it
     #[arg(long)]
     validate_only: bool,
 }
@@ -130,7 +130,7 @@ fn text_of(created: &Created) -> String {
         );
         // A majority of two is both.
         let warning = if replicas == 2 {
-            "while one of the two is down, nothing can be written; with 3 replicas it can\n"
+            "with 2 replicas, writes stop while either is down; 3 replicas tolerate one failure\n"
         } else {
             ""
         };
@@ -150,7 +150,7 @@ mod tests {
             text_of(&Created { topics: vec![topic], validate_only: false })
         };
         assert_eq!(topic(Some(2), Some(1)), "created topic t: 2 partitions, 1 replica of each\n");
-        assert!(topic(Some(1), Some(2)).ends_with("with 3 replicas it can\n"));
+        assert!(topic(Some(1), Some(2)).ends_with("3 replicas tolerate one failure\n"));
         assert_eq!(topic(None, None), "created topic t\n");
     }
 }

@@ -18,7 +18,7 @@ const VERSION_WITH_TOPIC_STATES: i16 = 6;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// A topic that does not exist is fine
+    /// Ignore topics that do not exist
     #[arg(long)]
     if_exists: bool,
 }

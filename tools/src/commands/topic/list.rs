@@ -12,7 +12,7 @@ use crate::output::{Table, or_dash};
 pub(crate) struct Arguments {
     /// Only topics whose name contains this
     filter: Option<String>,
-    /// Also the brokers' own topics, such as __consumer_offsets
+    /// Include internal topics, such as __consumer_offsets
     #[arg(short, long)]
     all: bool,
 }

@@ -23,10 +23,10 @@ pub(crate) enum Command {
     Describe(describe::Arguments),
     /// Change a topic's settings
     Alter(alter::Arguments),
-    /// Delete topics and everything in them
+    /// Delete topics and their records
     #[command(visible_alias = "rm")]
     Delete(delete::Arguments),
-    /// Give a topic more partitions
+    /// Add partitions to a topic
     AddPartitions(add_partitions::Arguments),
 }
 

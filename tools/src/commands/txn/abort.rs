@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("which").required(true).args(["id", "topic"])))]
 pub(crate) struct Arguments {
-    /// Abort what this transactional id has under way, and fence its producer
+    /// Abort the open transaction of this transactional id, and fence its producer
     #[arg(value_name = "TRANSACTIONAL_ID")]
     id: Option<String>,
     /// Abort a hanging transaction in a partition of this topic
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     topic: Option<String>,
     #[arg(long)]
     partition: Option<i32>,
-    /// Where the hanging transaction begins, as `txn hanging` shows it
+    /// The first offset of the hanging transaction, as shown by `txn hanging`
     #[arg(long, value_name = "OFFSET")]
     start_offset: Option<i64>,
 }

@@ -61,7 +61,7 @@ pub(crate) fn describe(cluster: &mut Cluster, id: &str) -> Result<TransactionSta
         _ => {
             let failure = Failure::refused(format!("cannot describe transactional id `{id}`"), code, None);
             Err(if failure.code() == Some(ErrorCode::TransactionalIdNotFound) {
-                failure.hint("`thalweg txn list` shows all; an id is forgotten when it was not used for a week")
+                failure.hint("`thalweg txn list` shows all ids; by default, an unused id expires after a week")
             } else {
                 failure
             })

@@ -26,13 +26,13 @@ pub(crate) struct Arguments {
     /// Only this partition of the topic
     #[arg(long, requires = "topic")]
     partition: Option<i32>,
-    /// What the brokers have as transaction.max.timeout.ms: younger transactions are left alone
+    /// The brokers' transaction.max.timeout.ms; younger transactions are ignored
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration)]
     max_transaction_timeout: i64,
 }
 
 fn duration(text: &str) -> Result<i64, String> {
-    parse_duration(text).ok_or_else(|| "this is no duration such as 90s, 10m, 2h or PT5M".to_owned())
+    parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h or PT5M".to_owned())
 }
 
 #[derive(Serialize)]

@@ -25,13 +25,13 @@ pub(crate) struct Arguments {
     /// Only transactions that have been running for longer than this: 90s, 10m, 2h, PT5M
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     running_longer_than: Option<i64>,
-    /// Only ids that match this regular expression as a whole
+    /// Only ids that fully match this regular expression
     #[arg(long, value_name = "PATTERN")]
     pattern: Option<String>,
 }
 
 fn duration(text: &str) -> Result<i64, String> {
-    parse_duration(text).ok_or_else(|| "this is no duration such as 90s, 10m, 2h or PT5M".to_owned())
+    parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h or PT5M".to_owned())
 }
 
 #[derive(Serialize)]

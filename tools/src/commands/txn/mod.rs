@@ -14,12 +14,12 @@ use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List transactional ids and where their transactions are
+    /// List transactional ids and their states
     #[command(visible_alias = "ls")]
     List(list::Arguments),
-    /// Show the transactions of transactional ids in full
+    /// Show the details of transactions
     Describe(describe::Arguments),
-    /// End a transaction over its producer's head
+    /// Abort a transaction by force
     Abort(abort::Arguments),
     /// Find transactions that no coordinator will ever end
     Hanging(hanging::Arguments),

@@ -1,4 +1,4 @@
-//! The producers that a partition knows, from its leader.
+//! Fetches a partition's producer state from its leader.
 
 use thalweg_client::topic_name;
 use thalweg_protocol::error::ErrorCode;
@@ -16,7 +16,7 @@ pub(crate) fn leader(cluster: &mut Cluster, topic: &str, partition: i32) -> Resu
     let known = known.ok_or_else(|| {
         Failure::new(format!("topic `{topic}` has no partition {partition}"))
             .with_code(ErrorCode::UnknownTopicOrPartition)
-            .hint(format!("it has {} of them, from 0 on", found.partitions.len()))
+            .hint(format!("it has {} partitions, numbered from 0", found.partitions.len()))
     })?;
     known
         .leader
@@ -29,7 +29,7 @@ pub(crate) fn of(cluster: &mut Cluster, topic: &str, partition: i32) -> Result<V
     let asked = TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(vec![partition]);
     let answer = cluster.node(leader)?.call(&DescribeProducersRequest::default().with_topics(vec![asked]))?;
     let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-    let found = found.ok_or_else(|| Failure::new(format!("broker {leader} says nothing of {topic}-{partition}")))?;
+    let found = found.ok_or_else(|| Failure::new(format!("the response of broker {leader} omits {topic}-{partition}")))?;
     if found.error_code != ErrorCode::None.code() {
         let what = format!("cannot describe the producers of {topic}-{partition}");
         return Err(Failure::refused(what, found.error_code, found.error_message.as_deref()));
