@@ -17,7 +17,7 @@ const METADATA_VERSION: i16 = 9;
 /// The oldest flexible version; every Kafka from 2.4 to 4 serves it.
 pub(crate) const PRODUCE_VERSION: i16 = 9;
 
-/// Which topic of which broker, as every command asks for it.
+/// The broker and topic that a command uses.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Target {
     /// host:port of a broker
@@ -73,11 +73,11 @@ pub(crate) fn metadata(connection: &mut Connection, topic: Option<&str>) -> Resu
 
 /// How many partitions the topic has, all of them led by the one broker whose `host:port` is given too.
 pub(crate) fn single_leader(answer: &MetadataResponse) -> Result<(i32, String)> {
-    let topic = answer.topics.first().context("the broker says nothing about the topic")?;
+    let topic = answer.topics.first().context("the broker's response omits the topic")?;
     check("the topic", topic.error_code)?;
     let leader = topic.partitions.first().context("the topic has no partitions")?.leader_id;
     if topic.partitions.iter().any(|partition| partition.leader_id != leader || partition.error_code != 0) {
-        bail!("not every partition is led by one and the same broker: this measures a single connection");
+        bail!("the partitions must all have the same leader: this command measures a single connection");
     }
     let broker = answer.brokers.iter().find(|broker| broker.node_id == leader).context("the leader is not known")?;
     Ok((i32::try_from(topic.partitions.len())?, address(broker)))

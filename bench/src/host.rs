@@ -46,7 +46,7 @@ pub(crate) fn now_s() -> f64 {
 
 /// The cores that this thread may use.
 pub(crate) fn allowed_cores() -> Result<Vec<usize>> {
-    let set = sched_getaffinity(None).context("cannot tell which cores this process may use")?;
+    let set = sched_getaffinity(None).context("cannot read this process's CPU affinity")?;
     Ok((0..CpuSet::MAX_CPU).filter(|core| set.is_set(*core)).collect())
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn allowed_cores() -> Result<Vec<usize>> {
 pub(crate) fn keep_to(cores: &[usize]) -> Result<()> {
     let mut set = CpuSet::new();
     cores.iter().for_each(|core| set.set(*core));
-    sched_setaffinity(None, &set).context("cannot keep to the given cores")
+    sched_setaffinity(None, &set).context("cannot set the CPU affinity to the given cores")
 }
 
 #[cfg(test)]

@@ -34,12 +34,12 @@ const CORRELATION: i32 = 1;
 pub(crate) struct Args {
     #[command(flatten)]
     target: Target,
-    /// A partition, a list such as 0,3,5, or `all`: in turn
+    /// A partition, a list such as 0,3,5, or `all`; used round-robin
     #[arg(long, alias = "partition", default_value = "0")]
     partitions: String,
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     records: u64,
-    /// Records sent before the clock counts
+    /// Records to send before measuring
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(0..=1_000_000))]
     warmup: u64,
     /// Bytes of each record's value
@@ -48,11 +48,11 @@ pub(crate) struct Args {
     /// -1: all in-sync replicas; 1: the leader
     #[arg(long, default_value_t = -1, value_parser = parse_acks, allow_hyphen_values = true)]
     acks: i16,
-    /// Ends the run after so long, with what was measured until then
+    /// Stop after this many seconds and report the results so far
     #[arg(long, default_value_t = 120)]
     seconds: u64,
-    /// Measures in turn, twenty each, what a round trip takes whose answer waits for one durable write of 4 KiB in this directory: the
-    /// broker's, or one on the same device
+    /// Also measure the floor: a round trip that waits for one durable 4 KiB write in this directory. Use a directory
+    /// on the broker's drive. The two measurements alternate every 20 requests
     #[arg(long, value_name = "DIR")]
     floor: Option<PathBuf>,
     #[command(flatten)]
@@ -92,7 +92,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let floor = floor.map(FloorTrips::end).transpose()?;
     let summary = timings.summary(format!("produce {} B acks={} partitions={}", args.size, args.acks, args.partitions));
     if summary.count == 0 {
-        bail!("the time limit ended the run before its warm-up did");
+        bail!("the time limit expired during the warm-up");
     }
     let summaries: Vec<_> = std::iter::once(summary).chain(floor).collect();
     print(args.output, &summaries)
@@ -112,7 +112,7 @@ fn one(connection: &mut Connection, args: &Args, partition: i32, value: &[u8]) -
         .responses
         .first()
         .and_then(|topic| topic.partition_responses.first())
-        .context("the broker's answer names no partition")?;
+        .context("the broker's response has no partition")?;
     check(&format!("partition {partition}"), partition_answer.error_code)?;
     Ok(took)
 }
@@ -129,7 +129,7 @@ pub(crate) fn parse_acks(text: &str) -> Result<i16, String> {
     match text {
         "-1" | "all" => Ok(-1),
         "1" => Ok(1),
-        _ => Err("acks is -1 (all) or 1".to_owned()),
+        _ => Err("acks must be -1 (all) or 1".to_owned()),
     }
 }
 

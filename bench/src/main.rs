@@ -31,27 +31,27 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// What the device and the loopback interface take, without any broker
+    /// Measure the device and the loopback interface, without a broker
     Probe(probe::Args),
-    /// Latency of one Produce request at a time over one connection
+    /// Measure the latency of one Produce request at a time over one connection
     Latency(latency::Args),
-    /// Records at a given rate, or as fast as the broker takes them
+    /// Generate load at a given rate or at maximum throughput
     Run(Box<load::Args>),
-    /// Many groups rebalancing at once, and offsets committed at a given rate
+    /// Measure simultaneous group rebalances, and offset commits at a given rate
     Groups(groups::Args),
-    /// Text, an HTML page and plots out of kept results
+    /// Turn saved results into text, an HTML page and plots
     Report(report::Args),
-    /// The results of several processes or hosts as one
+    /// Merge the results of several processes or hosts
     Merge(merge::Args),
-    /// Whether a broker keeps its word: records written, read back and judged, while it is disturbed
+    /// Check a broker's guarantees: write records and read them back while it is disturbed
     Verify(Box<verify::Args>),
     /// Create a topic and wait until every partition has a leader
     Topic(topic::Args),
-    /// Wait until a broker serves, and say how long that took
+    /// Wait until a broker is ready, and print the elapsed time
     Ready(ready::Args),
-    /// How long the host holds up a thread on each core; `compare` has it beside its loads
+    /// Measure scheduling stalls on each core; `compare` runs this during its loads
     Stalls(stalls::Args),
-    /// Thalweg beside Apache Kafka and others on this machine: each alone, in turns, with tables of ratios
+    /// Compare Thalweg with Apache Kafka and other brokers on this host, one at a time
     Compare(Box<compare::Args>),
 }
 

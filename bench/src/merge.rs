@@ -1,4 +1,4 @@
-//! `thalweg-bench merge`: the results of several processes or hosts that drove one broker at the same time, as one.
+//! `thalweg-bench merge`: combines the results of processes or hosts that loaded one broker at the same time.
 //!
 //! Counts and histograms are added, and percentiles are those of the added histograms. A result keeps no histogram for
 //! each second: of the processes' p50, p99 and maximum the largest stands, which for p50 and p99 is an upper bound.
@@ -22,7 +22,7 @@ pub(crate) struct Args {
     /// Results of processes that ran the same scenario at the same time
     #[arg(required = true, num_args = 2..)]
     results: Vec<PathBuf>,
-    /// Where the merged result goes
+    /// The file for the merged result
     #[arg(long)]
     out: PathBuf,
 }
@@ -41,11 +41,11 @@ fn merge(parts: &[(String, RunResult)]) -> Result<RunResult> {
         let mut differences = Vec::new();
         differ("", &first.scenario, &other.scenario, &mut differences);
         if !differences.is_empty() {
-            bail!("{name} and {other_name} are not of one scenario: {}", differences.join("; "));
+            bail!("{name} and {other_name} have different scenarios: {}", differences.join("; "));
         }
         ensure!(
             overlap(first, other),
-            "{other_name} did not run at the same time as {name}: merged, their throughput would count twice"
+            "{other_name} did not run at the same time as {name}: merging them would overstate the throughput"
         );
     }
     let began_ms = parts.iter().map(|(_, part)| part.began_ms).min().unwrap_or(first.began_ms);
@@ -256,7 +256,7 @@ mod tests {
         other.scenario["duration_s"] = 9.into();
         let said = refused(vec![one, other]);
         let expected =
-            "1.json and 2.json are not of one scenario: duration_s is null and 9; produce.producers is 2 and 3";
+            "1.json and 2.json have different scenarios: duration_s is null and 9; produce.producers is 2 and 3";
         assert_eq!(said, expected);
     }
 

@@ -1,4 +1,4 @@
-//! Waits until a broker serves. Thalweg says so over HTTP; of Kafka, the first Metadata answer tells.
+//! Waits until a broker is ready. Thalweg reports this over HTTP; for Kafka, the first Metadata response counts.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -13,16 +13,16 @@ const ANSWER: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// host:port of an admin listener: GET /ready must answer 200
+    /// host:port of an admin listener: GET /ready must return 200
     #[arg(long, required_unless_present = "bootstrap", conflicts_with = "bootstrap")]
     http: Option<String>,
     /// host:port of a broker: Metadata must list at least one broker
     #[arg(long)]
     bootstrap: Option<String>,
-    /// When the clock began, in seconds since 1970 (bash's $EPOCHREALTIME); otherwise now
+    /// Start time in seconds since 1970 (bash's $EPOCHREALTIME); by default, now
     #[arg(long)]
     since: Option<f64>,
-    /// Gives up at once when this process has ended
+    /// Fail as soon as this process exits
     #[arg(long)]
     pid: Option<u32>,
     #[arg(long, default_value_t = 60)]
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let sign = match (&args.http, &args.bootstrap) {
         (Some(address), _) => Sign::Http(address.clone()),
         (None, Some(address)) => Sign::Metadata(address.clone()),
-        (None, None) => bail!("nothing says where to ask: give --http or --bootstrap"),
+        (None, None) => bail!("no address to check: give --http or --bootstrap"),
     };
     await_ready(&sign, Duration::from_secs(args.seconds), || match args.pid.filter(|pid| ended(*pid)) {
         Some(pid) => bail!("process {pid} ended before it was ready"),

@@ -1,5 +1,5 @@
-//! How long this machine holds up a thread that nothing should hold up: one for each core, which sleeps half a millisecond
-//! at a time. At real-time priority what it finds is the host's doing, and is in every latency that is measured meanwhile.
+//! Measures scheduling stalls with one thread per core that sleeps 0.5 ms at a time. At real-time priority, any stall
+//! comes from the host and affects every latency measured at that time.
 
 use std::io::Write as _;
 use std::sync::mpsc::{Sender, channel};

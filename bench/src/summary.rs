@@ -1,4 +1,4 @@
-//! Durations gathered into a histogram, and the few figures that are printed of it.
+//! A histogram of durations and its printed summary.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::result::micros;
 /// Nothing measured here takes longer; what does counts as this much.
 const LONGEST_NS: u64 = 600_000_000_000;
 
-/// How results are printed.
+/// The output format.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(crate) struct Output {
     /// One JSON object per measurement

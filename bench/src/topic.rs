@@ -16,7 +16,7 @@ pub(crate) struct Args {
     /// Replicas of each partition; -1 is the broker's default
     #[arg(long, default_value_t = 1, allow_hyphen_values = true)]
     pub(crate) replication: i16,
-    /// key=value, as often as needed
+    /// A key=value topic setting; may be repeated
     #[arg(long)]
     pub(crate) config: Vec<String>,
     #[arg(long, default_value_t = 120)]

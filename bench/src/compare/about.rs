@@ -1,4 +1,4 @@
-//! The head of a report: what was measured on what.
+//! The report's header: the measured systems and the host.
 
 use std::process::Command;
 

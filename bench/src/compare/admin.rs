@@ -1,4 +1,4 @@
-//! What is asked of a broker beside a load: topics gone, a setting changed, one record written.
+//! Requests outside a load: deleting topics, changing a setting, writing one record.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -41,7 +41,7 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let answer = Access::default().open(bootstrap, LIMIT)?.call_in(&request, ALTER_CONFIGS_VERSION)?;
-    let answer = answer.responses.first().context("the broker's answer names no resource")?;
+    let answer = answer.responses.first().context("the broker's response has no resource")?;
     Ok(check(&format!("{key} of topic {topic}"), answer.error_code)?)
 }
 
@@ -69,7 +69,7 @@ pub(super) fn await_led(
     let deadline = Instant::now() + limit;
     while records(bootstrap, topic, partitions)?.is_none() {
         interrupt.check()?;
-        ensure!(Instant::now() < deadline, "topic {topic}: not every partition is led after {} s", limit.as_secs());
+        ensure!(Instant::now() < deadline, "topic {topic}: not every partition has a leader after {} s", limit.as_secs());
         std::thread::sleep(Duration::from_millis(10));
     }
     Ok(())
@@ -106,6 +106,6 @@ pub(super) fn write_to(connection: &mut Connection, topic: &str, partition: i32)
     let answer = answer.responses.first().and_then(|topic| topic.partition_responses.first());
     match answer {
         Some(partition) => Ok(check("a record", partition.error_code)?),
-        None => bail!("the broker's answer names no partition"),
+        None => bail!("the broker's response has no partition"),
     }
 }

@@ -1,4 +1,4 @@
-//! What may be asked of a comparison.
+//! The flags of `compare`.
 
 use std::path::PathBuf;
 
@@ -12,85 +12,85 @@ use crate::host::allowed_cores;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// What to measure; without any: everything
+    /// The phases to run; by default, all
     #[arg(value_enum, value_name = "PHASE")]
     phases: Vec<Phase>,
-    /// What to start
+    /// The systems to start
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Kind::Thalweg, Kind::Kafka, Kind::KafkaDurable])]
     systems: Vec<Kind>,
-    /// Start nothing: only what --address names
+    /// Start no broker; measure only those given with --address
     #[arg(long, requires = "address")]
     no_systems: bool,
-    /// NAME=HOST:PORT of another broker, which runs already and is not stopped; as often as needed
+    /// NAME=HOST:PORT of a running broker, which is left running; may be repeated
     #[arg(long)]
     pub(super) address: Vec<String>,
-    /// NAME=PID of such a broker on this machine: its memory and CPU time are then measured
+    /// NAME=PID of an --address broker on this host, to measure its memory and CPU time
     #[arg(long, requires = "address")]
     pub(super) pid: Vec<String>,
-    /// NAME:KEY=VALUE of a broker setting: Thalweg once more, as a system of that name with all the settings given for it
+    /// NAME:KEY=VALUE adds a Thalweg system called NAME with this broker setting; repeat it for more settings
     #[arg(long)]
     pub(super) variant: Vec<String>,
-    /// NAME=PATH of another thalwegd, such as an earlier release: ours is set against it as against Kafka
+    /// NAME=PATH of another thalwegd to compare with, such as an earlier release
     #[arg(long)]
     pub(super) baseline: Vec<String>,
-    /// How much of everything
+    /// The preset for durations and sizes
     #[arg(long, value_enum, default_value_t = Scale::Full)]
     scale: Scale,
     /// Repetitions; the systems take turns
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     reps: Option<u32>,
-    /// Cores for brokers and load alike, such as 0-3,6; otherwise all
+    /// The cores that brokers and load share, such as 0-3,6; by default, all
     #[arg(long)]
     cores: Option<String>,
-    /// A directory on the disk to measure, in which the brokers' data lies meanwhile
+    /// A directory for the brokers' data, on the drive to measure
     #[arg(long)]
     pub(super) work: Option<PathBuf>,
     /// A directory for results
     #[arg(long)]
     pub(super) out: Option<PathBuf>,
-    /// A directory with Kafka's jars; fetched into Cargo's target directory when there are none
+    /// A directory with Kafka's jars; if there are none, they are downloaded into Cargo's target directory
     #[arg(long)]
     pub(super) kafka_libs: Option<PathBuf>,
-    /// The broker's program; otherwise what lies beside this one
+    /// The broker binary; by default, the one next to this program
     #[arg(long)]
     pub(super) thalwegd: Option<PathBuf>,
-    /// Makes the tables of a results.jsonl again, and measures nothing
+    /// Rebuild the tables from a results.jsonl without measuring
     #[arg(long, exclusive = true)]
     pub(super) from: Option<PathBuf>,
-    /// Seconds that each load is measured
+    /// Seconds to measure each load
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600))]
     measure: Option<u64>,
-    /// Seconds to wait for a quiet one before each load, at most
+    /// Maximum seconds to wait for a quiet host before each load
     #[arg(long)]
     quiet: Option<u64>,
-    /// Seconds that `idle` watches a broker, behind as many, at most five, in which it comes to rest
+    /// Seconds that `idle` measures a broker; the broker first settles for the same time, at most 5 s
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600))]
     idle: Option<u64>,
-    /// Records of the warm-up
+    /// Number of warm-up records
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     warm_records: Option<u64>,
-    /// Records of a run of `latency`
+    /// Records per run of `latency`
     #[arg(long, value_parser = clap::value_parser!(u64).range(10..=10_000_000))]
     latency_records: Option<u64>,
-    /// Records/s for `rates`, instead of shares of what each system takes
+    /// Records/s for `rates`, instead of percentages of each system's maximum
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     pub(super) rates: Vec<u64>,
-    /// Per cent of what each system takes, for `rates`
+    /// Percentages of each system's maximum throughput, for `rates`
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=200), conflicts_with = "rates")]
     rate_percents: Vec<u64>,
     /// Records/s of `tail` and `catch-up`
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     tail_rate: Option<u64>,
-    /// Numbers of partitions for `partitions`, the base first
+    /// Partition counts for `partitions`; the first is the baseline
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=100_000))]
     partitions: Vec<u64>,
-    /// Records of each run of Kafka's tools
+    /// Records per run of Kafka's tools
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     java_records: Option<u64>,
-    /// MiB of the file system of `retention`
+    /// File system size for `retention`, in MiB
     #[arg(long, value_parser = clap::value_parser!(u64).range(256..=1_048_576))]
     image_mib: Option<u64>,
-    /// MiB that `recovery` starts with
+    /// Initial data for `recovery`, in MiB
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     recovery_mib: Option<u64>,
 }

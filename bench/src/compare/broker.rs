@@ -1,4 +1,4 @@
-//! A broker that is being measured: started, waited for, stopped, killed, started again.
+//! The life cycle of a measured broker: start, readiness, stop, kill and restart.
 
 use std::path::Path;
 use std::time::Duration;
@@ -90,7 +90,7 @@ impl Broker {
 
     /// Starts one that was stopped or killed, where its data lies.
     pub(super) fn start_again(&mut self, programs: &Programs, interrupt: &Interrupt) -> Result<()> {
-        let own = self.own.as_mut().context("a broker that was not started here cannot be started again")?;
+        let own = self.own.as_mut().context("cannot restart an external broker")?;
         (own.process, self.started_s, self.ready_ms) = up(&own.launch, programs, interrupt)?;
         Ok(())
     }
@@ -115,7 +115,7 @@ fn served(launch: &Launch, process: &mut Process, began: f64, interrupt: &Interr
     let ready = await_ready(&launch.sign(), READY_LIMIT, || {
         interrupt.check()?;
         if !process.alive() {
-            bail!("it ended before it was ready");
+            bail!("it exited before it was ready");
         }
         Ok(())
     });

@@ -1,4 +1,4 @@
-//! What the kernel has written to the block device below a directory, for all processes together.
+//! The kernel's write counters for a directory's block device, over all processes.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Being asked to stop: every wait looks here, so that what was started is stopped on the way out.
+//! Signal handling. Every wait checks for an interrupt, so that child processes are stopped before exit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

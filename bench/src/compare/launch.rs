@@ -1,4 +1,4 @@
-//! How each broker is started: Thalweg with its defaults, Kafka with the values of the files that it ships.
+//! Starts the brokers: Thalweg with its defaults, Kafka with the values of its shipped configuration.
 
 use std::fmt::Write as _;
 use std::net::TcpListener;
@@ -67,7 +67,7 @@ fn settings_of(system: &System, phase: &[(&str, &str)]) -> Vec<(String, String)>
 
 impl Launch {
     pub(super) fn new(kind: Kind, system: &System, dir: &Path, settings: &[(&str, &str)]) -> Result<Self> {
-        let ports = free_ports(1)?.into_iter().next().context("a place without ports")?;
+        let ports = free_ports(1)?.into_iter().next().context("no ports are assigned to the broker")?;
         Self::at(kind, system, dir, ports, settings)
     }
 

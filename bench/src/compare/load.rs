@@ -1,4 +1,4 @@
-//! One run of the load generator, and what it says about the broker: the same generator for every broker.
+//! One run of the load generator and its results. Every broker gets the same generator.
 
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +38,7 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
         std::fs::write(&result, &watched.text).with_context(|| format!("cannot write {}", result.display()))?;
     }
     let (text, samples) = watched.successful()?;
-    let result: RunResult = serde_json::from_str(&text).context("what the load generator printed cannot be read")?;
+    let result: RunResult = serde_json::from_str(&text).context("cannot parse the load generator's output")?;
     if let Some(failure) = result.failure {
         bail!("{}: {failure}", scenario.name);
     }

@@ -1,4 +1,4 @@
-//! What is read beside a load: processor time, memory, and how much else the machine did.
+//! Samples CPU time, memory and other activity on the host during a load.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -120,7 +120,7 @@ impl Meter {
 
     pub(super) fn finish(self) -> Result<Samples> {
         self.ends.store(true, Ordering::Relaxed);
-        let samples = self.thread.join().map_err(|_| anyhow!("the thread that samples panicked"))?;
+        let samples = self.thread.join().map_err(|_| anyhow!("the sampling thread panicked"))?;
         let stalls = self.stalls.map(Watch::finish);
         Ok(Samples { samples, cores: self.cores.count(), broker_known: self.broker_known, stalls })
     }
@@ -191,7 +191,7 @@ impl Samples {
 pub(super) fn stay_on(cores: &Cores) -> Result<()> {
     let allowed = allowed_cores()?;
     if let Some(core) = cores.0.iter().find(|core| !allowed.contains(core)) {
-        anyhow::bail!("core {core} is not among those that this process may use: {allowed:?}");
+        anyhow::bail!("core {core} is not available to this process; choose from {allowed:?}");
     }
     keep_to(&cores.0)
 }
@@ -207,7 +207,7 @@ pub(super) fn parse_cores(text: &str) -> Result<Vec<usize>> {
                 .parse::<usize>()
                 .ok()
                 .filter(|core| *core < 1024)
-                .with_context(|| format!("`{part}` names no core; cores are given like 0-3,6"))
+                .with_context(|| format!("`{part}` names no core; expected a list such as 0-3,6"))
         };
         cores.extend(parse(first)?..=parse(last)?);
     }

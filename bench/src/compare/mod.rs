@@ -1,4 +1,4 @@
-//! Thalweg beside Apache Kafka on one machine: each alone, on the same cores, disk and load, in turns.
+//! Compares Thalweg with Apache Kafka on one host. The systems take turns on the same cores, drive and load.
 
 mod about;
 mod admin;

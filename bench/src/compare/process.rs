@@ -1,4 +1,4 @@
-//! A process that was started here. Nothing else is ever signalled, and none outlives its owner.
+//! A child process. Only children are signalled, and none outlives its owner.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -94,7 +94,7 @@ impl Process {
             }
             meanwhile()?;
             if Instant::now() > deadline {
-                bail!("{} was not done within {} s", self.what, limit.as_secs());
+                bail!("{} did not finish within {} s", self.what, limit.as_secs());
             }
             std::thread::sleep(POLL);
         }
@@ -142,7 +142,7 @@ impl Tool {
     ) -> Result<(String, Option<String>)> {
         let status = self.process.wait(limit, meanwhile)?;
         let mut text = String::new();
-        File::open(&self.out)?.read_to_string(&mut text).context("what a tool printed is not text")?;
+        File::open(&self.out)?.read_to_string(&mut text).context("a tool's output is not UTF-8")?;
         let failure = (!status.success())
             .then(|| format!("{} failed ({status}): {}", self.process.what, log_end(&self.process.log)));
         Ok((text, failure))

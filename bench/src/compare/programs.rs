@@ -1,4 +1,4 @@
-//! The programs that a comparison needs: found, or fetched, or said to be missing before anything is measured.
+//! Finds or downloads the programs that a comparison needs, before any measurement starts.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,7 +21,7 @@ pub(super) struct Programs {
 
 /// Cargo's target directory, when this program lies in one; otherwise where it was started.
 pub(super) fn target_dir() -> Result<PathBuf> {
-    let bench = std::env::current_exe().context("cannot tell where this program lies")?;
+    let bench = std::env::current_exe().context("cannot find the path of this program")?;
     let profile = bench.parent().unwrap_or(Path::new("."));
     match profile.file_name().and_then(|name| name.to_str()) {
         Some("dist" | "release" | "ci" | "debug") => Ok(profile.parent().unwrap_or(profile).to_owned()),
@@ -44,7 +44,7 @@ impl Programs {
     pub(super) fn require_thalweg(&self) -> Result<()> {
         if !self.thalwegd.is_file() {
             bail!(
-                "{} is not there: build it with `cargo build --profile dist`, or name one with --thalwegd",
+                "{} does not exist: build it with `cargo build --profile dist`, or set --thalwegd",
                 self.thalwegd.display()
             );
         }
@@ -59,7 +59,8 @@ impl Programs {
         }
         if Command::new("mvn").arg("--version").output().is_err() {
             bail!(
-                "there are no jars of Kafka in {}, and no Maven to fetch them: install it, or name a directory of jars with --kafka-libs",
+                "{} has no Kafka jars: install Maven to download them, or set --kafka-libs to a directory that \
+                 has them",
                 self.libs.display()
             );
         }
@@ -71,7 +72,7 @@ impl Programs {
         mvn.arg(format!("-DoutputDirectory={}", self.libs.display()));
         output(&mut mvn, "Maven", out, FETCH_LIMIT, interrupt).context("Apache Kafka could not be fetched")?;
         if self.kafka_version().is_none() {
-            bail!("Maven has left no jar of Kafka in {}", self.libs.display());
+            bail!("Maven downloaded no Kafka jar into {}", self.libs.display());
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What was measured, as raw lines: one JSON object each, written as soon as it is known.
+//! Raw results: one JSON object per line, written as soon as it is measured.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -80,7 +80,7 @@ impl Results {
 
 pub(super) fn read(path: &Path) -> Result<Vec<Line>> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    parse(&text).with_context(|| format!("{} is not a file of results", path.display()))
+    parse(&text).with_context(|| format!("{} is not a results file", path.display()))
 }
 
 pub(super) fn parse(text: &str) -> Result<Vec<Line>> {

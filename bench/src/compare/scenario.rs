@@ -1,5 +1,4 @@
-//! The loads of a comparison. What is not said here is as the generator does it by default, which is as Kafka's own
-//! producer and consumer do it.
+//! The loads of a comparison. Unset values use the generator's defaults, which match Kafka's clients.
 
 use crate::load::scenario::{Consume, Keys, Produce};
 

@@ -1,4 +1,4 @@
-//! One broker process and what is done to it: topics, loads beside which it is watched, rows of results.
+//! One broker's measurements: its topics, monitored loads and result rows.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -136,7 +136,7 @@ impl<'a> Session<'a> {
         bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
         let launches = Launch::cluster(kind, system, &dir, nodes, settings)?;
         let mut brokers = Broker::start_together(launches, &bench.programs, &bench.interrupt)?.into_iter();
-        let broker = brokers.next().context("a cluster of no brokers")?;
+        let broker = brokers.next().context("the cluster has no brokers")?;
         Ok(Self::of(bench, system, rep, broker, brokers.collect(), Some(scratch)))
     }
 

@@ -1,8 +1,8 @@
-//! How much of everything: for figures to keep, or for a look whether it works.
+//! Presets of durations and sizes: a full run or a quick check.
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub(crate) enum Scale {
-    /// A few minutes: its figures say little
+    /// A few minutes; rough figures only
     Quick,
     /// About an hour with three repetitions
     Full,

@@ -1,4 +1,4 @@
-//! Times in which the host held up this machine while it was measured: `thalweg-bench stalls` beside each load.
+//! Records host stalls by running `thalweg-bench stalls` during each load.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Who is compared.
+//! The systems to compare.
 
 use std::path::PathBuf;
 
@@ -6,13 +6,13 @@ use anyhow::{Context, Result, bail};
 
 use super::results::Side;
 
-/// What `compare` can start by itself.
+/// The systems that `compare` can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub(crate) enum Kind {
     Thalweg,
-    /// With its default: an answer does not wait for the device
+    /// Kafka with its defaults: responses do not wait for the drive
     Kafka,
-    /// The same broker on topics with flush.messages=1: an answer means what Thalweg's means
+    /// Kafka with flush.messages=1: acknowledged records are durable, as in Thalweg
     KafkaDurable,
 }
 
@@ -113,7 +113,7 @@ fn add_variants(variants: &[String], systems: &mut Vec<System>) -> Result<()> {
     for variant in variants {
         let form = "NAME:KEY=VALUE";
         let (name, setting) =
-            variant.split_once(':').with_context(|| format!("--variant {variant}: it is given as {form}"))?;
+            variant.split_once(':').with_context(|| format!("--variant {variant}: expected {form}"))?;
         let (key, value) = pair(setting, "--variant", form)?;
         let setting = (key.to_owned(), value.to_owned());
         if let Some(system) = systems.iter_mut().skip(others).find(|system| system.name == name) {
@@ -141,7 +141,7 @@ pub(super) fn add_baselines(baselines: &[String], systems: &mut Vec<System>) -> 
 /// A name that a system may still be given: files are called after it.
 fn check_name(name: &str, systems: &[System]) -> Result<()> {
     if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
-        bail!("a name has letters, digits, `-`, `_` and `.`");
+        bail!("a name may contain only letters, digits, `-`, `_` and `.`");
     }
     if ["thalweg", "kafka", "kafka-durable"].contains(&name) || systems.iter().any(|system| system.name == name) {
         bail!("there is a system of that name already");
@@ -151,7 +151,7 @@ fn check_name(name: &str, systems: &[System]) -> Result<()> {
 
 fn pair<'a>(text: &'a str, flag: &str, form: &str) -> Result<(&'a str, &'a str)> {
     let pair = text.split_once('=').filter(|(name, value)| !name.is_empty() && !value.is_empty());
-    pair.with_context(|| format!("{flag} {text}: it is given as {form}"))
+    pair.with_context(|| format!("{flag} {text}: expected {form}"))
 }
 
 #[cfg(test)]

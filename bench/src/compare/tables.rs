@@ -36,7 +36,7 @@ pub(super) fn markdown(lines: &[Line]) -> String {
     out.extend(cases.iter().map(render));
     if cases.iter().any(|case| case.systems.iter().any(System::is_disturbed)) {
         let _ =
-            writeln!(out, "\n⚠: others took more than {OTHERS_PCT_MAX:.0} % of the cores beside a repetition of this.");
+            writeln!(out, "\n⚠: other processes used more than {OTHERS_PCT_MAX:.0} % of the cores during a repetition.");
     }
     let missing: Vec<String> = lines.iter().filter_map(missing).collect();
     if !missing.is_empty() {
@@ -191,7 +191,7 @@ mod tests {
         let text = markdown(&lines);
         assert!(text.contains("| thalweg | 2 | 20.5 (1.00–40.0) ⚠ |"), "{text}");
         assert!(text.contains("| kafka | 1 | 2.00 |\n| **thalweg ÷ kafka** | |  |"), "{text}");
-        assert!(text.contains("⚠: others took more than 5 %"), "{text}");
+        assert!(text.contains("⚠: other processes used more than 5 %"), "{text}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Commits at a given rate, whatever the answers take: an open loop, over the members' connections in turn.
+//! Open-loop offset commits at a given rate, round-robin over the members' connections.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -56,7 +56,7 @@ pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result
     while next < schedule.count || sent.under_way > 0 {
         let elapsed = began.elapsed();
         if elapsed > deadline {
-            bail!("{} commits are not answered {} s after the last was due", sent.under_way, args.patience);
+            bail!("{} commits have no response {} s after the last was due", sent.under_way, args.patience);
         }
         let burst_end = schedule.due_by(elapsed).min(next + BURST_MAX);
         while next < burst_end {
@@ -66,7 +66,7 @@ pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result
         let due = if next < schedule.count { schedule.due(next).saturating_sub(began.elapsed()) } else { LOOK };
         poll.wait(due.min(LOOK), &mut arrived)?;
         for Arrived { line, frame } in arrived.drain(..) {
-            let number = sent.by_line.get_mut(line).and_then(VecDeque::pop_front).context("an answer to nothing")?;
+            let number = sent.by_line.get_mut(line).and_then(VecDeque::pop_front).context("received a response without a request")?;
             sent.under_way -= 1;
             check(frame, number)?;
             timings.record(began.elapsed().saturating_sub(schedule.due(number)));
@@ -97,8 +97,8 @@ fn correlation(number: u64) -> i32 {
 fn check(frame: bytes::Bytes, number: u64) -> Result<()> {
     let answer = decode::<OffsetCommitRequest>(frame, COMMIT_VERSION, correlation(number))?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
-    let code = partition.context("an answer to a commit names no partition")?.error_code;
-    error_name(code).map_or(Ok(()), |error| bail!("a commit: the broker answered {error}"))
+    let code = partition.context("a commit response has no partition")?.error_code;
+    error_name(code).map_or(Ok(()), |error| bail!("a commit failed with {error}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! One member of a group, as the classic protocol has it: what it sends next, and what the answers mean.
+//! The state machine of one group member, in the classic protocol.
 
 use anyhow::{Result, bail};
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -130,7 +130,7 @@ impl Member {
                 | ErrorCode::CoordinatorNotAvailable,
             ) => Ok(Next::Join(Box::new(self.join()))),
             known => bail!(
-                "{what} of group {}: the broker answered {}",
+                "{what} of group {}: the broker returned {}",
                 self.name,
                 known.map_or_else(|| code.to_string(), |known| known.name().to_owned())
             ),

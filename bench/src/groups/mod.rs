@@ -1,4 +1,4 @@
-//! What groups cost a coordinator: many of them rebalancing at the same moment, and offsets committed at a given rate.
+//! Coordinator load: simultaneous rebalances of many groups, and offset commits at a given rate.
 //!
 //! Each member is a connection of its own, as a consumer is, and all of them are turned by one thread: the broker is what is
 //! to be busy. Members do not read; sessions are long, so that heartbeats are only sent where a group waits for somebody.
@@ -38,24 +38,24 @@ pub(crate) struct Args {
     bootstrap: String,
     #[command(flatten)]
     access: Access,
-    /// What the groups read; created, with a partition for each member of a group, unless it is there
+    /// The topic that the groups read; if missing, it is created with one partition per group member
     #[arg(long, default_value = "bench-groups")]
     topic: String,
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     groups: u32,
-    /// Of each group
+    /// Members per group
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     members: u32,
-    /// How often all groups rebalance at once, after they have formed
+    /// Number of simultaneous rebalances after the groups have formed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=1000))]
     rounds: u32,
-    /// Commits a second that are offered, by all members together; 0 for none
+    /// Commits per second, over all members; 0 for none
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(0..=10_000_000))]
     commits: u64,
-    /// How long commits are offered, in seconds
+    /// Seconds to send commits
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=3600))]
     duration: u64,
-    /// Ends the run with an error if a round, or the last commits, take longer, in seconds
+    /// Timeout in seconds for a round, and for the last commits
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3600))]
     patience: u64,
     #[command(flatten)]
@@ -110,7 +110,7 @@ fn group_names(count: u32) -> Result<Vec<StrBytes>> {
 fn allow_files(needed: u64) -> Result<()> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if maximum.is_some_and(|maximum| maximum < needed) {
-        bail!("{needed} files are needed and {} allowed: raise it with ulimit -n", maximum.unwrap_or(0));
+        bail!("{needed} open files are needed, but the limit is {}: raise it with ulimit -n", maximum.unwrap_or(0));
     }
     setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(needed)), maximum })
         .context("the limit on open files")
@@ -147,7 +147,7 @@ fn find_coordinators(names: &[StrBytes], args: &Args) -> Result<HashMap<StrBytes
                 break;
             };
             if std::time::Instant::now() > deadline {
-                bail!("the groups' coordinators: the broker answered {problem}");
+                bail!("cannot find the group coordinators: the broker returned {problem}");
             }
             std::thread::sleep(Duration::from_millis(50));
         }

@@ -1,4 +1,4 @@
-//! Many connections turned by one thread: what is to be sent goes out as the sockets take it, and whole answers come back.
+//! Polls many connections on one thread: sends queued requests and returns complete responses.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::fd::OwnedFd;

@@ -101,14 +101,14 @@ impl Round<'_> {
 
     fn take(&mut self, Arrived { line, frame }: Arrived) -> Result<()> {
         let (Some(member), Some(waiting)) = (self.members.get_mut(line), self.waiting.get_mut(line)) else {
-            bail!("an answer came to nobody");
+            bail!("received a response for an unknown member");
         };
         let state = std::mem::replace(waiting, Waiting::Nothing);
         let next = match state {
             Waiting::Joined => member.joined(decode::<JoinGroupRequest>(frame, JOIN_VERSION, CORRELATION)?)?,
             Waiting::Synced => member.synced(&decode::<SyncGroupRequest>(frame, SYNC_VERSION, CORRELATION)?)?,
             Waiting::Heartbeat => member.heard(&decode::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?,
-            Waiting::Nothing => bail!("a member was answered that asked nothing"),
+            Waiting::Nothing => bail!("a member received a response without a request"),
         };
         self.under_way -= 1;
         let missing = self.missing.get_mut(member.group).context("a group")?;

@@ -1,4 +1,4 @@
-//! The flags of `run`: each is a key of the scenario, and wins over the file.
+//! The flags of `run`. Each overrides one key of the scenario file.
 
 use std::path::PathBuf;
 
@@ -10,9 +10,9 @@ use crate::client::Access;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct Args {
-    /// The scenario; without it the flags and the defaults are the scenario
+    /// A scenario file; without one, the flags and defaults define the scenario
     scenario: Option<PathBuf>,
-    /// What the run is called in reports
+    /// The run's name in reports
     #[arg(long)]
     name: Option<String>,
     /// host:port of a broker
@@ -20,22 +20,22 @@ pub(crate) struct Args {
     bootstrap: Option<String>,
     #[command(flatten)]
     access: Access,
-    /// Seconds before what is measured
+    /// Seconds of warm-up before measuring
     #[arg(long, value_name = "SECONDS")]
     warmup: Option<u64>,
-    /// Seconds of each further step that are not counted
+    /// Unmeasured seconds at the start of each later step
     #[arg(long, value_name = "SECONDS")]
     settle: Option<u64>,
-    /// Seconds that are measured, of each step
+    /// Measured seconds per step
     #[arg(long, value_name = "SECONDS")]
     duration: Option<u64>,
-    /// Seconds in which the rate rises to its height, at the beginning of the warm-up
+    /// Seconds to ramp up to the full rate, at the start of the warm-up
     #[arg(long, value_name = "SECONDS")]
     ramp: Option<u64>,
-    /// Milliseconds since 1970 at which to begin, so that several processes begin together
+    /// Start time in milliseconds since 1970, to synchronise several processes
     #[arg(long)]
     start_at_ms: Option<u64>,
-    /// The run's number, the same for processes whose consumers are to count each other's records
+    /// The run id; processes with the same id count each other's records
     #[arg(long, value_name = "NUMBER")]
     run: Option<u32>,
     #[command(flatten)]
@@ -44,72 +44,72 @@ pub(crate) struct Args {
     produce: ProduceFlags,
     #[command(flatten)]
     consume: ConsumeFlags,
-    /// The result as JSON instead of text
+    /// Print the result as JSON instead of text
     #[arg(long)]
     pub(super) json: bool,
-    /// A file for the result as JSON, beside the text
+    /// Also write the result to this file as JSON
     #[arg(long)]
     pub(super) out: Option<PathBuf>,
-    /// A file for the latencies by percentile, in HdrHistogram's text form
+    /// Write latency percentiles to this file, in HdrHistogram's text format
     #[arg(long)]
     pub(super) hgrm: Option<PathBuf>,
-    /// A file for the latencies second by second, as HdrHistogram's interval log; written while the run goes on
+    /// Write per-second latencies to this file during the run, as an HdrHistogram interval log
     #[arg(long)]
     pub(super) hlog: Option<PathBuf>,
-    /// A file for the report as one HTML page
+    /// Write an HTML report to this file
     #[arg(long)]
     pub(super) report: Option<PathBuf>,
 }
 
 #[derive(clap::Args, Clone, Debug, Default)]
 struct TopicFlags {
-    /// Name of the topic; of several, the beginning of their names
+    /// The topic name, or the name prefix of several topics
     #[arg(long)]
     topic: Option<String>,
-    /// How many topics
+    /// Number of topics
     #[arg(long)]
     topics: Option<u32>,
-    /// Partitions of each topic that is created
+    /// Partitions per created topic
     #[arg(long)]
     partitions: Option<i32>,
-    /// Replicas of each topic that is created
+    /// Replication factor of created topics
     #[arg(long)]
     replication: Option<i16>,
-    /// Whether topics that are missing are created
+    /// Whether to create missing topics
     #[arg(long)]
     create: Option<bool>,
-    /// key=value of each topic that is created, as often as needed
+    /// A key=value setting for created topics; may be repeated
     #[arg(long, value_parser = parse_config)]
     config: Vec<(String, String)>,
 }
 
 #[derive(clap::Args, Clone, Debug, Default)]
 struct ProduceFlags {
-    /// Each has a connection to each leader
+    /// Number of producers; each has one connection per leader
     #[arg(long)]
     producers: Option<u32>,
-    /// Records per second, of all producers together; without it as many as the broker takes
+    /// Records per second, over all producers; unlimited by default
     #[arg(long)]
     rate: Option<u64>,
-    /// Rates that are offered one after the other, such as 10000,20000
+    /// Rates to run in sequence, such as 10000,20000
     #[arg(long, value_delimiter = ',', conflicts_with = "rate")]
     steps: Vec<u64>,
     /// Bytes of each record's value
     #[arg(long)]
     size: Option<u32>,
-    /// Sizes of values and how often they come, such as 100:9,10000:1
+    /// Value sizes and their weights, such as 100:9,10000:1
     #[arg(long, value_delimiter = ',', conflicts_with = "size", value_parser = parse_size)]
     sizes: Vec<Size>,
-    /// Share of a value, in per cent, that a compressor gets rid of
+    /// The compressible percentage of each value
     #[arg(long)]
     compressible: Option<u8>,
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, value_parser = parse_compression)]
     compression: Option<Compression>,
-    /// Which keys records have
+    /// The key distribution
     #[arg(long, value_enum)]
     keys: Option<Keys>,
-    /// How many keys there are (uniform, zipf)
+    /// Number of distinct keys (uniform, zipf)
     #[arg(long)]
     key_count: Option<u64>,
     /// Bytes of each key
@@ -123,19 +123,19 @@ struct ProduceFlags {
     /// Milliseconds that a batch waits for more records
     #[arg(long)]
     linger_ms: Option<u64>,
-    /// Requests under way on each connection
+    /// Requests in flight per connection
     #[arg(long)]
     in_flight: Option<u32>,
-    /// MiB of records that each producer holds at most
+    /// Buffer limit per producer, in MiB
     #[arg(long)]
     buffer_mib: Option<u32>,
-    /// all (-1): all in-sync replicas; 1: the leader; 0: nobody answers
+    /// all (-1): all in-sync replicas; 1: the leader; 0: no response
     #[arg(long, value_parser = Acks::parse, allow_hyphen_values = true)]
     acks: Option<Acks>,
-    /// Batches are numbered, and sent again in order where they fail
+    /// Use idempotent producers, which retry failed batches in order
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     idempotent: Option<bool>,
-    /// Records are written in transactions
+    /// Write records in transactions
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     transactional: Option<bool>,
     /// Records after which a transaction ends
@@ -144,7 +144,7 @@ struct ProduceFlags {
     /// Milliseconds after which a transaction ends
     #[arg(long)]
     transaction_ms: Option<u64>,
-    /// Share of transactions, in per cent, that are aborted
+    /// Percentage of transactions to abort
     #[arg(long)]
     abort_percent: Option<u8>,
 }
@@ -157,22 +157,22 @@ struct ConsumeFlags {
     /// Consumers that read from the beginning
     #[arg(long, value_name = "CONSUMERS")]
     catch_up: Option<u32>,
-    /// Whether those that catch up begin again at the end
+    /// Whether catch-up consumers restart when they reach the end
     #[arg(long)]
     repeat: Option<bool>,
-    /// Of all consumers: bytes that an answer waits for
+    /// Minimum bytes per fetch response, for all consumers
     #[arg(long)]
     fetch_min_bytes: Option<i32>,
-    /// Of all consumers: milliseconds that an answer waits
+    /// Maximum milliseconds that a fetch waits, for all consumers
     #[arg(long)]
     fetch_wait_ms: Option<i32>,
-    /// Of all consumers: bytes of an answer
+    /// Maximum bytes per fetch response, for all consumers
     #[arg(long)]
     fetch_max_bytes: Option<i32>,
-    /// Of all consumers: bytes of an answer from one partition
+    /// Maximum bytes per partition in a fetch response, for all consumers
     #[arg(long)]
     partition_max_bytes: Option<i32>,
-    /// Of all consumers: only what is committed
+    /// Use read_committed isolation for all consumers
     #[arg(long)]
     read_committed: Option<bool>,
 }
@@ -285,16 +285,16 @@ fn set<T: Clone>(to: &mut T, flag: Option<&T>) {
 }
 
 fn parse_compression(name: &str) -> Result<Compression, String> {
-    Compression::from_name(name).ok_or_else(|| "it is none, gzip, snappy, lz4 or zstd".to_owned())
+    Compression::from_name(name).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }
 
 fn parse_config(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("it is not key=value")?;
+    let (key, value) = text.split_once('=').ok_or("expected key=value")?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
 fn parse_size(text: &str) -> Result<Size, String> {
     let (bytes, weight) = text.split_once(':').unwrap_or((text, "1"));
-    let number = |text: &str| text.parse().map_err(|_| "it is bytes, or bytes:weight".to_owned());
+    let number = |text: &str| text.parse().map_err(|_| "expected bytes or bytes:weight".to_owned());
     Ok(Size { bytes: number(bytes)?, weight: number(weight)? })
 }

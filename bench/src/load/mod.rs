@@ -1,4 +1,4 @@
-//! `thalweg-bench run`: a scenario of producers and consumers, and what came of it.
+//! `thalweg-bench run`: runs a scenario of producers and consumers and reports the result.
 //!
 //! With a rate producing is an open loop: each record has a moment at which it is due, and its latency counts from there,
 //! whatever held it up. Without one it is a closed loop, for the largest throughput: there latency says how long
@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     } else {
         print!("{}", report::text::text(&result, None));
     }
-    failure.map_or(Ok(()), |failure| Err(failure.context("the run ended early; what is above was measured until then")))
+    failure.map_or(Ok(()), |failure| Err(failure.context("the run ended early; the results above are partial")))
 }
 
 /// The result, and what ended the run early.

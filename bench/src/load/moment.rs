@@ -1,4 +1,4 @@
-//! The head of each value: whose run it is of, and when it was due. Consumers count end-to-end latency from there.
+//! The header of each value: the run id and the scheduled send time, from which end-to-end latency counts.
 //!
 //! `TWB1`, the run's number (u32), the due moment in nanoseconds since 1970 (u64), big-endian. Values that are shorter
 //! carry none.

@@ -1,4 +1,4 @@
-//! The run's course: its steps one after the other, each with a part that is not counted and one that is measured.
+//! The run's timeline: consecutive steps, each with an unmeasured and a measured part.
 //!
 //! Moments are nanoseconds since the run's beginning. Steps begin at whole seconds, so one grid of seconds holds for all.
 

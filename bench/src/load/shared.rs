@@ -1,4 +1,4 @@
-//! What all threads of a run share: what is asked, the clock, what was measured, and what went wrong.
+//! State that all threads of a run share: scenario, clock, measurements and failure.
 
 use std::hash::{BuildHasher as _, Hasher as _};
 use std::sync::atomic::{AtomicBool, Ordering};

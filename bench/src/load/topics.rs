@@ -1,4 +1,4 @@
-//! The topics of a run: created where they are missing, and who leads their partitions.
+//! Creates a run's missing topics and finds their leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -92,14 +92,14 @@ fn describe(answer: &MetadataResponse, names: &[String]) -> Result<Cluster> {
     let mut topics = Vec::new();
     for name in names {
         let topic =
-            described.get(name.as_str()).with_context(|| format!("the broker says nothing about topic {name}"))?;
+            described.get(name.as_str()).with_context(|| format!("the broker's response omits topic {name}"))?;
         check(&format!("topic {name}"), topic.error_code)?;
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
         let mut leaders = Vec::with_capacity(partitions.len());
         for (index, partition) in partitions.into_iter().enumerate() {
             if usize::try_from(partition.partition_index).ok() != Some(index) {
-                bail!("topic {name}: the broker leaves out partition {index}");
+                bail!("topic {name}: the broker's response omits partition {index}");
             }
             if partition.leader_id.0 < 0 {
                 bail!("topic {name}: partition {index} has no leader");
@@ -115,7 +115,7 @@ fn describe(answer: &MetadataResponse, names: &[String]) -> Result<Cluster> {
     let leaders: BTreeSet<i32> = topics.iter().flat_map(|topic| topic.leaders.iter().copied()).collect();
     for leader in leaders {
         let broker = answer.brokers.iter().find(|broker| broker.node_id.0 == leader);
-        let broker = broker.with_context(|| format!("the broker does not say where leader {leader} is"))?;
+        let broker = broker.with_context(|| format!("the broker reports no address for leader {leader}"))?;
         brokers.insert(leader, address(broker));
     }
     Ok(Cluster { topics, brokers })

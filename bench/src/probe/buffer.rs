@@ -1,4 +1,4 @@
-//! Memory as O_DIRECT wants it.
+//! Aligned buffers for O_DIRECT.
 
 /// Alignment of memory, positions and lengths.
 pub(super) const BLOCK: usize = 4096;

@@ -1,4 +1,4 @@
-//! What follows from the cells.
+//! Derives conclusions from the measured cells.
 
 use super::file::{Cell, Conclusions, Device, Durable, Extent, Measure, Micros};
 use super::verdict::{Cache, Flush, Medium, Pace, Seen, judge};

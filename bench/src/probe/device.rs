@@ -1,4 +1,4 @@
-//! Durable writes as a write-ahead log makes them: into a file that is already fully written, past the page cache.
+//! Durable writes in the style of a write-ahead log: into a prewritten file, bypassing the page cache.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};

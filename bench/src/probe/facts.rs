@@ -1,4 +1,4 @@
-//! What the kernel says of the device below a directory, and of how busy the machine is.
+//! Kernel information about a directory's device and the host's load.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,7 +13,7 @@ use crate::host::{seconds, used_ticks};
 
 pub(super) fn device_of(dir: &Path) -> Result<Device> {
     let seen = || -> std::io::Result<_> { Ok((dir.metadata()?.dev(), dir.canonicalize()?)) };
-    let (number, dir) = seen().with_context(|| format!("cannot look at {}", dir.display()))?;
+    let (number, dir) = seen().with_context(|| format!("cannot inspect {}", dir.display()))?;
     let number = format!("{}:{}", major(number), minor(number));
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let mount = Mount::find(&mounts, &number, &dir);

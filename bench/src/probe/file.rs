@@ -1,4 +1,4 @@
-//! The result file of `probe`; `docs/formats/probe.md` says what each field means, and the broker reads it too.
+//! The result file of `probe`, which the broker also reads. `docs/formats/probe.md` describes the fields.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -174,7 +174,7 @@ impl ProbeFile {
 
     /// A reader, as a broker at its start, sees the old file or the new one whole.
     pub(crate) fn save(&self, path: &Path) -> Result<()> {
-        let name = path.file_name().with_context(|| format!("{} is not a file's name", path.display()))?;
+        let name = path.file_name().with_context(|| format!("{} is not a file name", path.display()))?;
         let temporary = path.with_file_name(format!("{}.tmp", name.to_string_lossy()));
         let write = || {
             let mut file = File::create(&temporary)?;

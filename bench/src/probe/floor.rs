@@ -1,4 +1,4 @@
-//! What a request takes at least whose answer waits for one durable write.
+//! The floor: the minimum latency of a request that waits for one durable write.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ impl FloorTrips {
     pub(crate) fn end(mut self) -> Result<Summary> {
         self.echo.take().map_or(Ok(()), loopback::Echo::stop)?;
         let summary = self.timings.summary(WHAT);
-        ensure!(summary.count > 0, "the run ended before it was the floor's turn: it needs more records, or more time");
+        ensure!(summary.count > 0, "the run ended before the floor was measured: allow more records or more time");
         Ok(summary)
     }
 }

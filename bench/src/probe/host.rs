@@ -1,4 +1,4 @@
-//! The machine: what it is, and what one of its cores does to memory.
+//! Describes the host and measures one core's memory throughput.
 
 use std::hint::black_box;
 use std::sync::Barrier;

@@ -1,4 +1,4 @@
-//! A kept probe as the measure of other results: "1.3× of the limit".
+//! A saved probe as the baseline for other results: "1.3× of the limit".
 
 use std::path::Path;
 

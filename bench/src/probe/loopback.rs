@@ -1,4 +1,4 @@
-//! A request and its answer over loopback, between two blocking threads: sizes as of a Produce of 100 B.
+//! Loopback round trips between two blocking threads, sized like a Produce of 100 B.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! One cell: operations of one kind and size, so many at once, until time or the file is used up.
+//! Measures one cell: one operation type, size and queue depth, until the time limit or the end of the file.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -150,7 +150,7 @@ impl Run {
 
     /// What a slot does once its operation is done.
     fn step(&mut self, slot: usize, now: Instant, deadline: Instant) -> Result<()> {
-        let begun = self.begun.get_mut(slot).context("a slot that is not there is done")?;
+        let begun = self.begun.get_mut(slot).context("received a completion for an unknown slot")?;
         if self.spec.durable == Durable::Fdatasync && !begun.syncing {
             begun.syncing = true;
             return self.ring.start(slot, Operation::Fdatasync, 0);

@@ -1,4 +1,4 @@
-//! What the device and the host take by themselves: the floor under every broker on this machine.
+//! `thalweg-bench probe`: the limits of the device and the host, which bound every broker on it.
 
 mod buffer;
 mod conclude;
@@ -36,24 +36,24 @@ use crate::summary::{Output, print};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// A directory on the device to measure. Needs up to 1.5 GiB (--quick: 700 MiB, --full: 4.5 GiB), which are given back
+    /// A directory on the device to measure. Temporarily uses up to 1.5 GiB (--quick: 700 MiB, --full: 4.5 GiB)
     dir: PathBuf,
-    /// Write the result there; a broker finds it as thalweg-probe.json in its data directory
+    /// Write the result to this file; a broker reads thalweg-probe.json in its data directory
     #[arg(long, conflicts_with = "tsv")]
     out: Option<PathBuf>,
     /// About 15 s instead of a minute: a smaller file, fewer sizes and depths
     #[arg(long, conflicts_with_all = ["full", "tsv"])]
     quick: bool,
-    /// Every size, depth, kind of file and way of writing: about ten minutes
+    /// Measure every size, depth, file type and write mode: about ten minutes
     #[arg(long, conflicts_with = "tsv")]
     full: bool,
-    /// Of the floor: durable writes, one at a time
+    /// Number of durable writes for the floor, one at a time
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     writes: u64,
-    /// Of the floor: loopback round trips, one at a time
+    /// Number of loopback round trips for the floor, one at a time
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     round_trips: u64,
-    /// Ends each of the floor's three measurements after so long, with what was measured until then [default: 30 with --tsv, else 3; 1 with --quick]
+    /// Time limit in seconds for each of the three floor measurements [default: 30 with --tsv, else 3; 1 with --quick]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: Option<u64>,
     /// --json prints the result file; --tsv measures the floor alone, and prints its three lines

@@ -1,4 +1,4 @@
-//! Which cells are measured, and how long: everything would take an hour.
+//! Selects the cells to measure and their durations. Measuring all would take an hour.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! An io_uring with a fixed number of slots, each with memory of its own and one operation under way at most.
+//! An io_uring with a fixed number of slots. Each slot has its own buffer and at most one operation in flight.
 //!
 //! The only unsafe code of this program. What makes it sound: memory that the kernel is given belongs to the ring, is not
 //! reachable from outside, and is freed only once the kernel has answered for it.
@@ -52,7 +52,7 @@ impl Ring {
     /// `depth` slots with `size` bytes each, over a file that was opened as its operations want it.
     pub(super) fn new(file: &File, depth: u32, size: u32) -> Result<Self> {
         let uring = IoUring::new((depth * 2).next_power_of_two())
-            .context("cannot make an io_uring; check kernel.io_uring_disabled and `ulimit -l`")?;
+            .context("cannot create an io_uring; check kernel.io_uring_disabled and `ulimit -l`")?;
         if !uring.params().is_feature_ext_arg() {
             bail!("this kernel's io_uring is too old; 5.11 is needed");
         }
@@ -64,7 +64,7 @@ impl Ring {
     /// Has the kernel begin; `wait` tells when it is done. The slot must be free.
     pub(super) fn start(&mut self, slot: usize, operation: Operation, position: u64) -> Result<()> {
         let Some(Slot { buffer, owed }) = self.slots.get_mut(slot) else { bail!("there is no slot {slot}") };
-        assert_eq!(*owed, 0, "slot {slot} has an operation under way");
+        assert_eq!(*owed, 0, "slot {slot} has an operation in flight");
         let (file, key) = (Fd(self.file.as_raw_fd()), slot as u64);
         let memory = buffer.bytes_mut().as_mut_ptr();
         let write = || opcode::Write::new(file, memory, self.size).offset(position);
@@ -81,7 +81,7 @@ impl Ring {
         // SAFETY: the pointer is to `size` bytes of the slot's buffer, and the descriptor is `self.file`'s. Both live until
         // `owed` is zero again (see `drop`), and nothing else touches the buffer while it is not.
         let pushed = unsafe { self.uring.submission().push_multiple(entries) };
-        pushed.map_err(|_| anyhow!("the ring has no room for its own slots"))?;
+        pushed.map_err(|_| anyhow!("the submission queue is full"))?;
         *owed = u32::try_from(entries.len())?;
         Ok(())
     }
@@ -111,7 +111,7 @@ impl Ring {
             return Err(error);
         }
         if self.answered.elapsed() > ANSWER_TIME_MAX && self.is_busy() {
-            bail!("the device has not answered for {} s", ANSWER_TIME_MAX.as_secs());
+            bail!("the device has not responded for {} s", ANSWER_TIME_MAX.as_secs());
         }
         Ok(())
     }
@@ -124,7 +124,7 @@ impl Ring {
 fn check(result: i32, is_sync: bool, size: u32) -> Result<()> {
     match u32::try_from(result) {
         Err(_) => Err(io::Error::from_raw_os_error(-result)).context("the device failed"),
-        Ok(len) if !is_sync && len != size => bail!("the device did {len} bytes of {size}; is the disk full?"),
+        Ok(len) if !is_sync && len != size => bail!("the device transferred {len} bytes of {size}; is the disk full?"),
         Ok(_) => Ok(()),
     }
 }

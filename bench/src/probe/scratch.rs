@@ -1,4 +1,4 @@
-//! The files that are measured: on the device, past the page cache, and gone when dropped.
+//! Scratch files on the measured device. They bypass the page cache and are deleted on drop.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
@@ -95,7 +95,7 @@ fn remove(path: &Path) {
 
 /// How long the large file may be, where `wanted` would be best and `fresh` more bytes are written beside it.
 pub(super) fn room_for(dir: &Path, wanted: u64, fresh: u64) -> Result<u64> {
-    let found = statvfs(dir).with_context(|| format!("cannot look at {}", dir.display()))?;
+    let found = statvfs(dir).with_context(|| format!("cannot inspect {}", dir.display()))?;
     let free = found.f_bavail.saturating_mul(found.f_frsize);
     affordable(free, wanted, fresh)
         .with_context(|| format!("{} MiB are free in {}; choose another directory", free >> 20, dir.display()))

@@ -1,4 +1,4 @@
-//! ^C ends the measurement in order, so that its files are removed; a second one ends the process at once.
+//! The first ^C stops the measurement cleanly and removes its files. A second one exits at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! A probe's result for people: tables by size and depth, then what follows from them.
+//! A probe's result as text: tables by size and depth, then the conclusions.
 
 use std::fmt::Write as _;
 
@@ -96,15 +96,15 @@ fn conclusions(out: &mut String, file: &ProbeFile) {
     if file.others_pct > OTHERS_PCT_MAX {
         let _ = writeln!(
             out,
-            "  DISTURBED: others used {:.0} % of the processors; the times are too long, and no depth or verdict follows from \
-             them. Measure again on a quiet machine",
+            "  DISTURBED: other processes used {:.0} % of the processors; the times are inflated and support no \
+             depth or verdict. Measure again on a quiet machine",
             file.others_pct
         );
     }
     if let Some(depth) = found.wal_writes_in_flight {
         let _ = writeln!(
             out,
-            "  WAL writes in flight: {depth} (more brings less than a tenth, or makes a write more than twice as slow)"
+            "  WAL writes in flight: {depth} (more would gain under 10 %, or more than double the write latency)"
         );
     }
     if let Some(us) = found.durable_4k {
@@ -179,6 +179,6 @@ mod tests {
         file.conclusions.drive.suspected = true;
         file.others_pct = 40.0;
         let text = render(&file);
-        assert!(text.contains("SUSPECT: ") && text.contains("DISTURBED: others used 40 %"), "{text}");
+        assert!(text.contains("SUSPECT: ") && text.contains("DISTURBED: other processes used 40 %"), "{text}");
     }
 }

@@ -1,4 +1,4 @@
-//! Does the drive keep what it acknowledged when the power fails? What can be told of it from here: the decision table.
+//! The decision table that estimates whether a drive keeps acknowledged writes through a power cut.
 //!
 //! A drive with a volatile cache must do work at every flush; one that does none either ignores flushes or has power for
 //! its cache and keeps quiet about it. From outside the two look alike: only its data sheet or a power cut can tell. So
@@ -117,8 +117,8 @@ impl Verdict {
     pub(super) fn reason(self) -> &'static str {
         match self {
             Self::Unknown => {
-                "the kernel does not say what cache the drive has, or too little was measured, or other processes kept the machine \
-                 busy meanwhile: how safe it is cannot be seen from here"
+                "the drive's safety is unknown: the kernel does not report its cache type, too little was \
+                 measured, or other processes kept the machine busy"
             }
             Self::FlushSwitchedOff => {
                 "the drive reports a volatile write cache, and this host never flushes it (queue/write_cache was set to write \
@@ -126,29 +126,30 @@ impl Verdict {
                  the cache is protected"
             }
             Self::FlushIgnoredOrCacheProtected => {
-                "the drive reports a volatile write cache, yet flushing it costs nothing: either it (or the host of this \
-                 virtual machine) ignores flushes, or the cache is protected against power loss and does not say so; only its \
-                 data sheet or a power cut can tell"
+                "the drive reports a volatile write cache, yet flushing it costs nothing: either the drive (or \
+                 the hypervisor) ignores flushes, or the cache has unreported power-loss protection; check the \
+                 data sheet or test with a power cut"
             }
             Self::TooFastForPlatters => {
-                "a rotating disk cannot make a write durable this fast: a controller's cache or a virtual disk answers, or \
-                 flushes are ignored; what is acknowledged is as safe as that cache's battery"
+                "a rotating disk cannot make a write durable this fast: a controller cache or a virtual disk \
+                 acknowledges writes, or flushes are ignored; acknowledged writes are only as safe as that \
+                 cache's battery"
             }
             Self::NoPowerLossProtection => {
-                "each flush of the drive's volatile write cache takes as long as programming flash does: it seems to have no \
-                 power-loss protection; durable writes are honest and slow"
+                "each flush of the drive's volatile write cache takes as long as programming flash: it seems to \
+                 have no power-loss protection; writes are durable but slow"
             }
             Self::FlushWorks => {
-                "the drive reports a volatile write cache, and flushing it does take time, as it should; whether everything \
-                 survives a power failure cannot be seen from here"
+                "the drive reports a volatile write cache, and flushing it takes time, as expected; the probe \
+                 cannot prove that writes survive a power failure"
             }
             Self::WriteThrough => {
-                "the drive reports no volatile write cache, so no flush is sent and its word is what there is; nothing \
-                 measured speaks against it"
+                "the drive reports no volatile write cache, so the kernel sends no flushes; the measurements are \
+                 consistent with that report"
             }
             Self::WriteThroughFast => {
-                "the drive reports no volatile write cache and is faster than flash can be programmed: its cache is probably \
-                 protected against power loss, which its word alone says"
+                "the drive reports no volatile write cache and is faster than flash can be programmed: its cache \
+                 probably has power-loss protection, but the probe cannot verify that"
             }
         }
     }

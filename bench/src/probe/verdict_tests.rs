@@ -1,4 +1,4 @@
-//! Every combination of what can be seen, and how it is seen.
+//! Tests of every combination of observations, and of their detection.
 
 use super::*;
 
@@ -117,7 +117,7 @@ fn verdicts_are_no_bolder_than_what_was_seen() {
             assert_eq!((seen.medium, seen.flush), (Medium::Flash, Flush::Slow));
         }
         let hedged =
-            ["cannot be seen", "only its data sheet", "its word", "seems", "is as safe as", "does not say", "unless"];
+            ["is unknown", "data sheet", "the probe cannot", "seems", "only as safe as", "consistent with", "unless"];
         assert!(hedged.iter().any(|hedge| verdict.drive().reason.contains(hedge)), "{verdict:?} claims certainty");
     }
 }

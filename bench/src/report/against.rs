@@ -1,4 +1,4 @@
-//! A flow's figures against what the host and its device take at best.
+//! Compares a flow's figures with the limits of the host and its device.
 
 use super::names::asks_for_durability;
 use crate::probe::{Limits, Micros};

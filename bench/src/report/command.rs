@@ -1,4 +1,4 @@
-//! `thalweg-bench report`: text, a page and plots out of kept results.
+//! `thalweg-bench report`: text, an HTML page and plots from saved results.
 
 use std::path::{Path, PathBuf};
 
@@ -13,19 +13,19 @@ use crate::result::RunResult;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// Files that `run --out` or `merge` wrote; of several each plot has a line for each
+    /// Files written by `run --out` or `merge`; each plot has one line per file
     #[arg(required = true)]
     results: Vec<PathBuf>,
-    /// Write one HTML page with everything in it
+    /// Write a self-contained HTML page
     #[arg(long)]
     html: Option<PathBuf>,
-    /// Write each plot as an SVG file of its own into this directory
+    /// Write one SVG file per plot into this directory
     #[arg(long)]
     svg: Option<PathBuf>,
-    /// Write each latency's distribution as a .hgrm file of its own into this directory
+    /// Write one .hgrm file per latency distribution into this directory
     #[arg(long)]
     hgrm: Option<PathBuf>,
-    /// A result of `probe`: figures are set against what the host and its device take at best
+    /// A result of `probe`, to compare the figures with the limits of the host and its device
     #[arg(long)]
     probe: Option<PathBuf>,
 }

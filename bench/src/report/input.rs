@@ -1,4 +1,4 @@
-//! Results out of files, which may be anything.
+//! Reads and validates result files.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -50,7 +50,7 @@ fn check(result: &RunResult) -> Result<()> {
         for flow in &step.flows {
             let place = || format!("step {number}, {}", flow.role.name());
             let same = step.flows.iter().filter(|other| other.role == flow.role).count();
-            ensure!(same == 1, "{} is there twice", place());
+            ensure!(same == 1, "{} appears twice", place());
             for (name, latency) in &flow.latencies {
                 let histogram = latency.histogram().with_context(|| format!("{}, {name}", place()))?;
                 ensure!(
@@ -97,7 +97,7 @@ mod tests {
         let said = refused(|json| json.pointer_mut(flow).unwrap()["latencies"]["latency"]["count"] = 3.into());
         assert!(said.contains("count is 3, and the histogram holds 10000"), "{said}");
         let said = refused(|json| json["steps"][0]["flows"][1]["role"] = "produce".into());
-        assert!(said.contains("step 1, produce is there twice"), "{said}");
+        assert!(said.contains("step 1, produce appears twice"), "{said}");
         let said = refused(|json| json["steps"][0]["measured_s"] = (-1).into());
         assert!(said.contains("measured_s is -1"), "{said}");
         let said = refused(|json| json["steps"][0]["flows"][0]["seconds"][0]["at_s"] = i64::MAX.into());

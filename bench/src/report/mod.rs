@@ -1,4 +1,4 @@
-//! What is made of a run's result: text, the formats of HdrHistogram's tools, plots and a page.
+//! Renders a run's result: text, HdrHistogram formats, plots and an HTML page.
 
 mod against;
 mod command;

@@ -1,4 +1,4 @@
-//! Results made by hand, for tests.
+//! Sample results for tests.
 
 #![expect(clippy::unwrap_used, clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! Figures as people read them: three digits and a unit.
+//! Formats figures with three digits and a unit.
 
 use jiff::Timestamp;
 

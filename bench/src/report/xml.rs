@@ -1,4 +1,4 @@
-//! Text inside of XML and HTML.
+//! Escapes text for XML and HTML.
 
 /// Fit for an element's text and for an attribute in double quotes. What XML cannot hold at all becomes U+FFFD.
 pub(crate) fn escape(text: &str) -> String {

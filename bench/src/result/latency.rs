@@ -1,4 +1,4 @@
-//! A latency's distribution: a few percentiles to read, and the whole histogram to go on with.
+//! A latency distribution: selected percentiles, and the full histogram for further processing.
 
 use anyhow::{Context, Result, anyhow};
 use base64::Engine as _;

@@ -1,4 +1,4 @@
-//! What a run found, as its JSON file holds it: all that reports, plots and merging need, and nothing of the run itself.
+//! The JSON result of a run. It holds all the data for reports, plots and merging.
 //!
 //! `load` fills this in; text, `.hgrm`, `.hlog`, plots and the HTML page are made from it alone, so that a report can be made
 //! again from a kept file, and one report from the files of several processes.

@@ -19,10 +19,10 @@ const IDEMPOTENT_IN_FLIGHT_MAX: u32 = 5;
 pub(crate) struct Args {
     #[command(flatten)]
     pub(super) target: Target,
-    /// Of the topic, which is created if there is none; one otherwise
+    /// Partitions of the topic; a missing topic is created, by default with one
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(super) partitions: Option<u16>,
-    /// Of the topic if it is created; -1 is the broker's default
+    /// Replication factor if the topic is created; -1 is the broker's default
     #[arg(long, default_value_t = -1, allow_hyphen_values = true)]
     pub(super) replication: i16,
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=256))]
@@ -30,37 +30,37 @@ pub(crate) struct Args {
     /// Seconds of writing; 30 if neither this nor --records is given
     #[arg(long)]
     duration: Option<u64>,
-    /// Ends writing after so many records
+    /// Stop writing after this many records
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=RECORDS_MAX))]
     records: Option<u64>,
-    /// Bytes of each record's value; 32 of them name the record
+    /// Bytes of each record's value; 32 of them identify the record
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(HEAD_BYTES as i64..=1_000_000))]
     size: u32,
-    /// Records per second of all producers; otherwise as many as the broker takes
+    /// Records per second, over all producers; unlimited by default
     #[arg(long)]
     rate: Option<f64>,
-    /// Records of a batch at most; each batch has a random number up to that
+    /// Maximum records per batch; each batch has a random count up to this
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     batch_records: u32,
     /// -1: all in-sync replicas; 1: the leader
     #[arg(long, default_value_t = -1, value_parser = parse_acks, allow_hyphen_values = true)]
     acks: i16,
-    /// Idempotent producers: nothing may stand twice
+    /// Use idempotent producers; any duplicate is a violation
     #[arg(long)]
     idempotent: bool,
-    /// Requests under way to each leader; 5 with --idempotent, 1 without. Without, more than 1 promises no order
+    /// Requests in flight per leader; 5 with --idempotent, 1 without. Above 1, only --idempotent guarantees order
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     in_flight: Option<u32>,
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, default_value = "none", value_parser = parse_compression)]
     compression: Compression,
-    /// Gives each record a key
+    /// Give each record a key
     #[arg(long)]
     keys: bool,
-    /// Seconds between readings of everything from the beginning
+    /// Seconds between full reads of the topic
     #[arg(long, default_value_t = 5.0)]
     read_every_s: f64,
-    /// A shell command that disturbs the broker: kills it and starts it again, for example
+    /// A shell command that disturbs the broker, for example by killing and restarting it
     #[arg(long, value_name = "CMD")]
     pub(super) disturb: Option<String>,
     /// Seconds between the end of one disturbance and the next
@@ -69,7 +69,7 @@ pub(crate) struct Args {
     /// Seconds for which a partition may be unavailable before the run fails
     #[arg(long, default_value_t = 60)]
     unavailable_max_s: u64,
-    /// The verdict as JSON
+    /// Print the verdict as JSON
     #[arg(long)]
     pub(super) json: bool,
 }
@@ -79,22 +79,22 @@ impl Args {
     pub(super) fn settings(&self, run: u64) -> Result<Settings> {
         let in_flight = self.in_flight.unwrap_or(if self.idempotent { IDEMPOTENT_IN_FLIGHT_MAX } else { 1 });
         if self.idempotent && in_flight > IDEMPOTENT_IN_FLIGHT_MAX {
-            bail!("--in-flight is at most {IDEMPOTENT_IN_FLIGHT_MAX} with --idempotent");
+            bail!("--in-flight must be at most {IDEMPOTENT_IN_FLIGHT_MAX} with --idempotent");
         }
         if self.idempotent && self.acks != -1 {
             bail!("--idempotent needs --acks -1");
         }
         let batch_bytes = u64::from(self.batch_records) * u64::from(self.size);
         if batch_bytes > BATCH_BYTES_MAX && self.batch_records > 1 {
-            bail!("a batch would have up to {batch_bytes} bytes: take a smaller --size or --batch-records");
+            bail!("a batch would have up to {batch_bytes} bytes: use a smaller --size or --batch-records");
         }
         for (flag, seconds) in [("--read-every-s", self.read_every_s), ("--disturb-every-s", self.disturb_every_s)] {
             if !(0.0..=86_400.0).contains(&seconds) {
-                bail!("{flag} is between 0 and 86400");
+                bail!("{flag} must be between 0 and 86400");
             }
         }
         if let Some(rate) = self.rate.filter(|rate| !(0.001..=1e9).contains(rate)) {
-            bail!("--rate is between 0.001 and 1000000000 records per second, not {rate}");
+            bail!("--rate must be between 0.001 and 1000000000 records per second, not {rate}");
         }
         let endless = self.duration.is_none() && self.records.is_none();
         Ok(Settings {
@@ -118,5 +118,5 @@ impl Args {
 const BATCH_BYTES_MAX: u64 = 900_000;
 
 fn parse_compression(name: &str) -> Result<Compression, String> {
-    Compression::from_name(name).ok_or_else(|| "it is none, gzip, snappy, lz4 or zstd".to_owned())
+    Compression::from_name(name).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }

@@ -1,4 +1,4 @@
-//! A command of the user's that disturbs the broker now and then.
+//! Runs the user's `--disturb` command periodically.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! A producer's connection to a leader: several requests under way, answered in order.
+//! A producer's connection to a leader: several requests in flight, with responses in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl Link {
     /// The answer to the oldest request.
     pub(crate) fn receive(&mut self) -> Result<(Sent, ProduceResponse)> {
         let frame = self.connection.receive_frame().context("no answer came")?;
-        let request = self.requests.pop_front().context("an answer to no request")?;
+        let request = self.requests.pop_front().context("received a response without a request")?;
         let answer = decode::<ProduceRequest>(frame, PRODUCE_VERSION, request.correlation_id)?;
         Ok((request, answer))
     }

@@ -1,4 +1,4 @@
-//! Correctness under load: writes records that name themselves, reads them back while the broker is disturbed, and judges.
+//! Correctness under load: writes self-identifying records and verifies them while the broker is disturbed.
 //!
 //! The judge is [`check`], which does no I/O; producers and readers tell it what they do and see.
 
@@ -146,7 +146,7 @@ fn watch(shared: &Shared, producers: &[JoinHandle<()>], asked: &AtomicBool) {
         );
         if full && !shared.is_stopping() {
             shared.fail(format!(
-                "no more than {} batches can be remembered: take larger batches or fewer records",
+                "cannot track more than {} batches: use larger batches or fewer records",
                 check::REMEMBERED_MAX
             ));
         }

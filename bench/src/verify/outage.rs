@@ -1,4 +1,4 @@
-//! When partitions could not be written to, as producers saw it.
+//! Write outages, as the producers observed them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Where the topic's partitions are led, asked again whenever that may have changed.
+//! The leaders of the topic's partitions, refreshed whenever they may have changed.
 
 use std::time::{Duration, Instant};
 
@@ -51,7 +51,7 @@ impl Places {
         }
         if let Some(wanted) = partitions.filter(|wanted| usize::from(*wanted) != places.leaders.len()) {
             bail!(
-                "topic {} has {} partitions, not {wanted}: leave --partitions out",
+                "topic {} has {} partitions, not {wanted}: omit --partitions",
                 places.topic,
                 places.leaders.len()
             );
@@ -113,7 +113,7 @@ impl Places {
     /// Asks where the leaders are; fails where one of them is not known.
     pub(crate) fn refresh(&mut self) -> Result<()> {
         let answer = self.ask()?;
-        let topic = answer.topics.first().context("the broker says nothing about the topic")?;
+        let topic = answer.topics.first().context("the broker's response omits the topic")?;
         check(&format!("topic {}", self.topic), topic.error_code)?;
         if topic.partitions.is_empty() || (topic.partitions.len() < self.leaders.len()) {
             bail!("topic {} has {} partitions of {}", self.topic, topic.partitions.len(), self.leaders.len());
@@ -123,7 +123,7 @@ impl Places {
         leaders.resize(self.leaders.len().max(topic.partitions.len()), None);
         for partition in &topic.partitions {
             let index = usize::try_from(partition.partition_index).context("a partition with a negative index")?;
-            let place = leaders.get_mut(index).context("the broker leaves out a partition")?;
+            let place = leaders.get_mut(index).context("the broker's response omits a partition")?;
             let epoch = partition.leader_epoch;
             if place.as_ref().is_none_or(|known| epoch >= known.epoch) {
                 *place = led_at(partition.leader_id).map(|address| Leader { address, epoch });

@@ -1,4 +1,4 @@
-//! One producer: keeps requests under way to every leader, and sends again what a broker that died did not answer.
+//! One producer: keeps requests in flight to every leader, and resends them after a broker dies.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -141,7 +141,7 @@ impl Producer {
             }
         }
         let Some(partition) = missing.filter(|_| now >= self.ask_at) else { return };
-        self.last_error = format!("nobody says who leads partition {partition}");
+        self.last_error = format!("the leader of partition {partition} is unknown");
         // What is known stays known where nobody can be asked.
         let _ = self.places.refresh();
         self.ask_at = self.shared.now() + ASK_AGAIN;
@@ -238,7 +238,7 @@ impl Producer {
         for (partition, first) in &sent.batches {
             let mut answers = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
             let found = answers.find(|answer| usize::try_from(answer.index).ok() == Some(*partition));
-            let found = found.with_context(|| format!("the broker did not answer for partition {partition}"))?;
+            let found = found.with_context(|| format!("the broker's response omits partition {partition}"))?;
             again |= !self.settle(*partition, *first, found)?;
         }
         if again {
@@ -275,12 +275,12 @@ impl Producer {
         let head = queue.is_head(first);
         if error.is_some_and(ErrorCode::is_retriable) || (in_sequence && !head) {
             queue.fail(first, now);
-            self.last_error = format!("the broker answered {name}");
+            self.last_error = format!("the broker returned {name}");
             return Ok(false);
         }
         if in_sequence && let Some((batch, _)) = queue.acknowledge(first) {
             self.shared.checker().refuse(name_batch(index, partition, &batch), &name);
-            bail!("a producer's sequence was refused, so it cannot go on");
+            bail!("a producer cannot continue because its sequence number was rejected");
         }
         bail!("the broker refuses records for partition {partition}: {name}")
     }

@@ -1,4 +1,4 @@
-//! What a producer has for one partition: batches that are not acknowledged yet, in their order.
+//! A producer's unacknowledged batches for one partition, in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Readers: one follows the ends of all partitions, one reads everything from the beginning again and again.
+//! Two readers: one follows the ends of all partitions, the other repeatedly reads from the beginning.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -109,14 +109,14 @@ impl Reader {
                 Ok(Step::AtEnd(watermark)) => return Ok(watermark),
                 Ok(Step::Further) => moved = Instant::now(),
                 Ok(Step::Stuck) => {
-                    "the broker answers without records".clone_into(&mut why);
+                    "the broker returns no records".clone_into(&mut why);
                     self.backoff.pause();
                 }
                 Ok(Step::OutOfRange) if restarts < RESTARTS_MAX => {
                     restarts += 1;
                     pass = self.beginning(partition);
                 }
-                Ok(Step::OutOfRange) => bail!("partition {partition}: its beginning is not there any more"),
+                Ok(Step::OutOfRange) => bail!("partition {partition}: its first records were deleted"),
                 Err(error) => {
                     why = format!("{error:#}");
                     self.recover();
@@ -124,7 +124,7 @@ impl Reader {
             }
             if moved.elapsed() > limit {
                 let index = i32::try_from(partition)?;
-                let why = format!("nothing came for {} s: {why}", limit.as_secs());
+                let why = format!("nothing was received for {} s: {why}", limit.as_secs());
                 self.shared.checker().unreadable(index, pass.next(), why.clone());
                 bail!("partition {partition} cannot be read from offset {} on: {why}", pass.next());
             }
@@ -163,7 +163,7 @@ impl Reader {
             _ => bail!("partition {partition}: {}", error_name(data.error_code).unwrap_or_default()),
         }
         if !floor.holds(data.high_watermark) && self.places.is_replaced(partition) {
-            bail!("partition {partition}: who answered is not its leader any more");
+            bail!("partition {partition}: the responding broker has lost leadership");
         }
         self.backoff.reset();
         let found = self.records(&data, from);
@@ -203,10 +203,10 @@ impl Reader {
         let (_, connection) = self.connection.insert((leader, open));
         let answer = connection.call_in(&request, FETCH_VERSION)?;
         if let Some(error) = error_name(answer.error_code) {
-            bail!("the broker answered {error}");
+            bail!("the broker returned {error}");
         }
         let mut partitions = answer.responses.into_iter().flat_map(|topic| topic.partitions);
-        partitions.find(|data| data.partition_index == index).context("the broker's answer leaves out the partition")
+        partitions.find(|data| data.partition_index == index).context("the broker's response omits the partition")
     }
 
     fn records(&mut self, data: &PartitionData, from: i64) -> Found {
@@ -291,9 +291,9 @@ fn end_of(places: &Places, partition: usize) -> Result<i64> {
     let topic = FetchedTopic { name: topic_name(places.topic()), id: Uuid::nil() };
     let asked = [(0, i32::try_from(partition)?)];
     let ends = list_offsets(&mut connection, &[topic], &asked, Moment::Latest { read_committed: false })?;
-    let (_, end) = ends.into_iter().next().context("the broker's answer names no partition")?;
+    let (_, end) = ends.into_iter().next().context("the broker's response has no partition")?;
     end.map_err(|code| {
         let error = error_name(code).unwrap_or_default();
-        anyhow!("the end of partition {partition}: the broker answered {error}")
+        anyhow!("the end of partition {partition}: the broker returned {error}")
     })
 }

@@ -1,4 +1,4 @@
-//! What a record holds: enough to judge each of its bytes from the record alone.
+//! The record format. Every byte can be verified from the record alone.
 //!
 //! `magic u32 | run u64 | producer u32 | partition i32 | sequence u64 | crc32c of all the rest u32 | filling`. The filling
 //! follows from the name and the size, so a reader that knows the size knows every byte; the checksum tells a damaged

@@ -1,4 +1,4 @@
-//! What came of a run, for people and for programs.
+//! The verdict of a run, as text and JSON.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

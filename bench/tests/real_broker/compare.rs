@@ -1,4 +1,4 @@
-//! `thalweg-bench compare` with a real broker of ours: what it starts, keeps and cleans up.
+//! `thalweg-bench compare` with a real broker: startup, saved results and cleanup.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `thalweg-bench latency`: one record at a time, and in turn with them what the device takes.
+//! `thalweg-bench latency`, including the floor measurement.
 
 use serde_json::Value;
 

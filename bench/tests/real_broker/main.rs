@@ -1,4 +1,4 @@
-//! `thalweg-bench` with a real broker of ours, started, killed and lied about.
+//! Tests of `thalweg-bench` with a real broker, including kills and injected faults.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! `thalweg-bench verify` against a broker that is killed and keeps its word, and against brokers that do not.
+//! `thalweg-bench verify` with a correct broker that is killed, and with faulty brokers.
 
 use std::thread;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What `tail` measures, while another consumer reads the same topic from its beginning, over and over.
+//! The `tail` measurement, while another consumer repeatedly reads the topic from its beginning.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! Memory and processor time of a broker that no client has ever asked.
+//! Memory and CPU time of a broker that has never had a client.
 
 use std::time::Duration;
 

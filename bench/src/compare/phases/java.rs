@@ -1,5 +1,5 @@
-//! Kafka's own performance tools, as clients that know nothing of this program. Their throughput is mostly the client's:
-//! what they say of a broker is its processor time per record.
+//! Kafka's performance tools as independent clients. The client mostly limits their throughput, so the useful figure is
+//! the broker's CPU time per record.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if session.bench.programs.kafka_version().is_none() {
-        return left_out(session, Phase::Java, "there are no jars of Kafka");
+        return left_out(session, Phase::Java, "Kafka's jars are missing");
     }
     session.warm_up()?;
     let records = session.bench.sizes.java_records;

@@ -1,4 +1,4 @@
-//! One record at a time, and in turn with them what the device and the loopback interface take by themselves.
+//! Latency of one record at a time, alternating with the floor of the device and the loopback interface.
 
 use std::path::Path;
 use std::process::Command;
@@ -52,7 +52,7 @@ pub(super) fn measure(
     let mut lines = text.lines().map(|line| {
         figures(line)
             .map(|(_, metrics)| metrics)
-            .with_context(|| format!("`latency` printed what cannot be read: {line}"))
+            .with_context(|| format!("cannot parse the output of `latency`: {line}"))
     });
     let mut metrics = lines.next().context("`latency` printed nothing")??;
     if let Some(floor) = lines.next().transpose()? {

@@ -1,4 +1,4 @@
-//! What is measured: a file for each phase, and here which of them share a broker.
+//! The phases, one per file. This module decides which phases share a broker.
 
 mod catch_up;
 mod cluster;
@@ -22,38 +22,38 @@ use super::results::Line;
 use super::session::{Bench, Session};
 use super::systems::{Kind, Source, System};
 
-/// In the order in which they are done.
+/// The phases, in running order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub(crate) enum Phase {
     /// Process start to readiness on an empty directory
     Start,
     /// Memory and CPU time without any client
     Idle,
-    /// One record at a time, beside what device and loopback take
+    /// Latency of one record at a time, compared with the device and loopback
     Latency,
     /// Bytes and requests to the device, with small requests and with large batches
     Writes,
-    /// As much as the broker takes, 1 KiB and 100 B
+    /// Maximum throughput with records of 1 KiB and 100 B
     Throughput,
     /// Produce latency at fixed rates
     Rates,
-    /// As much as it takes in small batches with keys
+    /// Maximum throughput with small keyed batches
     Small,
-    /// From producer to consumer at a fixed rate
+    /// End-to-end latency at a fixed rate
     Tail,
-    /// The same while another reads from the beginning
+    /// End-to-end latency while another consumer reads from the beginning
     CatchUp,
-    /// Transactions at a fixed rate, to a consumer of what is committed
+    /// Transactions at a fixed rate, with a read_committed consumer
     Transactions,
     /// Kafka's own performance tools as clients
     Java,
-    /// One partition to ten thousand
+    /// Scaling from 1 to 10 000 partitions
     Partitions,
-    /// A file system four fifths full, from which retention deletes
+    /// Retention on a file system that is 80 % full
     Retention,
     /// Start with data, after a stop and after kill -9 under load
     Recovery,
-    /// Three brokers, three replicas: throughput, latency, a leader's death, idle partitions
+    /// Three brokers, three replicas: throughput, latency, failover, idle partitions
     Cluster,
 }
 

@@ -1,4 +1,4 @@
-//! What many partitions cost beside one: the same load of keyed records over ever more of them, on one broker.
+//! The cost of many partitions: the same keyed load over growing partition counts, on one broker.
 
 use anyhow::{Context, Result};
 

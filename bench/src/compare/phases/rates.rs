@@ -1,4 +1,4 @@
-//! Produce latency at fixed rates, shares of what a system takes at most: an open loop.
+//! Open-loop produce latency at fixed percentages of a system's maximum throughput.
 //!
 //! Ours is offered the shares of every other system's maximum, each other one those of its own.
 

@@ -1,5 +1,5 @@
-//! How long a broker with data takes until it serves and until it takes a record: after a clean stop, and after kill -9
-//! under load.
+//! Restart time of a broker with data, to readiness and to the first accepted record: after a clean stop, and after
+//! kill -9 under load.
 
 use std::process::Command;
 use std::time::Duration;

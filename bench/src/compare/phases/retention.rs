@@ -1,5 +1,4 @@
-//! Retention deleting from a file system that is four fifths full, while a producer goes on: a file system of a given size,
-//! in a file.
+//! Retention under produce load, on a fixed-size file system image that is 80 % full.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -36,7 +35,7 @@ pub(super) fn run(bench: &mut Bench, system: &System, rep: u32) -> Result<()> {
     let disk = match Disk::mount(bench) {
         Ok(disk) => disk,
         Err(error) => {
-            let why = format!("left out: no file system of a given size: {error:#}");
+            let why = format!("left out: cannot create a fixed-size file system: {error:#}");
             return bench.results.add(Line::Missing {
                 phase: Phase::Retention.name(),
                 system: system.name.clone(),
@@ -67,7 +66,7 @@ fn measure(session: &mut Session<'_>, disk: &Disk) -> Result<()> {
     fill(session, topic, disk)?;
     // What is there now is what may stay.
     let records = records(&session.broker.bootstrap, &session.topic(topic), PARTITIONS)?;
-    let records = records.context("the broker does not say how many records it holds")?;
+    let records = records.context("the broker does not report its record count")?;
     let keep = records.unsigned_abs() * RECORD_BYTES / PARTITIONS;
     set_topic_config(&session.broker.bootstrap, &session.topic(topic), "retention.bytes", &keep.to_string())?;
     let mut scenario = session.scenario("retention", topic, plain(1024, Some(RATE)));
@@ -92,7 +91,7 @@ fn fill(session: &mut Session<'_>, topic: &str, disk: &Disk) -> Result<()> {
             _ => None,
         };
         session.write_for(topic, &plain(1024, rate), 1)?;
-        ensure!(Instant::now() < deadline, "the file system is not four fifths full after {} s", FILL_LIMIT.as_secs());
+        ensure!(Instant::now() < deadline, "the file system is not 80 % full after {} s", FILL_LIMIT.as_secs());
     }
 }
 
@@ -124,7 +123,7 @@ impl Disk {
 
     #[expect(clippy::cast_precision_loss, reason = "numbers of blocks")]
     fn used_pct(&self) -> Result<f64> {
-        let space = rustix::fs::statvfs(&self.mounted).context("cannot tell how full the file system is")?;
+        let space = rustix::fs::statvfs(&self.mounted).context("cannot read the file system's usage")?;
         let used = space.f_blocks.saturating_sub(space.f_bfree);
         Ok(100.0 * used as f64 / space.f_blocks.max(1) as f64)
     }

@@ -1,4 +1,4 @@
-//! From producer to consumer at a moderate fixed rate.
+//! End-to-end latency at a moderate fixed rate.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! As many records as a broker takes, and what they cost it: a closed loop.
+//! Closed-loop maximum throughput and its cost to the broker.
 
 use anyhow::Result;
 

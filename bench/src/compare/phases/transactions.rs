@@ -1,4 +1,4 @@
-//! What a transaction costs: its commit, and the way of its records to a consumer that reads only what is committed.
+//! Transaction latency: the commit, and delivery to a read_committed consumer.
 
 use anyhow::Result;
 

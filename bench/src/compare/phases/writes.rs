@@ -1,4 +1,4 @@
-//! What a produced byte costs the device, from large batches down to a record in each request.
+//! Write amplification, from large batches down to one record per request.
 
 use anyhow::Result;
 

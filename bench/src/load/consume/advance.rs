@@ -1,4 +1,4 @@
-//! Where each partition of an answer goes on, from the batches' headers alone.
+//! Finds each partition's next fetch offset from the batch headers of a response.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl Lane {
         // Behind the walk over the answer, as that borrows the lane.
         let mut apart = Vec::new();
         for partition in answer.partitions() {
-            let partition = partition.context("an answer to a fetch cannot be read")?;
+            let partition = partition.context("cannot decode a fetch response")?;
             let Some(slot) = self.session.find(partition.topic, partition.index) else { continue };
             if let Some(wanted) = self.wanted_from.get_mut(slot) {
                 *wanted = None;
@@ -74,7 +74,7 @@ impl Lane {
             slot,
             partition: (topic, index),
             error_code: partition.error_code,
-            next: next.with_context(|| format!("what was fetched of {}", self.name((topic, index))))?,
+            next: next.with_context(|| format!("the records fetched from {}", self.name((topic, index))))?,
             end,
             start: partition.log_start_offset.0,
         })

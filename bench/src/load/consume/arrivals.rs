@@ -1,4 +1,4 @@
-//! Whether what was acknowledged also arrived: counts over the whole run, warm-up and end included.
+//! Checks that acknowledged records arrive. The counts cover the whole run, including warm-up and drain.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! What the records of an answer count for.
+//! Counts and times the records of a fetch response.
 
 use anyhow::{Context, Result};
 
@@ -27,7 +27,7 @@ impl Lane {
         let mut fetched = false;
         let mut arrived = 0;
         for partition in answer.partitions() {
-            let partition = partition.context("an answer to a fetch cannot be read")?;
+            let partition = partition.context("cannot decode a fetch response")?;
             let slot = self.session.find(partition.topic, partition.index);
             // Taken, so that a partition which the answer names twice is not counted twice.
             let from = slot.and_then(|slot| self.wanted_from.get_mut(slot)).and_then(Option::take);
@@ -53,7 +53,7 @@ impl Lane {
             });
             noted.with_context(|| {
                 let topic = slot.map_or(usize::MAX, |slot| self.session.topic(slot));
-                format!("what was fetched of {}", self.name((topic, partition.index.0)))
+                format!("the records fetched from {}", self.name((topic, partition.index.0)))
             })?;
         }
         shared.arrivals.arrive(arrived);

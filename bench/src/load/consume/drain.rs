@@ -1,4 +1,4 @@
-//! The end at the tail: what was written by then is still read, within a limit.
+//! Drains tail consumers at the end of a run, within a time limit.
 
 use std::time::{Duration, Instant};
 
@@ -37,7 +37,7 @@ impl Lane {
         let mut connection = self.shared.scenario.access.open(self.fetcher.peer(), WITHIN)?;
         let end = Moment::Latest { read_committed: false };
         let offsets = list_offsets(&mut connection, &self.manner.topics, &partitions, end)
-            .context("asking where the partitions end")?;
+            .context("fetching the end offsets")?;
         let ends = offsets.into_iter().filter_map(|(partition, end)| Some((*fetched.get(&partition)?, end.ok()?)));
         Ok(Drain { deadline, ends: ends.collect() })
     }

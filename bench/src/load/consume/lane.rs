@@ -1,5 +1,4 @@
-//! One connection of one consumer to one leader: a Fetch at a time, and the next one is under way while the records of
-//! the last are looked at.
+//! One consumer's connection to one leader. The next Fetch is in flight while the previous response is processed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -183,7 +182,7 @@ impl Lane {
         let out_of_range = thalweg_protocol::ErrorCode::OffsetOutOfRange;
         let name = thalweg_client::error_name(code).unwrap_or_default();
         if !error.is_some_and(|error| error.is_retriable() || error == out_of_range) {
-            bail!("{what}: the broker answered {name}");
+            bail!("{what}: the broker returned {name}");
         }
         let now_ns = self.shared.now_ns();
         self.meter.note(|tally| {

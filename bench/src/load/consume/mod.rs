@@ -1,4 +1,4 @@
-//! Consumers beside the producers: at the tail, and from the beginning.
+//! Tail and catch-up consumers.
 //!
 //! The partitions are dealt out among the consumers, without a group; each has a connection to each leader of its
 //! partitions and a thread for it, a [`Lane`](self::lane::Lane).
@@ -128,7 +128,7 @@ fn led(cluster: &Cluster) -> impl Iterator<Item = (i32, Partition)> {
 
 fn address(cluster: &Cluster, leader: i32) -> Result<&str> {
     let address = cluster.brokers.get(&leader).map(String::as_str);
-    address.with_context(|| format!("nobody says where broker {leader} is"))
+    address.with_context(|| format!("the address of broker {leader} is unknown"))
 }
 
 /// An offset in every partition. A partition that is new may refuse at first, so it is asked again for a while.
@@ -154,7 +154,7 @@ fn offsets(
             wanted.retain(|partition| !known.contains_key(partition));
             if !wanted.is_empty() && Instant::now() > deadline {
                 let why = refused.unwrap_or_else(|| "nothing".to_owned());
-                bail!("{peer} answers {why} when it is asked for the offsets of {} partitions", wanted.len());
+                bail!("{peer} returned {why} for the offsets of {} partitions", wanted.len());
             }
             if !wanted.is_empty() {
                 std::thread::sleep(Duration::from_millis(50));

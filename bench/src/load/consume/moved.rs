@@ -1,4 +1,4 @@
-//! Partitions that their leader does not serve any more: they go to the lane of the leader they have now.
+//! Hands a partition to its new leader's lane after a leader change.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

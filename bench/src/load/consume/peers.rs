@@ -1,4 +1,4 @@
-//! The lanes of one consumer, so that a partition goes from one to another when its leader changes.
+//! Links the lanes of one consumer, so that they can hand partitions to each other.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! What comes of requests: acknowledged, refused, or to be sent again.
+//! Handles produce responses: acknowledgements, rejections and retries.
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
@@ -109,7 +109,7 @@ impl Producer {
                 self.finish(&batch, now_ns);
                 self.refused(&batch, &name, now_ns)?;
                 if idempotent {
-                    bail!("the broker answered {name} to an idempotent producer, which cannot go on behind that");
+                    bail!("the broker returned {name}, which is fatal for an idempotent producer");
                 }
                 return Ok(());
             }

@@ -1,4 +1,4 @@
-//! Records on their way into requests: for each partition one open batch, and closed ones behind it.
+//! The record accumulator: one open batch and a queue of closed batches per partition.
 //!
 //! Queues say which partitions have something to do, so that a round costs what is ready and not what there is: of ten
 //! thousand partitions most are idle at any moment.

@@ -1,4 +1,4 @@
-//! What an idempotent producer asks of a coordinator: who it is, and, for transactions, their beginning and end.
+//! A producer's coordinator requests: obtaining its id, and beginning and ending transactions.
 //!
 //! These calls wait: a producer has nothing else to do meanwhile, as Kafka's own has not.
 
@@ -111,7 +111,7 @@ impl Coordinator {
                 Err(_) => BACKOFF,
             };
             if self.shared.has_failed() {
-                bail!("{api:?} was given up: the run has failed");
+                bail!("{api:?} was abandoned: the run has failed");
             }
             if lost || wait == BACKOFF {
                 self.connection = None;
@@ -151,6 +151,6 @@ struct NotServed;
 
 impl std::fmt::Display for NotServed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the broker has no idempotent or transactional producers as the scenario asks for them")
+        f.write_str("the scenario needs idempotent or transactional producers, which the broker does not support")
     }
 }

@@ -1,4 +1,4 @@
-//! One connection to one leader: requests go out and answers come in on the producer's own thread, and neither waits.
+//! A non-blocking connection to one leader, driven by the producer's thread.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -85,7 +85,7 @@ impl Lane {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         while let Some(frame) = self.out.front_mut() {
             match stream.write(frame) {
-                Ok(0) => bail!("the connection to {} takes no more", self.peer),
+                Ok(0) => bail!("the connection to {} accepts no more data", self.peer),
                 Ok(written) => {
                     self.written += written as u64;
                     frame.advance(written);
@@ -140,7 +140,7 @@ impl Lane {
             thalweg_client::frame::split(&mut self.came).with_context(|| format!("the connection to {}", self.peer))?;
         let Some(frame) = frame else { return Ok(None) };
         let request = self.under_way.pop_front();
-        let request = request.with_context(|| format!("{} answers what it was not asked", self.peer))?;
+        let request = request.with_context(|| format!("{} sent an unexpected response", self.peer))?;
         Ok(Some((request, frame)))
     }
 

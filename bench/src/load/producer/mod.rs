@@ -1,5 +1,5 @@
-//! One producer, on one thread: takes records from the schedule when they are due, sends what is ready, and waits for
-//! whatever comes first.
+//! One producer on one thread: it takes due records from the schedule, sends ready batches and waits for the next
+//! event.
 
 mod answers;
 mod backlog;

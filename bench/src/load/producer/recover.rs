@@ -1,4 +1,4 @@
-//! Connections to the leaders: made, and made again when they are lost or the leaders are others.
+//! Connects to the leaders, and reconnects after a lost connection or a leader change.
 
 use anyhow::{Context as _, Result, anyhow};
 
@@ -21,7 +21,7 @@ impl Producer {
                 Some(lane) if lane.stream().is_none() => {
                     *lane = Lane::open(&self.shared.scenario.access, broker, &peer)?
                 }
-                Some(lane) => return Err(anyhow!("broker {broker} was at {} and is at {peer}", lane.peer())),
+                Some(lane) => return Err(anyhow!("broker {broker} moved from {} to {peer}", lane.peer())),
                 None => self.lanes.push(Lane::open(&self.shared.scenario.access, broker, &peer)?),
             }
         }
@@ -74,7 +74,7 @@ impl Producer {
                     if same.clone().count() != self.cluster.topics.len()
                         || same.clone().any(|(now, before)| now.leaders.len() < before.leaders.len())
                     {
-                        last = anyhow!("the topics are not those that they were");
+                        last = anyhow!("the topics changed during the run");
                         continue;
                     }
                     self.cluster = cluster;

@@ -1,4 +1,4 @@
-//! Batches that are ready become requests.
+//! Builds requests from ready batches.
 
 use anyhow::{Context as _, Result};
 use thalweg_client::topic_name;

@@ -1,4 +1,4 @@
-//! An idempotent producer's standing with the brokers, and the transaction that is under way.
+//! The state of an idempotent producer and its open transaction.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One thread's measurements, until the totals take them.
+//! One thread's measurements, buffered until they are added to the totals.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! What a run measures, gathered from all its threads.
+//! Collects the measurements of all threads of a run.
 //!
 //! Each thread has a [`Meter`]: a small buffer behind a lock that nobody else wants, emptied into the totals when it is
 //! full, when a second is over, and by who watches the run. So a record costs no shared lock, and memory is bounded

@@ -1,4 +1,4 @@
-//! All that was measured: a distribution per step and latency, and a line for each second.
+//! A run's totals: a histogram per step and latency, and a row per second.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

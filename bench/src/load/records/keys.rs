@@ -1,4 +1,4 @@
-//! Which key a record has, and to which partition Kafka's default partitioner takes it.
+//! Record keys and their partitions under Kafka's default partitioner.
 
 use super::random::Random;
 use super::zipf::Zipf;

@@ -1,4 +1,4 @@
-//! What a producer sends, record by record: when, what, and where to.
+//! Generates each record's send time, contents and partition.
 
 mod keys;
 mod payload;

@@ -1,4 +1,4 @@
-//! What the records hold: bytes without a pattern, or as compressible as asked.
+//! Record payloads: random bytes with a configurable compressibility.
 
 use super::random::Random;
 use crate::load::moment;

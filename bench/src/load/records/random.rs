@@ -1,4 +1,4 @@
-//! Numbers that look random and are the same in every run: cheap, and good enough for payloads and keys.
+//! A cheap deterministic random generator for payloads and keys.
 
 /// SplitMix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators").
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-//! When each record is to be sent: a schedule that nothing delays.
+//! The open-loop send schedule. A slow broker does not delay it.
 //!
 //! An open loop measures from here. A broker that stalls does not slow the schedule down: what should have been sent
 //! meanwhile is late, and its latency says so (no coordinated omission).

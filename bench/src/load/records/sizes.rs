@@ -1,4 +1,4 @@
-//! How long values are: one of several sizes, as often as their weights say.
+//! Value sizes, drawn by weight.
 
 use super::random::Random;
 use crate::load::scenario::Size;

@@ -1,4 +1,4 @@
-//! Zipf's distribution: the k-th of `count` things comes 1/k as often as the first.
+//! The Zipf distribution: the k-th of `count` items is 1/k as frequent as the first.
 //!
 //! By rejection from the integral of 1/x (Hörmann and Derflinger, "Rejection-inversion to generate variates from monotone
 //! discrete distributions"): constant time and memory, whatever `count` is.

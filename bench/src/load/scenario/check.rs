@@ -1,4 +1,4 @@
-//! What a scenario may ask for, and what follows from what it does not say.
+//! Validates a scenario and fills in implied values.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -19,7 +19,7 @@ impl Scenario {
             self.name = Self::default().name;
         }
         if !self.bootstrap.contains(':') {
-            bail!("bootstrap is host:port, not `{}`", self.bootstrap);
+            bail!("bootstrap must be host:port, not `{}`", self.bootstrap);
         }
         within("duration_s", self.duration_s, 1..=86_400)?;
         within("warmup_s", self.warmup_s, 0..=86_400)?;
@@ -27,13 +27,13 @@ impl Scenario {
         within("ramp_s", self.ramp_s, 0..=86_400)?;
         self.check_topics()?;
         if self.produce.is_none() && self.tail.is_none() && self.catch_up.is_none() {
-            bail!("the scenario has neither [produce] nor [tail] nor [catch_up]: there is nothing to do");
+            bail!("the scenario has nothing to do: add [produce], [tail] or [catch_up]");
         }
         if let Some(produce) = &mut self.produce {
             check_produce(produce)?;
         }
         if self.ramp_s > 0 && self.rates().contains(&None) {
-            bail!("ramp_s needs a rate that it leads to: produce.rate or produce.steps");
+            bail!("ramp_s needs a rate: set produce.rate or produce.steps");
         }
         if self.ramp_s > self.warmup_s + self.duration_s {
             bail!("ramp_s is longer than warmup_s and duration_s together");
@@ -41,7 +41,7 @@ impl Scenario {
         if let Some(tail) = &self.tail {
             check_consume("tail", tail)?;
             if tail.repeat.is_some() {
-                bail!("tail.repeat: only [catch_up] comes to an end from which to begin again");
+                bail!("tail.repeat: only [catch_up] can repeat");
             }
         }
         if let Some(catch_up) = &mut self.catch_up {
@@ -70,7 +70,7 @@ impl Scenario {
 fn check_produce(produce: &mut Produce) -> Result<()> {
     within("produce.producers", produce.producers, 1..=1000)?;
     if produce.rate.is_some() && !produce.steps.is_empty() {
-        bail!("produce.rate and produce.steps are two ways to say the same: give one of them");
+        bail!("produce.rate and produce.steps are mutually exclusive: give one of them");
     }
     within("the number of produce.steps", produce.steps.len(), 0..=STEPS_MAX)?;
     for rate in produce.rate.iter().chain(&produce.steps) {
@@ -93,7 +93,7 @@ fn check_produce(produce: &mut Produce) -> Result<()> {
 
 fn check_sizes(produce: &mut Produce) -> Result<()> {
     match (produce.size, produce.sizes.is_empty()) {
-        (Some(_), false) => bail!("produce.size and produce.sizes are two ways to say the same: give one of them"),
+        (Some(_), false) => bail!("produce.size and produce.sizes are mutually exclusive: give one of them"),
         (Some(bytes), true) => produce.sizes = vec![Size { bytes, weight: 1 }],
         (None, true) => produce.sizes = vec![Size { bytes: 1024, weight: 1 }],
         (None, false) => {}

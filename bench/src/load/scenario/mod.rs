@@ -1,4 +1,4 @@
-//! What a run is to do, as a scenario's file says it. The flags of `run` are the same keys, and win over the file.
+//! The scenario file. The flags of `run` override its keys.
 
 mod check;
 mod produce;
@@ -135,7 +135,7 @@ impl Scenario {
     /// Reads a file; it is not checked before the flags are in.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let mut scenario = Self::parse(&text).with_context(|| format!("{} is no scenario", path.display()))?;
+        let mut scenario = Self::parse(&text).with_context(|| format!("{} is not a valid scenario", path.display()))?;
         if scenario.name.is_empty() {
             scenario.name = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
         }

@@ -1,4 +1,4 @@
-//! What producers do: rates, sizes, keys, and how batches are made and acknowledged.
+//! Producer settings: rates, sizes, keys, batching and acknowledgements.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -75,28 +75,28 @@ pub(crate) struct Size {
     pub(crate) weight: u32,
 }
 
-/// Which keys records have.
+/// The key distribution.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Keys {
     None,
-    /// Each record its own
+    /// A different key for each record
     Unique,
-    /// Each of `key_count` keys as often as any other
+    /// `key_count` keys, all equally frequent
     Uniform,
-    /// The k-th of `key_count` keys 1/k as often as the first
+    /// `key_count` keys; the k-th is 1/k as frequent as the first
     Zipf,
 }
 
-/// To which partition the next record goes.
+/// The partitioning strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Spread {
-    /// The same one until its batch is full, as Kafka's producer does without keys
+    /// Stay on a partition until its batch is full, as Kafka's producer does without keys
     Batch,
-    /// The next one after each record: many small batches
+    /// Round-robin by record, which gives many small batches
     Record,
-    /// That of its key, as Kafka's producer does with keys
+    /// Hash the key, as Kafka's producer does with keys
     Key,
 }
 
@@ -124,7 +124,7 @@ impl Acks {
             "-1" | "all" => Ok(Self::All),
             "1" => Ok(Self::Leader),
             "0" => Ok(Self::None),
-            _ => Err("acks is all, 1 or 0".to_owned()),
+            _ => Err("acks must be all, 1 or 0".to_owned()),
         }
     }
 }
@@ -165,6 +165,6 @@ mod codec {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Compression, D::Error> {
         let name = String::deserialize(from)?;
-        Compression::from_name(&name).ok_or_else(|| D::Error::custom("compression is none, gzip, snappy, lz4 or zstd"))
+        Compression::from_name(&name).ok_or_else(|| D::Error::custom("compression must be none, gzip, snappy, lz4 or zstd"))
     }
 }

@@ -72,7 +72,7 @@ fn what_cannot_be_is_refused_with_the_key_and_what_it_may_be() {
         ("bootstrap = \"h\"\n[produce]", "host:port"),
         ("[produce]\nrate = 1\nsteps = [1]", "give one of them"),
         ("[produce]\nsize = 1\nsizes = [{ bytes = 1, weight = 1 }]", "give one of them"),
-        ("[produce]\nacks = 2", "acks is all, 1 or 0"),
+        ("[produce]\nacks = 2", "acks must be all, 1 or 0"),
         ("[produce]\ncompression = \"lzma\"", "none, gzip, snappy, lz4 or zstd"),
         ("[produce]\nspread = \"key\"", "needs produce.keys"),
         ("[produce]\nidempotent = true\nin_flight = 6", "at most 5"),

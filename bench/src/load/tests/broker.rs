@@ -1,4 +1,4 @@
-//! A broker that leads every partition of every topic, and does what real ones seldom do on demand.
+//! A mock broker that leads every partition and injects faults on demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Batches with numbers, sent again in order; and transactions around them.
+//! Tests of sequence numbers, ordered retries and transactions.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

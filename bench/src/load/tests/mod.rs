@@ -1,4 +1,4 @@
-//! The generator against a broker that does what real ones seldom do on demand.
+//! Tests of the generator with a fault-injecting mock broker.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "tests")]
 

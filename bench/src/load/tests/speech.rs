@@ -1,4 +1,4 @@
-//! What all brokers of these tests say alike.
+//! Responses that all mock brokers share.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

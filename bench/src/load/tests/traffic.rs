@@ -1,4 +1,4 @@
-//! What goes where: topics, steps, sizes, keys, acknowledgements.
+//! Tests of the generated traffic: topics, steps, sizes, keys and acknowledgements.
 
 use super::*;
 

@@ -1,5 +1,5 @@
-//! Results as one HTML page that needs nothing else: tables, plots inside of it, and what the figures were measured with.
-//! It has no script, and follows the reader's choice of light or dark.
+//! A self-contained HTML report with tables, inline plots and the setup. It has no script and follows the reader's
+//! light or dark theme.
 
 mod tables;
 

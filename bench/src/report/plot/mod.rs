@@ -1,4 +1,4 @@
-//! Plots as data: lines over two axes. What they show is decided in [`of_results`], how they look in [`svg`].
+//! Plots as data: lines over two axes. [`of_results`] selects their contents, and [`svg`] draws them.
 
 pub(crate) mod of_results;
 mod scale;

@@ -1,4 +1,4 @@
-//! Which plots a report has, and what lines each: of one run everything, of several one line for each.
+//! Selects a report's plots and lines: all series for a single run, or one line per run for several.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! From values to places on an axis, and the round values that are written beside it.
+//! Maps values to axis positions and picks round tick values.
 
 use crate::report::units::{count, digits, duration};
 

@@ -1,4 +1,4 @@
-//! Points out of a result: a histogram's percentiles, and seconds one behind the other.
+//! Extracts plot points from a result: percentiles and per-second series.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A plot as SVG, by hand: a few lines and texts need no library, and need to look alike alone and inside of a page.
+//! Draws a plot as SVG, without a library. It looks the same standalone and inside a page.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! The end: what was acknowledged, held against what is there.
+//! The final check: compares the acknowledged records with the log's contents.
 
 use super::super::record::Name;
 use super::history::{Content, History};

@@ -1,4 +1,4 @@
-//! What readers found in a partition, offset by offset, in runs.
+//! The records read from a partition, stored as runs of offsets.
 
 use std::collections::BTreeMap;
 

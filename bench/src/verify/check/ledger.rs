@@ -1,4 +1,4 @@
-//! What was acknowledged in a partition: which records stand from which offset on.
+//! A partition's acknowledged records and their offsets.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The judge: told what was sent, acknowledged and read, it says what is wrong. It does no I/O and reads no clock.
+//! The sans-IO checker: it takes sends, acknowledgements and reads, and reports violations.
 //!
 //! What readers find is kept as one history per partition. A record is judged when it is seen for the first time; later
 //! readers must find the same at the same offset. At the end, what was acknowledged is held against the history.

@@ -1,4 +1,4 @@
-//! Random histories: right ones are not blamed, and a fault planted anywhere is found.
+//! Property tests: correct histories pass, and every injected fault is detected.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

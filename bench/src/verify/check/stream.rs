@@ -1,4 +1,4 @@
-//! One producer's records in one partition: which were sent, which were seen, and how often.
+//! Send and read counts of one producer's records in one partition.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Each way in which a broker can fail its clients, planted into a history that is otherwise right.
+//! Injects each kind of broker fault into an otherwise correct history.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! What a broker did wrong, with the evidence.
+//! A violated guarantee, with the evidence.
 
 use std::collections::BTreeMap;
 

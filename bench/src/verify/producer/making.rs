@@ -1,4 +1,4 @@
-//! The batches that a producer makes, as fast as the run's rate allows.
+//! Generates a producer's batches at the run's rate.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,4 @@
-//! `thalweg-bench`, run as a person does.
+//! Runs the `thalweg-bench` binary.
 
 use std::fmt;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! One `thalwegd` process of a test's own. It speaks over the network only, as any other broker would.
+//! A `thalwegd` process for one test, accessed only over the network.
 
 use std::process::Child;
 use std::thread;

@@ -1,4 +1,4 @@
-//! What the test programs of this folder share: a real broker, a proxy in front of it that can fail, and the command line.
+//! The test harness: a real broker, a fault-injecting proxy and the command line.
 
 mod bench;
 mod broker;

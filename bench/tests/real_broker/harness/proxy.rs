@@ -1,4 +1,4 @@
-//! A proxy in front of a broker that breaks one promise, so that the two together are a bad broker.
+//! A proxy that makes a broker appear to violate one guarantee.
 
 use std::collections::HashMap;
 use std::io::{Read, Write};

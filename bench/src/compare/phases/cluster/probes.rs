@@ -1,5 +1,5 @@
-//! Writers that notice when a partition takes no records: one of each partition, one record at a time with acks=all, every
-//! two milliseconds, and at an error another attempt with the leader asked for anew, as soon.
+//! Probes that detect write outages, one per partition. Each sends one record with acks=all every 2 ms. After an error
+//! it looks up the leader and retries at the same interval.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -79,7 +79,7 @@ impl Probes {
         while let Some(partition) = self.shared.gaps.iter().position(waits) {
             interrupt.check()?;
             if Instant::now() > deadline {
-                bail!("partition {partition} took no record within {} s", limit.as_secs());
+                bail!("partition {partition} accepted no record within {} s", limit.as_secs());
             }
             std::thread::sleep(PAUSE);
         }

@@ -1,4 +1,4 @@
-//! Who leads, and whose replicas are in sync, as the brokers say.
+//! Leaders and in-sync replicas, as the brokers report them.
 
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,7 @@ pub(super) fn ask(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
 /// `host:port` of a partition's leader.
 pub(super) fn leader(brokers: &[String], topic: &str, partition: i32) -> Result<String> {
     let answer = ask(brokers, topic)?;
-    let topic = answer.topics.first().context("the broker says nothing about the topic")?;
+    let topic = answer.topics.first().context("the broker's response omits the topic")?;
     check("the topic", topic.error_code)?;
     let found =
         topic.partitions.iter().find(|found| found.partition_index == partition).context("no such partition")?;

@@ -1,5 +1,4 @@
-//! How long partitions take no records when the broker that leads one of them is killed or asked to stop, and how long it
-//! takes to be in sync again when it is started.
+//! Measures the write outage after a leader is killed or stopped, and its catch-up time after a restart.
 
 use std::time::Duration;
 
@@ -74,7 +73,7 @@ fn once(session: &mut Session<'_>, how: How, topic: &str, probes: &Probes, seen:
     seen.outage_ms.push(probes.longest().as_secs_f64() * 1000.0);
     let Session { bench, broker, others, .. } = session;
     let broker = std::iter::once(broker).chain(others).find(|broker| broker.bootstrap == leader);
-    let broker = broker.context("the leader is none of the brokers")?;
+    let broker = broker.context("the leader is not a known broker")?;
     broker.start_again(&bench.programs, &bench.interrupt)?;
     await_in_sync(&leader, topic, NODES.into(), LIMIT, &bench.interrupt)?;
     seen.ready_ms.push(broker.ready_ms);
@@ -88,5 +87,5 @@ fn bootstraps(session: &Session<'_>) -> Vec<String> {
 
 fn member<'a>(session: &'a mut Session<'_>, address: &str) -> Result<&'a mut Broker> {
     let mut all = std::iter::once(&mut session.broker).chain(&mut session.others);
-    all.find(|broker| broker.bootstrap == address).context("the leader is none of the brokers")
+    all.find(|broker| broker.bootstrap == address).context("the leader is not a known broker")
 }

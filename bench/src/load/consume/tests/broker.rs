@@ -1,4 +1,4 @@
-//! Brokers with their logs in memory, which they share: they keep fetch sessions as strictly as a broker may.
+//! Mock brokers with shared in-memory logs and strict fetch sessions.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

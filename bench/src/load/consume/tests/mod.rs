@@ -1,4 +1,4 @@
-//! Consumers against brokers that stall, lose, move and die when they are told to.
+//! Consumer tests with mock brokers that stall, lose records, move partitions and die.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
