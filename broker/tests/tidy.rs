@@ -72,7 +72,7 @@ fn source_folders() -> Vec<String> {
 }
 
 fn all_sources() -> Vec<(String, String)> {
-    let tests = ["broker/tests", "broker/simulation/src", "tools/tests"].map(str::to_owned);
+    let tests = ["broker/tests", "broker/simulation/src", "raft/tests", "tools/tests"].map(str::to_owned);
     source_folders().iter().chain(&tests).flat_map(|folder| sources(folder)).collect()
 }
 
@@ -108,9 +108,11 @@ fn lower_modules_use_no_higher_ones() {
 }
 
 #[test]
-fn storage_names_the_reactor_only_in_io() {
-    for place in mentions("storage/src", &["thalweg_reactor::"]) {
-        assert!(place.starts_with("storage/src/io/"), "{place}");
+fn storage_reaches_the_disk_only_through_io() {
+    // The last two serve `thalweg log`, which inspects files offline.
+    let allowed = ["storage/src/io/", "storage/src/wal/inspect.rs", "storage/src/store/checkpoint_file.rs"];
+    for place in mentions("storage/src", &["thalweg_reactor::", "std::fs"]) {
+        assert!(allowed.iter().any(|at| place.starts_with(at)), "{place}");
     }
 }
 
@@ -175,7 +177,7 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
 
 #[test]
 fn sans_io_crates_touch_nothing_outside() {
-    let outside = ["std::fs", "std::net", "new_v4", "SystemTime", "Instant::now", "thread_rng", "rand::"];
+    let outside = ["std::fs", "std::net", "new_v4", "SystemTime", "Instant::now", "thread_rng", " rand::", "(rand::"];
     for folder in ["protocol/src", "raft/src", "raft/types/src", "broker/coordinator/src"] {
         assert_eq!(mentions(folder, &outside), Vec::<String>::new());
     }

@@ -124,8 +124,9 @@ impl From<Error> for Failure {
             Error::InvalidProperty { hint, .. } => Self { hint: hint.map(str::to_owned), ..Self::usage(plain) },
             Error::NoBootstrap => Self::usage(plain).hint("-b HOST:PORT"),
             Error::Connect { peer, error } => unreachable(&peer, &error),
-            Error::Tls { .. } => Self::new(plain)
-                .hint("check that the listener uses TLS and that ssl.truststore.location holds the CA of its certificate"),
+            Error::Tls { .. } => Self::new(plain).hint(
+                "check that the listener uses TLS and that ssl.truststore.location holds the CA of its certificate",
+            ),
             Error::NoResponse { peer, request, error } => broken(&peer, &request, &error),
             Error::Unsupported { peer, request, .. } => {
                 Self::new(format!("the broker at {peer} offers no compatible version of {request}"))

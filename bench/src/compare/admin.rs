@@ -69,7 +69,11 @@ pub(super) fn await_led(
     let deadline = Instant::now() + limit;
     while records(bootstrap, topic, partitions)?.is_none() {
         interrupt.check()?;
-        ensure!(Instant::now() < deadline, "topic {topic}: not every partition has a leader after {} s", limit.as_secs());
+        ensure!(
+            Instant::now() < deadline,
+            "topic {topic}: not every partition has a leader after {} s",
+            limit.as_secs()
+        );
         std::thread::sleep(Duration::from_millis(10));
     }
     Ok(())

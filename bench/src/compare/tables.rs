@@ -35,8 +35,10 @@ pub(super) fn markdown(lines: &[Line]) -> String {
     let cases = gather(lines);
     out.extend(cases.iter().map(render));
     if cases.iter().any(|case| case.systems.iter().any(System::is_disturbed)) {
-        let _ =
-            writeln!(out, "\n⚠: other processes used more than {OTHERS_PCT_MAX:.0} % of the cores during a repetition.");
+        let _ = writeln!(
+            out,
+            "\n⚠: other processes used more than {OTHERS_PCT_MAX:.0} % of the cores during a repetition."
+        );
     }
     let missing: Vec<String> = lines.iter().filter_map(missing).collect();
     if !missing.is_empty() {

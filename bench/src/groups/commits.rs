@@ -66,7 +66,11 @@ pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result
         let due = if next < schedule.count { schedule.due(next).saturating_sub(began.elapsed()) } else { LOOK };
         poll.wait(due.min(LOOK), &mut arrived)?;
         for Arrived { line, frame } in arrived.drain(..) {
-            let number = sent.by_line.get_mut(line).and_then(VecDeque::pop_front).context("received a response without a request")?;
+            let number = sent
+                .by_line
+                .get_mut(line)
+                .and_then(VecDeque::pop_front)
+                .context("received a response without a request")?;
             sent.under_way -= 1;
             check(frame, number)?;
             timings.record(began.elapsed().saturating_sub(schedule.due(number)));

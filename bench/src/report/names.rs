@@ -107,8 +107,10 @@ pub(crate) fn notes(result: &RunResult) -> Vec<&'static str> {
     let mut notes = Vec::new();
     let has = |role| result.steps.iter().any(|step| step.flow(role).is_some());
     if has(Role::Produce) && result.steps.iter().any(|step| step.offered_records_s.is_none()) {
-        notes.push("Closed loop: `latency` includes the time that records waited in the generator's own buffer; read \
-         `service` instead.");
+        notes.push(
+            "Closed loop: `latency` includes the time that records waited in the generator's own buffer; read \
+         `service` instead.",
+        );
     }
     if !asks_for_durability(result) {
         notes.push("acks=0: nothing is acknowledged; latency is until the request was written to the socket.");
@@ -116,12 +118,16 @@ pub(crate) fn notes(result: &RunResult) -> Vec<&'static str> {
     if has(Role::Tail)
         && result.steps.iter().flat_map(|step| &step.flows).any(|f| f.latencies.contains_key("end_to_end"))
     {
-        notes.push("End-to-end latency compares the clocks of producer and consumer. It is valid on one host, or between \
-         hosts with synchronised clocks.");
+        notes.push(
+            "End-to-end latency compares the clocks of producer and consumer. It is valid on one host, or between \
+         hosts with synchronised clocks.",
+        );
     }
     if result.hosts.len() > 1 {
-        notes.push("Merged from several processes. Percentiles come from the summed histograms; time series show the worst \
-         process of each second.");
+        notes.push(
+            "Merged from several processes. Percentiles come from the summed histograms; time series show the worst \
+         process of each second.",
+        );
     }
     notes
 }

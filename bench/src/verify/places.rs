@@ -50,11 +50,7 @@ impl Places {
             std::thread::sleep(Duration::from_millis(20));
         }
         if let Some(wanted) = partitions.filter(|wanted| usize::from(*wanted) != places.leaders.len()) {
-            bail!(
-                "topic {} has {} partitions, not {wanted}: omit --partitions",
-                places.topic,
-                places.leaders.len()
-            );
+            bail!("topic {} has {} partitions, not {wanted}: omit --partitions", places.topic, places.leaders.len());
         }
         Ok(places)
     }

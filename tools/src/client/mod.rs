@@ -26,6 +26,6 @@ pub(crate) fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster,
 
 /// `key=value`, as `-X` takes it.
 pub(crate) fn property(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("this is not KEY=VALUE")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }

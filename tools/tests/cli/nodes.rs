@@ -90,7 +90,10 @@ fn one_that_died_and_voted_has_another_vote_in_its_place() {
         }
     }
     let refused = run(&["node", "voter", "1", "off"]);
-    assert!(refused.failed().contains("cannot remove node 1 from the voters: INVALID_REQUEST"), "one of two would be up: {refused}");
+    assert!(
+        refused.failed().contains("cannot remove node 1 from the voters: INVALID_REQUEST"),
+        "one of two would be up: {refused}"
+    );
     let gone = run(&["--json", "node", "decommission", "2"]).json();
     assert_eq!((&gone["left"], &gone["successor"]), (&0.into(), &4.into()), "{gone}");
     assert_eq!(run(&["node", "forget", "2"]).ok(), "node 2 is no longer in the cluster\n");

@@ -101,7 +101,7 @@ fn records_that_are_refused_fail_the_command() {
     assert!(partition.failed().contains("has no partition 7"), "{partition}");
     let json = thalweg_with_input(&broker.bootstrap, &["produce", &topic, "--json-lines", "--json"], b"{\"valu\":1}\n");
     let error: Value = serde_json::from_str(json.failed()).unwrap();
-    assert!(error["error"]["message"].as_str().unwrap().contains("line 1: this is no record as JSON"), "{json}");
+    assert!(error["error"]["message"].as_str().unwrap().contains("line 1: invalid JSON record"), "{json}");
 }
 
 #[test]

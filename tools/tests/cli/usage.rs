@@ -21,7 +21,7 @@ fn a_wrong_command_line_exits_with_2_and_says_what_is_near() {
         (&["topic", "alter", "t"], "--set"),
         (&["topic", "create", "t", "-c", "retention"], "KEY=VALUE"),
         (&["consume", "t", "--from", "soon"], "expected start, end"),
-        (&["consume", "t", "--from", "@soon"], "this is no time"),
+        (&["consume", "t", "--from", "@soon"], "expected a time"),
         (&["consume", "t", "--format", "%q"], "%q means nothing"),
         (&["consume", "t", "--group", "g", "-p", "1"], "--partition"),
         (&["produce", "t", "v", "--acks", "2"], "possible values"),

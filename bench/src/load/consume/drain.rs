@@ -36,8 +36,8 @@ impl Lane {
         let partitions: Vec<_> = fetched.keys().copied().collect();
         let mut connection = self.shared.scenario.access.open(self.fetcher.peer(), WITHIN)?;
         let end = Moment::Latest { read_committed: false };
-        let offsets = list_offsets(&mut connection, &self.manner.topics, &partitions, end)
-            .context("fetching the end offsets")?;
+        let offsets =
+            list_offsets(&mut connection, &self.manner.topics, &partitions, end).context("fetching the end offsets")?;
         let ends = offsets.into_iter().filter_map(|(partition, end)| Some((*fetched.get(&partition)?, end.ok()?)));
         Ok(Drain { deadline, ends: ends.collect() })
     }

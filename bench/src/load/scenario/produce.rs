@@ -165,6 +165,7 @@ mod codec {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Compression, D::Error> {
         let name = String::deserialize(from)?;
-        Compression::from_name(&name).ok_or_else(|| D::Error::custom("compression must be none, gzip, snappy, lz4 or zstd"))
+        Compression::from_name(&name)
+            .ok_or_else(|| D::Error::custom("compression must be none, gzip, snappy, lz4 or zstd"))
     }
 }

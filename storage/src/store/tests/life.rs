@@ -709,3 +709,20 @@ fn a_checkpoint_of_many_logs_lets_others_have_their_turns() {
     });
     assert!(longest <= 16, "{longest} logs were flushed while everybody else waited");
 }
+
+#[test]
+fn segments_hold_only_committed_batches() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    let log = running.filled(1, 3);
+    let committed = running.run(read_all(&log));
+    running.store.persist_entry(GroupId(1), noop(&log, 1));
+    assert_eq!(log.borrow().next_offset(), KafkaOffset(6), "a no-op takes no offset");
+    running.store.persist_entry(GroupId(1), batch(&log, 1, 2, 500));
+    running.settle();
+    log.borrow_mut().commit(RaftIndex(4));
+    running.close();
+    assert!(sim.content(Path::new("/data/t-1/00000000000000000000.log")).unwrap() == committed);
+    let log = Running::open(&sim).store.log(GroupId(1)).unwrap();
+    assert_eq!(log.borrow().last_index(), RaftIndex(5), "the uncommitted batch is kept elsewhere");
+}

@@ -90,9 +90,11 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
             "nothing was changed: --execute recovers from node {node} alone; records held only by other replicas \
              are then lost permanently\n"
         ),
-        (None, None) => "to lose nothing, restart the down nodes with their data. If that is impossible, keep the replica with \
+        (None, None) => {
+            "to lose nothing, restart the down nodes with their data. If that is impossible, keep the replica with \
          the highest epoch, then the highest end offset: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
-            .to_owned(),
+                .to_owned()
+        }
     };
     table.render() + &what
 }

@@ -108,9 +108,9 @@ fn losses(metadata: &MetadataReport, node: i32) -> Vec<String> {
     let end = |of: &MetadataNode| Some((of.term?, of.index?));
     let own = metadata.nodes.iter().find(|one| one.node == node).and_then(end);
     let best = metadata.nodes.iter().filter(|one| end(one).is_some()).max_by_key(|one| end(one));
-    let longer = best.filter(|best| end(best) > own).map(|best| {
-        format!("the log of node {} is ahead of node {node}: keep that node to lose less", best.node)
-    });
+    let longer = best
+        .filter(|best| end(best) > own)
+        .map(|best| format!("the log of node {} is ahead of node {node}: keep that node to lose less", best.node));
     let lost = metadata.changes.iter().filter(|change| change.missing_on.contains(&node));
     longer.into_iter().chain(lost.map(|change| format!("lost with node {node}: {}", change.what))).collect()
 }

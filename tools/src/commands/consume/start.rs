@@ -17,7 +17,7 @@ fn parse_at(text: &str, now_ms: i64) -> Result<Start, String> {
     }
     if let Some(when) = text.strip_prefix('@') {
         return time::parse(when, now_ms).map(Start::Time).ok_or_else(|| {
-            "this is no time: 2026-11-20, 2026-11-20T07:00:00Z, milliseconds, or ago: -90s, -10m, -2h, -7d".to_owned()
+            "expected a time: 2026-11-20, 2026-11-20T07:00:00Z, milliseconds, or ago: -90s, -10m, -2h, -7d".to_owned()
         });
     }
     let number: i64 = text.parse().map_err(|_| expected.to_owned())?;

@@ -180,7 +180,9 @@ impl Plan<'_> {
         };
         if mine.is_empty() {
             let what = if self.arguments.all_topics { "has committed no offsets" } else { "is not in that file" };
-            return Err(Failure::new(format!("group `{}` {what}", self.group)).hint("`thalweg group list` shows all groups"));
+            return Err(
+                Failure::new(format!("group `{}` {what}", self.group)).hint("`thalweg group list` shows all groups")
+            );
         }
         let mut partitions: BTreeMap<String, Option<BTreeSet<i32>>> = BTreeMap::new();
         for (topic, partition) in mine {

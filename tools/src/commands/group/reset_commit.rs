@@ -70,8 +70,10 @@ fn check(group: &str, answer: &OffsetCommitResponse) -> Result<(), Failure> {
                         .hint("stop the members first; the group's offsets are unchanged"));
                 }
                 _ => {
-                    let what =
-                        format!("cannot reset the offset of partition {} of topic `{}`", partition.partition_index, topic.name.0);
+                    let what = format!(
+                        "cannot reset the offset of partition {} of topic `{}`",
+                        partition.partition_index, topic.name.0
+                    );
                     return Err(Failure::refused(what, partition.error_code, None));
                 }
             }

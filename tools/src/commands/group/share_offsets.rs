@@ -69,7 +69,10 @@ pub(super) fn alter(cluster: &mut Cluster, group: &str, changes: &[&Change]) -> 
     }
     for topic in &answer.responses {
         if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
-            let what = format!("cannot reset the offset of partition {} of topic `{}`", partition.partition_index, topic.topic_name.0);
+            let what = format!(
+                "cannot reset the offset of partition {} of topic `{}`",
+                partition.partition_index, topic.topic_name.0
+            );
             return Err(Failure::refused(what, partition.error_code, partition.error_message.as_deref()));
         }
     }

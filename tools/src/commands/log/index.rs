@@ -104,9 +104,7 @@ fn parse_aborted(entry: &[u8]) -> Option<Entry> {
 /// What is wrong with an index taken alone: its entries must rise.
 pub(super) fn problem(entries: &[Entry]) -> Option<String> {
     entries.windows(2).enumerate().find_map(|(number, pair)| match pair {
-        [before, after] if after.order() <= before.order() => {
-            Some(format!("entry {} is out of order", number + 1))
-        }
+        [before, after] if after.order() <= before.order() => Some(format!("entry {} is out of order", number + 1)),
         _ => None,
     })
 }

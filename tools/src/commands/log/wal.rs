@@ -131,9 +131,10 @@ impl Verified {
             Finding::Record { .. } => self.records += 1,
             Finding::Malformed { position, problem } => self.problems.push((path.to_owned(), position, problem)),
             Finding::NoBlock { position, reason: reason @ NoBlock::Checksum { .. }, .. } => {
-                let note =
-                    format!("{reason}: a write in flight or interrupted by a kill, unless a problem is reported for a \
-                     block here");
+                let note = format!(
+                    "{reason}: a write in flight or interrupted by a kill, unless a problem is reported for a \
+                     block here"
+                );
                 self.notes.push((path.to_owned(), position, note));
             }
             Finding::NoBlock { .. } | Finding::Stale { .. } => {}

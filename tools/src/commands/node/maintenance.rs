@@ -46,8 +46,10 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let wanted =
         arguments.switch.map(|switch| if switch == Switch::On { NodeState::Maintenance } else { NodeState::Active });
     if before == NodeState::Decommissioning && wanted.is_some() {
-        return Err(Failure::new(format!("node {id} is being decommissioned, which already moves its leadership away"))
-            .hint(format!("to keep it: thalweg node decommission {id} --cancel")));
+        return Err(Failure::new(format!(
+            "node {id} is being decommissioned, which already moves its leadership away"
+        ))
+        .hint(format!("to keep it: thalweg node decommission {id} --cancel")));
     }
     if let Some(state) = wanted {
         cluster.admin(&AdminRequest::SetNodeState { node: id, state })?;

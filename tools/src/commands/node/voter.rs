@@ -79,8 +79,7 @@ fn successor<'a>(
 }
 
 fn quorum(cluster: &mut Cluster) -> Result<PartitionData, Failure> {
-    nodes::quorum(cluster)?
-        .ok_or_else(|| Failure::new("the controller has no leader").hint("try again in a moment"))
+    nodes::quorum(cluster)?.ok_or_else(|| Failure::new("the controller has no leader").hint("try again in a moment"))
 }
 
 fn voters(quorum: &PartitionData) -> Vec<i32> {

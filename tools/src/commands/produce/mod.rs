@@ -20,7 +20,7 @@ use crate::progress::Progress;
 use delivery::Summary;
 use record::Record;
 
-/// Records are the VALUEs; or, without any, the lines of stdin or of a file.
+/// Each VALUE is one record. Without VALUEs, each line of stdin or of --file is one record.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     topic: String,
@@ -45,7 +45,7 @@ pub(crate) struct Arguments {
     /// A header for every record; may be repeated
     #[arg(short = 'H', long, value_name = "NAME=VALUE", value_parser = property)]
     header: Vec<(String, String)>,
-    /// Write to this partition, whatever the key
+    /// Write to this partition, regardless of the key
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Keys and values are given in this encoding

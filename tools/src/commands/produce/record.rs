@@ -73,7 +73,7 @@ impl Record {
     }
 
     pub(super) fn from_json(line: &[u8], partition: Option<i32>) -> Result<Self, String> {
-        let json: Json = serde_json::from_slice(line).map_err(|error| format!("this is no record as JSON: {error}"))?;
+        let json: Json = serde_json::from_slice(line).map_err(|error| format!("invalid JSON record: {error}"))?;
         let header = |header: JsonHeader| {
             Ok((header.key, one_of("value", header.value, header.value_base64, header.value_hex)?))
         };

@@ -29,7 +29,8 @@ pub(crate) fn of(cluster: &mut Cluster, topic: &str, partition: i32) -> Result<V
     let asked = TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(vec![partition]);
     let answer = cluster.node(leader)?.call(&DescribeProducersRequest::default().with_topics(vec![asked]))?;
     let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-    let found = found.ok_or_else(|| Failure::new(format!("the response of broker {leader} omits {topic}-{partition}")))?;
+    let found =
+        found.ok_or_else(|| Failure::new(format!("the response of broker {leader} omits {topic}-{partition}")))?;
     if found.error_code != ErrorCode::None.code() {
         let what = format!("cannot describe the producers of {topic}-{partition}");
         return Err(Failure::refused(what, found.error_code, found.error_message.as_deref()));

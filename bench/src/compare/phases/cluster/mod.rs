@@ -93,7 +93,7 @@ fn idle(session: &mut Session<'_>) -> Result<()> {
 
 #[expect(clippy::cast_precision_loss, reason = "a number of bytes")]
 fn loopback_bytes() -> Result<f64> {
-    let text =
-        std::fs::read_to_string("/sys/class/net/lo/statistics/tx_bytes").context("cannot find the loopback counters")?;
+    let text = std::fs::read_to_string("/sys/class/net/lo/statistics/tx_bytes")
+        .context("cannot find the loopback counters")?;
     Ok(text.trim().parse::<u64>().context("a counter of the loopback")? as f64)
 }

@@ -98,7 +98,7 @@ fn every_topic_setting_of_kafka_is_here() {
         assert_eq!(key.internal, row[5] == "internal", "{}: internal", key.name);
         seen.insert(key.name);
     }
-    assert_eq!(seen, tables::topic_keys().map(|key| key.name).collect());
+    assert_eq!(seen, tables::topic_keys().map(|key| key.name).filter(|name| !name.starts_with("thalweg.")).collect());
 }
 
 #[test]
@@ -116,8 +116,11 @@ fn every_group_setting_of_kafka_is_here() {
 fn topic_defaults_come_from_the_same_broker_keys_as_in_kafka() {
     let kafka: BTreeMap<&str, Vec<&str>> = rows(SYNONYMS).map(|row| (row[0], row[1].split(' ').collect())).collect();
     let names = |chain: &'static [tables::Synonym]| chain.iter().map(|synonym| synonym.name).collect::<Vec<_>>();
-    let ours: BTreeMap<&str, Vec<&str>> =
-        tables::TOPIC_SYNONYMS.iter().map(|(topic, chain)| (*topic, names(chain))).collect();
+    let ours: BTreeMap<&str, Vec<&str>> = tables::TOPIC_SYNONYMS
+        .iter()
+        .filter(|(topic, _)| !topic.starts_with("thalweg."))
+        .map(|(topic, chain)| (*topic, names(chain)))
+        .collect();
     assert_eq!(ours, kafka);
     for name in ours.values().flatten() {
         assert!(tables::broker_key(name).is_some(), "{name} is in no table");
