@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
@@ -182,7 +182,7 @@ impl Connection {
         let Some(login) = self.connector.security.login().cloned() else { return Ok(()) };
         let started = Instant::now();
         let nonce = uuid_text(uuid::Uuid::new_v4().as_bytes());
-        let mut step = login.start(&self.call(&login.handshake())?, &nonce)?;
+        let mut step = login.start(&self.call(&login.handshake())?, &nonce, SystemTime::now())?;
         loop {
             match step {
                 Step::Send(request, exchange) => step = exchange.handle(&self.call(&request)?)?,

@@ -31,6 +31,8 @@ mod recover_metadata;
 mod security;
 #[path = "../../broker/tests/small_disk.rs"]
 mod small_disk;
+#[path = "cli/tls_properties.rs"]
+mod tls_properties;
 #[path = "cli/topics.rs"]
 mod topics;
 #[path = "cli/transactions.rs"]

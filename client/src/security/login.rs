@@ -1,7 +1,7 @@
-//! SASL authentication with PLAIN or SCRAM. Sans-IO.
+//! SASL authentication with PLAIN, SCRAM or OAUTHBEARER. Sans-IO.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::java_text::quoted;
@@ -11,18 +11,25 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::scram::{AwaitingSignature, Client, Mechanism};
 
 use super::Properties;
+use super::bearer::UnsignedToken;
 use crate::error::{Error, Result, check, check_with_message};
 
-const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512";
+const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
-/// A name and a password, or a delegation token's id and secret.
+/// A name and a password, a delegation token's id and secret, or a bearer token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// `None` is PLAIN.
-    scram: Option<Mechanism>,
+    method: Method,
     pub(super) user: String,
     pub(super) password: String,
     is_token: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Method {
+    Plain,
+    Scram(Mechanism),
+    Bearer(Box<UnsignedToken>),
 }
 
 impl fmt::Debug for Login {
@@ -36,10 +43,11 @@ impl Login {
         let Some(mechanism) = properties.get(&["sasl.mechanism", "sasl.mechanisms"]) else {
             return Err(properties.invalid_with_hint("with SASL, sasl.mechanism must say how", MECHANISMS));
         };
-        let scram = match mechanism.to_ascii_uppercase().as_str() {
-            "PLAIN" => None,
-            "SCRAM-SHA-256" => Some(Mechanism::Sha256),
-            "SCRAM-SHA-512" => Some(Mechanism::Sha512),
+        let method = match mechanism.to_ascii_uppercase().as_str() {
+            "PLAIN" => Method::Plain,
+            "SCRAM-SHA-256" => Method::Scram(Mechanism::Sha256),
+            "SCRAM-SHA-512" => Method::Scram(Mechanism::Sha512),
+            "OAUTHBEARER" => return UnsignedToken::read(properties).map(Self::bearer),
             other => {
                 return Err(properties.invalid_with_hint(&format!("sasl.mechanism={other} is unknown"), MECHANISMS));
             }
@@ -57,11 +65,24 @@ impl Login {
             )
         })?;
         let is_token = jaas_option(jaas, "tokenauth").is_some_and(|given| given.eq_ignore_ascii_case("true"));
-        Ok(Self { scram, user, password, is_token })
+        Ok(Self { method, user, password, is_token })
+    }
+
+    fn bearer(token: UnsignedToken) -> Self {
+        Self {
+            user: token.principal.clone(),
+            method: Method::Bearer(Box::new(token)),
+            password: String::new(),
+            is_token: false,
+        }
     }
 
     fn mechanism(&self) -> &'static str {
-        self.scram.map_or("PLAIN", Mechanism::name)
+        match self.method {
+            Method::Plain => "PLAIN",
+            Method::Scram(mechanism) => mechanism.name(),
+            Method::Bearer(_) => "OAUTHBEARER",
+        }
     }
 
     /// The first request of an authentication.
@@ -70,15 +91,18 @@ impl Login {
     }
 
     /// Handles the response to the handshake. `nonce` is random, printable ASCII without commas.
-    pub fn start(&self, response: &SaslHandshakeResponse, nonce: &str) -> Result<Step<'_>> {
+    pub fn start(&self, response: &SaslHandshakeResponse, nonce: &str, now: SystemTime) -> Result<Step<'_>> {
         let offered: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
         check(&format!("the broker takes no {}, but {}", self.mechanism(), offered.join(", ")), response.error_code)?;
-        let Some(mechanism) = self.scram else {
-            return Ok(self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict));
-        };
-        let new_client = if self.is_token { Client::with_token } else { Client::new };
-        let client = new_client(mechanism, &self.user, &self.password, nonce);
-        Ok(self.send(client.first_message(), Awaiting::Challenge(client)))
+        Ok(match &self.method {
+            Method::Plain => self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict),
+            Method::Bearer(token) => self.send(token.first_message(now), Awaiting::TokenVerdict),
+            Method::Scram(mechanism) => {
+                let new_client = if self.is_token { Client::with_token } else { Client::new };
+                let client = new_client(*mechanism, &self.user, &self.password, nonce);
+                self.send(client.first_message(), Awaiting::Challenge(client))
+            }
+        })
     }
 
     fn send(&self, token: Vec<u8>, awaiting: Awaiting) -> Step<'_> {
@@ -103,6 +127,7 @@ pub struct Exchange<'a> {
 
 enum Awaiting {
     Verdict,
+    TokenVerdict,
     Challenge(Client),
     Signature(AwaitingSignature),
 }
@@ -113,7 +138,11 @@ impl<'a> Exchange<'a> {
         check_with_message(&format!("`{user}` cannot log in"), response.error_code, response.error_message.as_deref())?;
         let failed = |error| Error::Scram { user: user.clone(), error };
         match self.awaiting {
-            Awaiting::Verdict => {}
+            // A challenge rejects the token. The error code follows its acknowledgement (RFC 7628, 3.2.3).
+            Awaiting::TokenVerdict if !response.auth_bytes.is_empty() => {
+                return Ok(self.login.send(vec![1], Awaiting::Verdict));
+            }
+            Awaiting::Verdict | Awaiting::TokenVerdict => {}
             Awaiting::Challenge(client) => {
                 let (proof, client) = client.respond(&response.auth_bytes).map_err(failed)?;
                 return Ok(self.login.send(proof, Awaiting::Signature(client)));

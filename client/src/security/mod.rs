@@ -1,5 +1,6 @@
 //! TLS and SASL settings, read from client properties in the spelling of Kafka's tools or of librdkafka.
 
+mod bearer;
 mod login;
 mod properties;
 mod tls;
@@ -16,6 +17,7 @@ use crate::Result;
 pub struct Security {
     tls: Option<Arc<rustls::ClientConfig>>,
     login: Option<Login>,
+    warnings: Vec<String>,
 }
 
 impl Security {
@@ -34,7 +36,13 @@ impl Security {
         };
         let tls = has_tls.then(|| tls::client_config(properties).map(Arc::new)).transpose()?;
         let login = has_sasl.then(|| Login::read(properties)).transpose()?;
-        Ok(Self { tls, login })
+        let warnings = if has_tls { tls::warnings(properties) } else { Vec::new() };
+        Ok(Self { tls, login, warnings })
+    }
+
+    /// A message for each TLS restriction in the properties that has no effect.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     pub const fn tls(&self) -> Option<&Arc<rustls::ClientConfig>> {

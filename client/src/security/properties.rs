@@ -45,19 +45,29 @@ impl Properties {
         self.overrides.contains_key(key)
     }
 
+    /// The value of a property that has no effect in a file.
+    pub(super) fn overridden(&self, key: &str) -> Option<&str> {
+        self.overrides.get(key).map(String::as_str)
+    }
+
     /// The value of a property that has several spellings.
     pub(super) fn get(&self, names: &[&str]) -> Option<&str> {
         self.find(names).map(|(_, value)| value)
     }
 
-    /// The name and PEM text of a property. A name that ends in `location` points to a file.
-    pub(super) fn pem<'a>(&self, names: &[&'a str]) -> Result<Option<(&'a str, Vec<u8>)>> {
+    /// The name and contents of a property. A name that ends in `location` points to a file.
+    pub(super) fn contents<'a>(&self, names: &[&'a str]) -> Result<Option<(&'a str, Vec<u8>)>> {
         let Some((name, value)) = self.find(names) else { return Ok(None) };
         if !name.ends_with("location") {
             return Ok(Some((name, value.as_bytes().to_vec())));
         }
         let read = std::fs::read(value).map_err(|error| self.invalid(&format!("{name}={value}: {error}")))?;
         Ok(Some((name, read)))
+    }
+
+    /// Whether TLS verifies the broker's certificate. A file cannot turn that off.
+    pub(super) fn checks_certificates(&self) -> bool {
+        self.overridden("enable.ssl.certificate.verification") != Some("false")
     }
 
     /// Whether TLS verifies host names. Kafka's "" and librdkafka's "none" turn it off.

@@ -17,11 +17,27 @@ pub(crate) fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster,
     };
     overrides.iter().for_each(|(key, value)| properties.set(key, value));
     let mut connector = Connector::new("thalweg", Security::read(&properties)?);
+    for warning in connector.security.warnings() {
+        eprintln!("warning: {warning}");
+    }
     if let Some(client_id) = overrides.get("client.id") {
         connector.client_id = text(client_id);
     }
-    let bootstrap = overrides.get("bootstrap.servers").unwrap_or(&global.bootstrap);
-    Ok(Cluster::connect(connector, bootstrap, global.timeout())?)
+    let bootstrap = overrides.get("bootstrap.servers").map(|list| addresses(list, &connector.security));
+    let bootstrap = bootstrap.transpose()?.unwrap_or_else(|| global.bootstrap.clone());
+    Ok(Cluster::connect(connector, &bootstrap, global.timeout())?)
+}
+
+/// librdkafka also takes spaces between addresses, and `PROTOCOL://` before each.
+fn addresses(list: &str, security: &Security) -> Result<String, Failure> {
+    let sasl = if security.login().is_some() { "sasl_" } else { "" };
+    let protocol = format!("{sasl}{}", if security.tls().is_some() { "ssl" } else { "plaintext" });
+    let bare = list.split([',', ' ']).map(|address| match address.split_once("://") {
+        None => Ok(address),
+        Some((prefix, rest)) if prefix.eq_ignore_ascii_case(&protocol) => Ok(rest.trim_end_matches('/')),
+        Some(_) => Err(Failure::usage(format!("`{address}` does not match security.protocol={protocol}"))),
+    });
+    Ok(bare.collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 /// `key=value`, as `-X` takes it.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::certificates::{Authority, write};
 use crate::support::{Broker, Outcome, Secured, thalweg, thalweg_with_input};
+use crate::tls_properties::KEYS;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
@@ -67,7 +68,36 @@ fn records_travel_over_tls_with_scram() {
 
     let wrong_password = run(&["produce", "orders", "x", "-X", "sasl.password=wrong"], "");
     assert!(wrong_password.failed().contains("`alice` cannot log in"), "{wrong_password}");
-    let other_authority = format!("ssl.ca.pem={}", Authority::new("other").pem());
+    let other_authority = format!("ssl.ca.location={KEYS}/certificate.pem");
     let untrusted = run(&["consume", "orders", "-e", "-X", &other_authority], "");
     assert!(untrusted.failed().contains("no TLS with"), "{untrusted}");
+}
+
+#[test]
+fn an_unsigned_bearer_token_names_the_user() {
+    const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
+    const LISTENER: &str = "listener.name.sasl_plaintext.oauthbearer";
+    let settings = [
+        "sasl.enabled.mechanisms=OAUTHBEARER".to_owned(),
+        format!("{LISTENER}.sasl.jaas.config={PACKAGE}.OAuthBearerLoginModule required;"),
+        format!(
+            "{LISTENER}.sasl.server.callback.handler.class={PACKAGE}.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
+        ),
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
+        "super.users=User:admin".to_owned(),
+    ];
+    let (broker, dir) = (Broker::start_with("SASL_PLAINTEXT", &settings), tempfile::tempdir().unwrap());
+    let common =
+        ["security.protocol=sasl_plaintext", "sasl.mechanism=OAUTHBEARER", "enable.sasl.oauthbearer.unsecure.jwt=true"];
+    let file = write(dir.path(), "admin", &format!("{}\nsasl.oauthbearer.config=principal=admin", common.join("\n")));
+    thalweg(&broker.bootstrap, &["topic", "create", "t", "--command-config", file.to_str().unwrap()]).ok();
+    let produce = |config: &str| {
+        let config = format!("sasl.oauthbearer.config={config}");
+        let common = common.map(|property| ["-X", property]);
+        thalweg(&broker.bootstrap, &[&["produce", "t", "v", "-X", &config], common.as_flattened()].concat())
+    };
+    produce("principal=admin scope=a,b lifeSeconds=600 extension_trace=1").ok();
+    assert!(produce("principal=guest").failed().contains("TOPIC_AUTHORIZATION_FAILED"));
+    assert!(produce("principal=admin principalClaimName=azp").failed().contains("`admin` cannot log in"));
+    assert!(produce("scope=a").refused().contains("principal=NAME"));
 }

@@ -1,0 +1,56 @@
+//! The TLS configuration, from client properties.
+
+mod algorithms;
+mod identity;
+mod key;
+mod trust;
+mod verifier;
+
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use self::verifier::Verifier;
+use super::Properties;
+use crate::Result;
+
+/// These apply as overrides only. A file is shared with other clients, whose values need not suit this one.
+const RESTRICTIONS: [&str; 4] = [trust::CRL, algorithms::SUITES, algorithms::CURVES, algorithms::SIGNATURES];
+
+pub(super) fn client_config(properties: &Properties) -> Result<ClientConfig> {
+    let provider = Arc::new(algorithms::provider(properties)?);
+    let verifier = Verifier::read(properties, &provider)?;
+    let invalid = |error: rustls::Error| properties.invalid(&error.to_string());
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(invalid)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    match identity::read(properties)? {
+        None => Ok(config.with_no_client_auth()),
+        Some((chain, key)) => config.with_client_auth_cert(chain, key).map_err(invalid),
+    }
+}
+
+/// The restrictions that are set but have no effect.
+pub(super) fn warnings(properties: &Properties) -> Vec<String> {
+    let in_file = RESTRICTIONS.iter().filter(|key| properties.get(&[key]).is_some() && !properties.is_overridden(key));
+    let mut warnings: Vec<_> = in_file.map(|key| format!("{key} has no effect in a properties file")).collect();
+    if properties.get(&["ssl.enabled.protocols"]).is_some_and(|versions| !versions.contains("TLSv1.2")) {
+        warnings.push("ssl.enabled.protocols has no effect: TLS 1.2 and 1.3 are enabled".to_owned());
+    }
+    if properties.is_overridden(trust::CRL) && !properties.checks_certificates() {
+        warnings.push(format!("{} has no effect without certificate verification", trust::CRL));
+    }
+    warnings
+}
+
+fn certificates(properties: &Properties, name: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>> {
+    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    read.ok().filter(|found| !found.is_empty()).ok_or_else(|| {
+        let hint = "other stores become PEM with `keytool -exportcert -rfc` or `openssl pkcs12`";
+        properties.invalid_with_hint(&format!("{name} holds no certificates in PEM"), hint)
+    })
+}
