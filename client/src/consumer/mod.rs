@@ -66,6 +66,9 @@ pub struct Consumer {
     member: Option<Member>,
     /// By partition index.
     cursors: BTreeMap<i32, Cursor>,
+    /// The positions of partitions released in a rebalance. Without a committed offset, a second reset to the end would
+    /// skip the records written meanwhile.
+    released: BTreeMap<i32, i64>,
     /// By broker id.
     leaders: BTreeMap<i32, Leader>,
     next_routing: Instant,
@@ -82,6 +85,7 @@ impl Consumer {
             config,
             member: None,
             cursors: partitions.iter().map(|partition| (*partition, Cursor::new(start))).collect(),
+            released: BTreeMap::new(),
             leaders: BTreeMap::new(),
             next_routing: Instant::now(),
             topic_missing_since: None,
@@ -139,9 +143,10 @@ impl Consumer {
     fn follow_group(&mut self) -> Result<()> {
         let Some(assignment) = self.member.as_ref().map(Member::poll).transpose()?.flatten() else { return Ok(()) };
         self.leaders.clear();
-        self.cursors.clear();
+        let cursors = std::mem::take(&mut self.cursors).into_iter();
+        self.released.extend(cursors.filter_map(|(partition, cursor)| Some((partition, cursor.offset()?))));
         for (partition, committed) in assignment {
-            let cursor = match committed {
+            let cursor = match committed.or(self.released.remove(&partition)) {
                 Some(offset) => Cursor::new(Start::Offset(offset)),
                 None => Cursor::reset(partition, self.config.reset)?,
             };

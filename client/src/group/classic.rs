@@ -105,9 +105,12 @@ impl Membership {
         each.collect()
     }
 
-    /// The leader starts a rebalance when a topic gains partitions.
+    /// The leader starts a rebalance when a topic gains partitions. A missing topic is checked with every heartbeat,
+    /// because the metadata may have been stale.
     fn watch_partition_counts(&mut self) -> Result<()> {
-        let due = self.assigned_from.clone().filter(|(_, checked)| checked.elapsed() >= self.config.metadata_age_max);
+        let due = self.assigned_from.clone().filter(|(counts, checked)| {
+            checked.elapsed() >= self.config.metadata_age_max || counts.values().any(|count| *count == 0)
+        });
         let Some((counts, _)) = due else { return Ok(()) };
         if self.partition_counts(counts.keys())? != counts {
             self.request_rebalance();

@@ -1,9 +1,14 @@
 //! `thalweg consume`
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use thalweg_client::consumer::{self, Start};
+use thalweg_client::metadata::Topic;
+use thalweg_client::security::Security;
+use thalweg_client::{Cluster, Connector, group};
 
 use crate::support::{Broker, broker, finish, start, thalweg, thalweg_with_input, unique};
 
@@ -133,4 +138,73 @@ fn share_two_partitions(broker: &Broker, property: &str) {
     let read = finish(ours, &consume).ok();
     assert_eq!(assigned.len(), 1, "{property}");
     assert!(read.ends_with(&format!("shared {},", 1 - assigned[0])), "{property}: {read}");
+}
+
+/// The member starts at the end and prints nothing before the rebalance, so the group has no committed offset.
+#[test]
+fn a_rebalance_skips_no_record_before_the_first_commit() {
+    let broker = Broker::start_with("PLAINTEXT", &["group.initial.rebalance.delay.ms=0".to_owned()]);
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    run(&["topic", "create", "t", "-p", "1"]);
+    let connector = Connector::new("test", Security::default());
+    let mut cluster = Cluster::connect(connector, &broker.bootstrap, Duration::from_secs(30)).unwrap();
+    let topic = cluster.topic("t").unwrap();
+    let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
+    let often = Duration::from_millis(50);
+    let group = group::Config { heartbeat_interval: often, metadata_age_max: often, ..group::Config::new("g") };
+    let mut member = consumer::Consumer::subscribe(cluster, &topic, config, group);
+    let (mut values, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(50));
+    let mut poll_until = |is_at_end: bool| {
+        while member.is_at_end() != is_at_end {
+            assert!(Instant::now() < deadline);
+            let polled = member.poll(often, |_, record| {
+                values.extend(record.value.clone());
+                ControlFlow::Continue(())
+            });
+            polled.unwrap();
+        }
+    };
+    poll_until(true);
+    run(&["topic", "add-partitions", "t", "--to", "2"]);
+    // The member has now released its partition.
+    poll_until(false);
+    run(&["produce", "t", "meanwhile", "-p", "0"]);
+    poll_until(true);
+    assert_eq!(values, ["meanwhile"]);
+}
+
+#[test]
+fn batches_larger_than_the_fetch_size_are_read_from_every_partition() {
+    let (broker, topic) = (broker(), unique("large"));
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    run(&["topic", "create", &topic, "-p", "2"]);
+    let value = "v".repeat(5000);
+    for partition in ["0", "1", "0", "1"] {
+        run(&["produce", &topic, &value, "-p", partition]);
+    }
+    for limit in ["max.partition.fetch.bytes=1", "fetch.max.bytes=1000"] {
+        assert_eq!(run(&["consume", &topic, "-e", "-f", "%S,", "-X", limit]), "5000,".repeat(4), "{limit}");
+    }
+}
+
+#[test]
+fn a_group_gets_a_topic_that_its_first_metadata_lacked() {
+    let broker = Broker::start_with("PLAINTEXT", &["group.initial.rebalance.delay.ms=0".to_owned()]);
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let connector = Connector::new("test", Security::default());
+    let cluster = Cluster::connect(connector, &broker.bootstrap, Duration::from_secs(30)).unwrap();
+    let topic = Topic { name: "t".to_owned(), id: uuid::Uuid::nil(), internal: false, partitions: Vec::new() };
+    let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
+    let (often, deadline) = (Duration::from_millis(50), Instant::now() + Duration::from_secs(50));
+    let group = group::Config { heartbeat_interval: often, ..group::Config::new("g") };
+    let mut member = consumer::Consumer::subscribe(cluster, &topic, config, group);
+    let mut exists = false;
+    while !member.is_at_end() {
+        assert!(Instant::now() < deadline);
+        member.poll(often, |_, _| ControlFlow::Continue(())).unwrap();
+        if !exists && run(&["group", "describe", "g"]).text().contains("Stable") {
+            run(&["topic", "create", "t"]).ok();
+            exists = true;
+        }
+    }
 }
