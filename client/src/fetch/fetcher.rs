@@ -67,7 +67,14 @@ impl Fetcher {
 
     /// Waits for the next response. Returns false if `give_up` ends the wait; a later call resumes it.
     pub fn receive(&mut self, give_up: impl Fn() -> bool) -> Result<bool> {
-        self.fill(give_up).map_err(|error| self.no_response(error))
+        self.fill(give_up).map_err(|error| {
+            if self.wanted().is_ok() {
+                return self.no_response(error);
+            }
+            // A retry would receive the same response.
+            let limit = self.response_size_max_bytes;
+            Error::decode(FetchRequest::KEY, format!("its size is wrong or exceeds {limit} bytes"))
+        })
     }
 
     /// The received response. It must have this correlation id.
@@ -130,5 +137,34 @@ impl Fetcher {
 impl AsFd for Fetcher {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+    use std::io::Write as _;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_truncated_response_is_retried_and_an_oversized_one_is_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        for (size_bytes, is_retriable) in [(1000_i32, true), (1001, false)] {
+            let peer = listener.local_addr().unwrap().to_string();
+            let mut fetcher = Fetcher {
+                stream: Transport::connect(&peer, Duration::from_secs(30), None).unwrap(),
+                peer,
+                client_id: StrBytes::default(),
+                version: FETCH_LAST,
+                correlation_id: 0,
+                response_size_max_bytes: 1000,
+                buffer: Vec::new(),
+                filled: 0,
+            };
+            listener.accept().unwrap().0.write_all(&size_bytes.to_be_bytes()).unwrap();
+            assert_eq!(fetcher.receive(|| true).unwrap_err().is_retriable(), is_retriable);
+        }
     }
 }
