@@ -248,6 +248,13 @@ impl Accumulator {
             return None;
         }
         let batch = queue.batches.front_mut()?;
+        if self.config.is_gapless
+            && batch.sends == 0
+            && let Some(error) = self.deliveries.first_error.clone()
+        {
+            self.fail(partition, error);
+            return None;
+        }
         self.attempts += 1;
         batch.in_flight = Some(self.attempts);
         batch.sends = batch.sends.saturating_add(1);

@@ -33,6 +33,8 @@ pub struct Config {
     pub acks: i16,
     /// Needs `acks` = -1.
     pub is_idempotent: bool,
+    /// After a batch has failed, no new batch is sent.
+    pub is_gapless: bool,
     pub codec: Codec,
     pub partitioner: Partitioner,
     pub linger: Duration,
@@ -55,6 +57,7 @@ impl Default for Config {
         Self {
             acks: -1,
             is_idempotent: true,
+            is_gapless: false,
             codec: Codec::default(),
             partitioner: Partitioner::default(),
             linger: Duration::from_millis(5),

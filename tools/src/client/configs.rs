@@ -20,6 +20,7 @@ impl Overrides {
         let config = producer::Config {
             acks: self.get("acks").map_or(base.acks, |number_or_all| number_or_all.parse().unwrap_or(-1)),
             is_idempotent: self.value("enable.idempotence").unwrap_or(base.is_idempotent),
+            is_gapless: self.value("enable.gapless.guarantee").unwrap_or(base.is_gapless),
             codec: Codec {
                 compression: self
                     .get("compression.type")

@@ -159,3 +159,13 @@ fn keys_go_to_the_same_partitions_as_with_librdkafka() {
     let distinct: std::collections::BTreeSet<&str> = read.lines().collect();
     assert_eq!((read.lines().count(), distinct.len()), (120, 60), "{distinct:?}");
 }
+
+#[test]
+fn the_gapless_guarantee_writes_nothing_after_a_refused_record() {
+    let (broker, topic) = (broker(), unique("gapless"));
+    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    run(&["topic", "create", &topic, "-p", "1", "-c", "max.message.bytes=1000"]).ok();
+    let properties = ["-X", "batch.num.messages=1", "-X", "enable.gapless.guarantee=true"];
+    run(&[&["produce", &topic, "first", &"v".repeat(2000), "third", "fourth"][..], &properties].concat()).failed();
+    assert_eq!(run(&["consume", &topic, "-e"]).ok(), "first\n");
+}
