@@ -67,7 +67,7 @@ fn verify_finds_what_is_wrong_and_where() {
     flipped[second + 70] ^= 1;
     for (damaged, says) in [
         (flipped, "CRC"),
-        (good[..good.len() - 1].to_vec(), "cut"),
+        (good[..good.len() - 1].to_vec(), "truncated batch"),
         ([&good[..second], &[0; 4096]].concat(), "zeros"),
         ([&good[..second], &[7; 4096]].concat(), "message format 7"),
         ([&good[..second], &good[..second]].concat(), "offset 0, expected at least 2"),
