@@ -73,7 +73,7 @@ impl Fetcher {
             }
             // A retry would receive the same response.
             let limit = self.response_size_max_bytes;
-            Error::decode(FetchRequest::KEY, format!("its size is wrong or exceeds {limit} bytes"))
+            Error::decode(FetchRequest::KEY, format!("it exceeds {limit} bytes, or is not Kafka's protocol"))
         })
     }
 
