@@ -10,12 +10,15 @@ use thalweg_coordinator::own;
 use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::ApiKey;
-use thalweg_protocol::{Encodable, EncodeError, HeaderVersion, Request, StrBytes, VersionRange, admin, messages};
+use thalweg_protocol::{
+    Encodable, EncodeError, ErrorCode, ErrorCodes, HeaderVersion, Request, StrBytes, VersionRange, admin, messages,
+};
 
 use crate::cores::Core;
 use crate::handlers;
 use crate::net::{Client, RequestMemory};
 use crate::quota::Meter;
+use crate::timeline::{Head, Timeline};
 
 /// The outcome of a request.
 pub enum Answer {
@@ -67,6 +70,26 @@ pub struct Context {
     pub meter: Option<Rc<Meter>>,
     /// The memory that the request holds until its response.
     pub memory: Rc<RequestMemory>,
+    pub timeline: Rc<Timeline>,
+}
+
+impl Context {
+    /// Counts a response's error codes, and encodes it.
+    pub fn respond<Response: Encodable + HeaderVersion + ErrorCodes>(&self, response: &Response) -> Answer {
+        self.note_errors(response);
+        encode(self.correlation_id, self.version, response)
+    }
+
+    pub fn note_errors(&self, response: &dyn ErrorCodes) {
+        response.for_each_error(&mut |code| {
+            self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
+        });
+    }
+
+    /// Counts an error in metrics. Ignores [`ErrorCode::None`].
+    pub fn note_error(&self, error: ErrorCode) {
+        self.timeline.note_error(&self.core, error);
+    }
 }
 
 type Start = fn(Context, Bytes) -> Starting;
@@ -221,6 +244,7 @@ pub fn start(
     client: &Rc<Client>,
     mut frame: Bytes,
     memory: Rc<RequestMemory>,
+    timeline: Rc<Timeline>,
 ) -> Result<Started, String> {
     if client.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) {
         let answer = handlers::security::sasl::take_bare(Rc::clone(core), Rc::clone(client), frame);
@@ -237,6 +261,7 @@ pub fn start(
     if !core.answers(api_key) {
         return Ok(Started::in_turn(std::future::ready(Answer::NotYet).boxed_local()));
     }
+    client.attribute(core, client_id.as_deref());
     let mut context = Context {
         core: Rc::clone(core),
         client: Rc::clone(client),
@@ -245,6 +270,7 @@ pub fn start(
         client_id,
         meter: None,
         memory,
+        timeline,
     };
     if (api_key, api_version) == (admin::API_KEY, admin::VERSION) {
         core.shared.metrics.requests.add(1);
@@ -254,12 +280,15 @@ pub fn start(
     let api =
         find(api_key).ok_or_else(|| format!("request with API key {api_key}, which this broker does not serve"))?;
     core.shared.metrics.requests.add(1);
+    let client_id = context.client_id.clone();
+    context.timeline.set_head(Head { api: api.key, version: api_version, correlation_id, client_id });
     if !(api.versions.min..=api.versions.max).contains(&api_version) {
         // KIP-511: an ApiVersions request of an unknown version gets a v0 response with the supported versions.
         if api.key == ApiKey::ApiVersions {
             let answer = handlers::clients::k18_api_versions::unsupported(context).boxed_local();
             return Ok(Started::in_turn(answer));
         }
+        context.note_error(ErrorCode::UnsupportedVersion);
         let (key, range) = (api.key, api.versions);
         return Err(format!("{key:?} request of version {api_version}; supported: {}..={}", range.min, range.max));
     }
@@ -279,7 +308,7 @@ pub fn start(
 async fn answer<Request, Response, Handle, Running>(context: Context, mut body: Bytes, handle: Handle) -> Answer
 where
     Request: thalweg_protocol::Request,
-    Response: Encodable + HeaderVersion,
+    Response: Encodable + HeaderVersion + ErrorCodes,
     Handle: FnOnce(Context, Request) -> Running,
     Running: Future<Output = Response>,
 {
@@ -291,15 +320,14 @@ where
         Ok(request) => request,
         Err(close) => return close,
     };
-    let (version, correlation_id) = (context.version, context.correlation_id);
-    let response = handle(context, request).await;
-    encode(correlation_id, version, &response)
+    context.respond(&handle(context.clone(), request).await)
 }
 
 /// Decodes a request body. The error is an [`Answer::Close`] with the reason.
 pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
     thalweg_protocol::request::decode_request(body, context.version).map_err(|error| {
         let name = std::any::type_name::<Request>().rsplit("::").next().unwrap_or_default();
+        context.note_error(ErrorCode::InvalidRequest);
         Answer::Close(format!("unreadable {name} of version {}: {error}", context.version))
     })
 }

@@ -3,14 +3,16 @@
 
     schema/generate.py kafka-clients-4.x.jar && cargo fmt -p thalweg-protocol
 
-kafka/version.txt says which release that is. src/request/schema.rs gets the shape of every request, and src/newer/ the
-messages that the message crate does not know yet, or not in their newest version. What comes next is in README.md.
+kafka/version.txt says which release that is. src/request/schema.rs gets the shape of every request,
+src/response_errors/table.rs the error codes of every response, and src/newer/ the messages that the message crate does
+not know yet, or not in their newest version. What comes next is in README.md.
 """
 
 import sys
 from pathlib import Path
 
 from definitions import read_apis
+from errors import write_error_codes
 from messages import write_messages
 from shapes import write_shapes
 
@@ -23,6 +25,7 @@ def main() -> None:
     release, apis = read_apis(sys.argv[1])
     (CRATE / "kafka" / "version.txt").write_text(f"{release}\n")
     write_shapes(CRATE / "src" / "request" / "schema.rs", apis)
+    write_error_codes(CRATE / "src" / "response_errors" / "table.rs", apis)
     newer = write_messages(CRATE / "src" / "newer", apis)
     print(f"Kafka {release}; the message crate lacks {', '.join(newer)}")
 

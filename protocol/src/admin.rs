@@ -39,6 +39,12 @@ pub enum AdminRequest {
         node: i32,
         state: NodeState,
     },
+    /// This node's metrics. `prefixes` selects by name, and is empty for all. `detail` overrides
+    /// `thalweg.metrics.detail`.
+    Metrics {
+        prefixes: Vec<String>,
+        detail: Option<String>,
+    },
     /// How replicas, space and work are spread, and what is moving.
     Balance,
     /// What would be moved now; with a node that is to leave, what would leave it.
@@ -70,6 +76,8 @@ pub enum AdminRequest {
 pub enum AdminReply {
     Done,
     Nodes(Vec<NodeDuty>),
+    /// In the Prometheus text format.
+    Metrics(String),
     Balance(BalanceReport),
     Plan(Vec<PlannedMove>),
     Refusing(Vec<RefusingPartition>),

@@ -17,6 +17,7 @@ mod newer;
 pub mod records;
 pub mod request;
 pub mod response;
+mod response_errors;
 pub mod scram;
 pub mod throttle;
 pub mod transaction;
@@ -33,6 +34,7 @@ pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message,
 pub use newer::messages;
 pub use request::{DecodeError, decode_request};
 pub use response::{EncodeError, encode_response, encode_small_response};
+pub use response_errors::ErrorCodes;
 pub use throttle::set_throttle_time;
 pub use types::{
     KafkaOffset, LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, parse_uuid, uuid_text,

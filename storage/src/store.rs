@@ -13,7 +13,7 @@ use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
     CompactionBudget, CoreLimits, CoreShared, Delivery, Held, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, PartitionLog, Shipment, encode_installed, pack,
+    LogStartError, PartitionLog, Shipment, UpkeepStats, encode_installed, pack,
 };
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -408,6 +408,19 @@ impl Store {
     /// Bytes of entries kept in memory only to serve readers.
     pub fn cached_bytes(&self) -> usize {
         self.inner.shared.memory.cached_bytes.get()
+    }
+
+    /// Bytes of segments kept in memory after a read.
+    pub fn read_cache_bytes(&self) -> usize {
+        self.inner.shared.windows.used_bytes()
+    }
+
+    pub fn limits(&self) -> CoreLimits {
+        self.inner.shared.limits
+    }
+
+    pub fn upkeep_stats(&self) -> UpkeepStats {
+        *self.inner.shared.upkeep.borrow()
     }
 
     pub fn open_files(&self) -> usize {

@@ -4,7 +4,6 @@
 //! No kind may use the whole budget. State replayed from the log is always accepted, because a coordinator needs its
 //! complete partition. A request that exceeds the budget gets an error, and the refusal is logged.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -82,25 +81,6 @@ impl StateMemory {
 
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
-    }
-
-    /// The budget's metrics as Prometheus text.
-    pub fn render(&self) -> String {
-        let limit_bytes = self.limit_bytes;
-        let mut text = format!(
-            "# HELP thalweg_state_memory_limit_bytes Memory budget for client state.\n\
-             # TYPE thalweg_state_memory_limit_bytes gauge\nthalweg_state_memory_limit_bytes {limit_bytes}\n\
-             # HELP thalweg_state_memory_refusals_total Requests refused because the budget was exhausted.\n\
-             # TYPE thalweg_state_memory_refusals_total counter\nthalweg_state_memory_refusals_total {}\n\
-             # HELP thalweg_state_memory_bytes Memory used by client state.\n\
-             # TYPE thalweg_state_memory_bytes gauge\n",
-            self.refusals()
-        );
-        for kind in Kind::ALL {
-            let (name, bytes) = (kind.name(), self.used_bytes(kind));
-            let _ = writeln!(text, "thalweg_state_memory_bytes{{kind=\"{name}\"}} {bytes}");
-        }
-        text
     }
 
     fn limit_of(&self, kind: Kind) -> usize {

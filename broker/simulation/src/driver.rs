@@ -29,7 +29,7 @@ impl Host for SimCore {
         false
     }
 
-    fn note_produced(&self, _bytes: u64) {}
+    fn note_produced(&self, _group: GroupId, _bytes: u64, _records: u64) {}
 
     fn has_room_for_producer(&self) -> bool {
         true

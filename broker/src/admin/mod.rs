@@ -5,18 +5,16 @@ mod listener;
 
 use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use thalweg_protocol::TimestampMs;
 
 use self::listener::Limited;
 use crate::cores::Shared;
+use crate::metrics::{Query, scrape};
 
 /// Serves until the process ends. The listener is bound already.
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {
@@ -39,20 +37,28 @@ pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> 
 
 /// 200 once the node serves clients, 503 before and while it stops.
 async fn ready(State(shared): State<Arc<Shared>>) -> impl IntoResponse {
-    if shared.ready.load(Ordering::Acquire) && !shared.is_leaving() {
-        (StatusCode::OK, "ready\n")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
-    }
+    if shared.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
 }
 
 /// Prometheus text: this broker's figures, and those that its clients pushed.
-async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoResponse {
-    let page = shared.metrics.render() + &shared.state_memory.render() + &shared.telemetry.render(now());
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page)
+async fn metrics(State(shared): State<Arc<Shared>>, RawQuery(parameters): RawQuery) -> impl IntoResponse {
+    match parse_query(&parameters.unwrap_or_default()) {
+        Ok(query) => Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], scrape(shared, query).await)),
+        Err(why) => Err((StatusCode::BAD_REQUEST, format!("{why}\n"))),
+    }
 }
 
-fn now() -> TimestampMs {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    TimestampMs(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+/// Ignores unknown parameters.
+fn parse_query(parameters: &str) -> Result<Query, &'static str> {
+    let mut query = Query::default();
+    for (name, value) in parameters.split('&').filter_map(|parameter| parameter.split_once('=')) {
+        match name {
+            "detail" => query.detail = Some(value.parse()?),
+            "deprecated" => {
+                query.omits_deprecated = !value.parse::<bool>().or(Err("deprecated must be true or false"))?
+            }
+            _ => {}
+        }
+    }
+    Ok(query)
 }

@@ -25,6 +25,7 @@ use super::transactions::{Marking, Vouching};
 use super::voters::Placing;
 use crate::controller::{ControllerError, QuorumState};
 use crate::cores::Core;
+use crate::metrics::{Backlog, Position};
 use crate::peer::{AskError, PeerRequest, PeerResponse};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -59,6 +60,8 @@ pub enum Question {
     Promise(Generation),
     /// Force a recovery from the receiver's metadata.
     KeepMetadata,
+    /// Measure the lag of groups in partitions that the receiver leads.
+    Backlogs(Vec<Position>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -84,6 +87,7 @@ pub enum Reply {
     /// In request order; null for a group without a local replica.
     Ends(Vec<Option<End>>),
     Metadata(MetadataHere),
+    Backlogs(Vec<(Position, Backlog)>),
     /// The request succeeded.
     Done,
     /// The reason for the refusal.
@@ -241,6 +245,7 @@ impl Core {
                 Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
             }
             Question::Ends(groups) => Reply::Ends(self.ends_here(groups).await),
+            Question::Backlogs(positions) => Reply::Backlogs(self.backlogs_here(positions).await),
             Question::Metadata => {
                 let asked = self.on(CoreId::FIRST, |core| async move { core.metadata_here().await }).await;
                 asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)

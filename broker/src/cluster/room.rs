@@ -20,7 +20,7 @@ impl Core {
         let me = self.shared.config.node_id.0;
         loop {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
-            let is_full = self.shared.metrics.per_core.iter().any(|core| core.disk_full.get() > 0);
+            let is_full = self.shared.is_disk_full();
             let image = self.image();
             let is_news = image.brokers.get(&me).is_some_and(|broker| broker.is_full != is_full);
             if !is_news || image.level < ClusterLevel::FULL_NODES || self.shared.is_stopping() {

@@ -50,12 +50,15 @@ impl Budgets {
         }
     }
 
-    /// The bytes that requests of all classes hold.
-    pub(crate) fn request_bytes(&self) -> usize {
-        let Self { requests, small_requests, large_requests, unauthenticated, decoded, waiting, .. } = self;
-        [requests, small_requests, large_requests, unauthenticated, decoded, waiting]
-            .map(Budget::used_bytes)
-            .iter()
-            .sum()
+    /// The budgets of all classes of requests, with their names in metrics.
+    pub(crate) fn of_requests(&self) -> [(&'static str, &Budget); 6] {
+        [
+            ("requests", &self.requests),
+            ("small_requests", &self.small_requests),
+            ("large_requests", &self.large_requests),
+            ("unauthenticated", &self.unauthenticated),
+            ("decoded", &self.decoded),
+            ("waiting", &self.waiting),
+        ]
     }
 }

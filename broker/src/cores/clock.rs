@@ -38,6 +38,10 @@ pub(super) fn wall_clock() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
+pub(crate) fn wall_clock_ms() -> TimestampMs {
+    TimestampMs(i64::try_from(wall_clock().as_millis()).unwrap_or(i64::MAX))
+}
+
 /// Saturates in the year 2262.
 fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)

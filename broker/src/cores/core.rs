@@ -17,16 +17,18 @@ use thalweg_storage::store::Store;
 use super::Shared;
 use super::budgets::Budgets;
 use super::clients::Clients;
-use super::clock::{SteadyClock, wall_clock};
+use super::clock::{SteadyClock, wall_clock, wall_clock_ms};
 use super::mesh::Mesh;
 use super::view::MetadataView;
 use crate::cluster::LeadershipWork;
 use crate::controller::Controller;
 use crate::coordination::Coordination;
+use crate::metrics::Recorder;
 use crate::partition::{Partition, PartitionRef};
 use crate::peer::Peers;
 use crate::replicas::Replicas;
 use crate::settings;
+use crate::traces::Tracer;
 
 /// One core's state, grouped by purpose. It exists on its own thread only; other cores reach it with [`Core::on`].
 ///
@@ -42,6 +44,9 @@ pub struct Core {
     pub(crate) coordination: Coordination,
     pub(crate) leadership: LeadershipWork,
     pub(crate) peers: Peers,
+    pub(crate) recorder: Recorder,
+    /// Present if traces are on.
+    pub(crate) tracer: Option<Tracer>,
     /// On [`CoreId::FIRST`] only.
     pub(crate) controller: Option<Controller>,
     pub(super) mesh: Mesh,
@@ -53,7 +58,14 @@ pub struct Core {
 }
 
 impl Core {
-    pub(super) fn new(id: CoreId, shared: Arc<Shared>, store: Store, mesh: Mesh) -> Self {
+    pub(super) fn new(
+        id: CoreId,
+        shared: Arc<Shared>,
+        store: Store,
+        mesh: Mesh,
+        recorder: Recorder,
+        tracer: Option<Tracer>,
+    ) -> Self {
         let config = &shared.config;
         Self {
             id,
@@ -65,6 +77,8 @@ impl Core {
             leadership: LeadershipWork::default(),
             peers: Peers::new(id, Arc::clone(&shared)),
             controller: (id == CoreId::FIRST).then(|| Controller::new(config.node_id, shared.known_levels)),
+            recorder,
+            tracer,
             mesh,
             background: RefCell::default(),
             log_io: Cell::default(),
@@ -84,7 +98,7 @@ impl Core {
 
     /// The host's time, for comparisons with record timestamps.
     pub fn wall_clock(&self) -> TimestampMs {
-        TimestampMs(i64::try_from(wall_clock().as_millis()).unwrap_or(i64::MAX))
+        wall_clock_ms()
     }
 
     pub fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {

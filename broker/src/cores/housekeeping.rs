@@ -1,6 +1,7 @@
 //! The periodic work of a core.
 
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
@@ -62,8 +63,10 @@ impl Core {
             self.refresh_all_in_sync();
             // The controller's leader caches the result for later requests.
             let _ = self.look_at_quorum();
-            if let Some(metrics) = self.shared.metrics.per_core.get(self.id.0) {
-                metrics.sample(&self);
+            self.recorder.forget_deleted(&self.image());
+            if let Some(health) = self.shared.storage_health.get(self.id.0) {
+                health.is_full.store(self.store.is_disk_full(), Ordering::Relaxed);
+                health.damaged_replicas.store(self.store.damaged().len(), Ordering::Relaxed);
             }
         }
     }

@@ -71,6 +71,7 @@ pub(crate) struct Mesh {
     /// Jobs that await a reply, by id, with their target cores.
     waiting: RefCell<FxHashMap<u64, (CoreId, oneshot::Sender<Reply>)>>,
     next_id: Cell<u64>,
+    posted: Cell<u64>,
 }
 
 /// The queue to one other core, and its overflow.
@@ -128,11 +129,12 @@ impl Mesh {
         let lane =
             |queue| Lane { queue: RefCell::new(queue), overflow: RefCell::default(), overflown: Signal::default() };
         let lanes = ends.to.into_iter().map(lane).collect();
-        (Self { me, lanes, waiting: RefCell::default(), next_id: Cell::new(0) }, ends.from)
+        (Self { me, lanes, waiting: RefCell::default(), next_id: Cell::new(0), posted: Cell::new(0) }, ends.from)
     }
 
     fn post(&self, target: CoreId, envelope: Envelope) {
         if let Some(lane) = self.lanes.get(target.0) {
+            self.posted.update(|posted| posted + 1);
             lane.post(envelope);
         }
     }
@@ -195,6 +197,11 @@ impl Core {
         } else {
             self.mesh.post(target, Envelope::Notice(Box::new(notice)));
         }
+    }
+
+    /// The number of jobs, notices and replies sent to other cores.
+    pub(crate) fn hops(&self) -> u64 {
+        self.mesh.posted.get()
     }
 
     /// Starts the tasks that receive envelopes and drain the overflows.

@@ -13,6 +13,7 @@ mod stop;
 mod view;
 mod waiting;
 
+pub(crate) use self::clock::wall_clock_ms;
 pub use self::core::Core;
 pub use self::mesh::Stopping;
 pub use self::shared::{Admission, Shared};

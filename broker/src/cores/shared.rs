@@ -48,6 +48,8 @@ pub struct Shared {
     pub telemetry: Telemetry,
     /// The disk space of each node, as last seen by the balancer.
     spaces: Mutex<BTreeMap<i32, Space>>,
+    /// By core.
+    pub(super) storage_health: Vec<StorageHealth>,
     /// Set once the node serves; `GET /ready` reads it.
     pub ready: AtomicBool,
     /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.
@@ -73,6 +75,13 @@ pub struct Shared {
     pub quotas: Accounts,
     /// The budget for state that clients create on this node.
     pub state_memory: Arc<StateMemory>,
+}
+
+/// The state of a core's storage at its last housekeeping.
+#[derive(Default)]
+pub(super) struct StorageHealth {
+    pub(super) is_full: AtomicBool,
+    pub(super) damaged_replicas: AtomicUsize,
 }
 
 /// Counts connections per core, to choose the least loaded core, and per address, to enforce the limits.
@@ -163,6 +172,7 @@ impl Shared {
             metrics: Metrics::new(config.cores),
             telemetry: Telemetry::default(),
             spaces: Mutex::default(),
+            storage_health: (0..config.cores).map(|_| StorageHealth::default()).collect(),
             ready: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             left_cores: AtomicUsize::new(0),
@@ -198,6 +208,19 @@ impl Shared {
 
     pub(crate) fn note_spaces(&self, spaces: &[(i32, Space)]) {
         *self.spaces.lock().unwrap_or_else(PoisonError::into_inner) = spaces.iter().copied().collect();
+    }
+
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.storage_health.iter().any(|core| core.is_full.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn damaged_replicas(&self) -> usize {
+        self.storage_health.iter().map(|core| core.damaged_replicas.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Whether the node serves clients and no shutdown was requested.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.ready.load(Ordering::Acquire) && !self.is_leaving()
     }
 
     /// Requests a shutdown. Returns whether one was already requested.

@@ -13,6 +13,7 @@ use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::PartitionIndex;
 use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
+use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::log::{LogDescriptor, LogPoint};
 use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
 
@@ -20,6 +21,8 @@ use super::mesh::{Ends, Mesh, connect};
 use super::{Core, Shared, stop};
 use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
+use crate::metrics::Recorder;
+use crate::traces::{Tracer, start_exporter};
 use crate::{drives, peer, settings};
 
 /// The running reactors.
@@ -61,11 +64,12 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     let mut first = Some((doors, guest));
     let mut threads = Vec::with_capacity(shared.cores);
     let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
+    let exporter = start_exporter(shared).map_err(|error| format!("cannot start the thread for traces: {error}"))?;
     for (core, ends) in connect(shared.cores).into_iter().enumerate() {
         let cpu = cpus.next();
         let shared = Arc::clone(shared);
-        let first = first.take();
-        let thread = spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, first))
+        let (first, tracer) = (first.take(), exporter.clone().map(Tracer::new));
+        let thread = spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, tracer, first))
             .map_err(|error| format!("cannot start the reactor of core {core}: {error}; {}", crate::preflight::HINT))?;
         threads.push(thread);
     }
@@ -112,10 +116,11 @@ where
 }
 
 /// The main function of a core. Only the first core receives `first`.
-async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Listeners, Guest)>) {
-    let (store, recovered) = open_store(&shared, id).await;
+async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>, first: Option<(Listeners, Guest)>) {
+    let drives: Vec<_> = shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone()))).collect();
+    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone())).await;
     let (mesh, receivers) = Mesh::new(id, ends);
-    let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh));
+    let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
     // once, not at the next await.
     core.open_groups(recovered);
@@ -129,8 +134,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, first: Option<(Listene
     core.serve_until_stopped().await;
 }
 
-async fn open_store(shared: &Arc<Shared>, id: CoreId) -> (Store, Vec<RecoveredGroup>) {
-    let disk = thalweg_storage::io::direct_disk();
+async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (Store, Vec<RecoveredGroup>) {
     match Store::open(disk, settings::store_config(&shared.config, id.0, shared.cores)).await {
         Ok(opened) => opened,
         Err(error) => {
@@ -187,6 +191,7 @@ impl Core {
         }
         self.in_background(Rc::clone(self).run_member_changes());
         self.in_background(Rc::clone(self).run_peer_events());
+        self.in_background(Rc::clone(self).run_samples());
         self.in_background(Rc::clone(self).run_housekeeping());
         self.in_background(Rc::clone(self).run_repairs());
     }

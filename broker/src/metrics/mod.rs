@@ -1,15 +1,33 @@
-//! The metrics of `GET /metrics`. Each metric is one row: in `node` if events count it, in `per_core` if it is read from a core's state.
+//! The metrics of `GET /metrics` (docs/adr/0030-metrics.md).
+//!
+//! `table` defines all metrics. A core records events in its own [`Recorder`], and rare events go to the node's
+//! [`Metrics`]. A [`scrape`] asks each core for a sample, then merges and encodes the samples on a worker thread.
 
+mod clients;
+mod exposition;
+mod groups;
+mod lag;
 mod node;
 mod per_core;
+mod process;
+mod recorder;
+#[cfg(test)]
+mod reference;
+mod replicas;
+mod requests;
+mod schema;
+mod scrape;
+mod series;
+mod source;
+mod table;
 mod throttled;
 mod values;
 
-use std::fmt::Write as _;
-
+pub(crate) use self::clients::ClientUsage;
+pub use self::lag::{Backlog, Position};
 pub use self::node::Metrics;
+pub(crate) use self::recorder::Recorder;
+pub(crate) use self::scrape::{Query, scrape};
+pub(crate) use self::series::Series;
+pub(crate) use self::table::Metric;
 pub use self::values::{Counter, Gauge};
-
-fn write_header(text: &mut String, name: &str, help: &str, kind: &str) {
-    let _ = writeln!(text, "# HELP thalweg_{name} {help}.\n# TYPE thalweg_{name} {kind}");
-}

@@ -1,83 +1,123 @@
-//! The table of the metrics that housekeeping reads from each core's state: name, type, source and help.
+//! The sample of one core: its counters, storage, memory and connections.
 
-use std::fmt::Write as _;
+use std::sync::Arc;
 
 use thalweg_model::CoreId;
+use thalweg_model::config::Config;
+use thalweg_model::config::monitoring::Detail;
+use thalweg_protocol::NodeId;
+use thalweg_reactor::yield_now;
+use thalweg_storage::store::Store;
 
-use super::{Counter, Gauge, write_header};
+use super::replicas::ReplicasSample;
+use super::series::Label;
+use super::{Metric, Series};
+use crate::controller::GROUP;
 use crate::cores::Core;
 
-macro_rules! core_metrics {
-    (|$core:ident| { $($prelude:tt)* } $($name:ident: $kind:ident = $value:expr, $help:literal;)*) => {
-        /// The last sample of one core.
-        #[derive(Default)]
-        pub struct CoreMetrics {
-            $(#[doc = $help] pub $name: Gauge,)*
-        }
+/// The number of replicas or connections that a core samples before it yields to other tasks.
+pub(super) const ITEMS_PER_STEP: usize = 128;
 
-        impl CoreMetrics {
-            pub(crate) fn sample(&self, $core: &Core) {
-                $($prelude)*
-                $(self.$name.set($value as u64);)*
-            }
-
-            pub(super) fn render(cores: &[Self], text: &mut String) {$(
-                write_header(text, stringify!($name), $help, $kind::TYPE);
-                for (core, sample) in cores.iter().enumerate() {
-                    let _ = writeln!(text, "thalweg_{}{{core=\"{core}\"}} {}", stringify!($name), sample.$name.get());
-                }
-            )*}
-        }
-    };
+pub(super) struct CoreSample {
+    /// The settings, including dynamic ones.
+    pub(super) config: Arc<Config>,
+    core: [Label; 1],
+    series: Series,
+    replicas: ReplicasSample,
 }
 
-core_metrics! {
-    |core| {
-        let led = core.count_led();
-        let compaction = core.store.compaction_stats();
+impl CoreSample {
+    pub(super) async fn take(core: &Core) -> Self {
+        let (mut series, id) = (Series::default(), [Label::Number(core.id.0 as i64)]);
+        core.recorder.report(&mut series);
+        report_load(&mut series, core, &id);
+        report_store(&mut series, &core.store, &id);
+        report_memory(&mut series, core, &id);
+        let is_first = core.id == CoreId::FIRST;
+        series.add(Metric::dead_drives, &id, if is_first { core.shared.config.lost_dirs.len() } else { 0 });
+        if is_first {
+            report_cluster(&mut series, core);
+        }
+        report_connections(&mut series, core).await;
+        Self { config: core.config(), core: id, series, replicas: ReplicasSample::take(core).await }
     }
-    direct_append_bytes_total: Counter = core.store.direct_bytes(),
-        "Bytes of batches written once, directly to their segments";
-    scrub_read_bytes_total: Counter = core.store.scrubbed_bytes(),
-        "Bytes of segments that were read only to check them";
-    compaction_passes_total: Counter = compaction.passes,
-        "Passes over compacted partitions";
-    compaction_read_bytes_total: Counter = compaction.read_bytes,
-        "Bytes of segments that compaction replaced";
-    compaction_written_bytes_total: Counter = compaction.written_bytes,
-        "Bytes of segments that compaction wrote";
-    compaction_milliseconds_total: Counter = compaction.time.as_millis(),
-        "Time in passes, waiting included";
-    compaction_max_dirty_percent: Gauge = compaction.max_dirty_ratio * 100.0,
-        "Largest dirty share of a compacted partition";
-    compaction_uncleanable_partitions: Gauge = compaction.uncleanable_logs,
-        "Partitions too damaged to be compacted";
-    connections: Gauge = core.clients.connections.count(),
-        "Open connections";
-    partitions: Gauge = core.replicas.partitions.borrow().len(),
-        "Partition replicas hosted";
-    leaders: Gauge = led.partitions,
-        "Partitions led";
-    under_replicated_partitions: Gauge = led.under_replicated,
-        "Partitions led with a replica out of sync";
-    under_min_isr_partitions: Gauge = led.under_min_isr,
-        "Partitions led with fewer replicas in sync than min.insync.replicas";
-    refusing_partitions: Gauge = led.refusing,
-        "Partitions led that refuse records with acks=all: too few replicas in sync, a full drive, or damage";
-    leaderless_partitions: Gauge = core.count_leaderless(),
-        "Partitions of the whole cluster for which this node knows no leader";
-    disk_full: Gauge = core.store.is_disk_full(),
-        "1 if a drive has too little space for more records";
-    dead_drives: Gauge = if core.id == CoreId::FIRST { core.shared.config.lost_dirs.len() } else { 0 },
-        "Directories of log.dirs that are offline";
-    damaged_partitions: Gauge = core.store.damaged().len(),
-        "Replicas with missing or corrupt files";
-    request_memory_bytes: Gauge = core.budgets.request_bytes(),
-        "Bytes of requests in flight";
-    wal_used_bytes: Gauge = core.store.wal().used_bytes(),
-        "Bytes of the write-ahead log that recovery would read";
-    wal_gathered_bytes: Gauge = core.store.wal().gathered_bytes(),
-        "Bytes waiting to be written to the write-ahead log";
-    raft_awake_groups: Gauge = core.replicas.raft.borrow().awake(),
-        "Raft groups that tick because they have work in flight or a missing member";
+
+    pub(super) fn report(&self, series: &mut Series, detail: Detail) {
+        series.merge(&self.series);
+        self.replicas.report(series, &self.core, &self.config, detail);
+    }
+}
+
+fn report_load(series: &mut Series, core: &Core, id: &[Label]) {
+    let load = thalweg_reactor::load();
+    series.add(Metric::core_busy_seconds_total, id, load.busy);
+    series.add(Metric::core_longest_turn_seconds, id, load.longest_turn);
+    series.add(Metric::core_hops_total, id, core.hops());
+    series.add(Metric::raft_awake_groups, id, core.replicas.raft.borrow().awake());
+    series.add(Metric::connections, id, core.clients.connections.count());
+    series.add(Metric::requests_in_flight, &[], core.clients.connections.requests_in_flight());
+}
+
+fn report_store(series: &mut Series, store: &Store, id: &[Label]) {
+    let (wal, upkeep, compaction) = (store.wal(), store.upkeep_stats(), store.compaction_stats());
+    series.add(Metric::disk_full, id, store.is_disk_full());
+    series.add(Metric::damaged_partitions, id, store.damaged().len());
+    series.add(Metric::wal_used_bytes, id, wal.used_bytes());
+    series.add(Metric::wal_limit_bytes, id, wal.capacity_bytes());
+    series.add(Metric::wal_gathered_bytes, id, wal.gathered_bytes());
+    series.add(Metric::direct_append_bytes_total, id, store.direct_bytes());
+    series.add(Metric::checkpoints_total, id, upkeep.checkpoints);
+    series.add(Metric::checkpoint_seconds_total, id, upkeep.checkpoint_time);
+    series.add(Metric::retention_deleted_bytes_total, id, upkeep.deleted_bytes);
+    series.add(Metric::scrub_read_bytes_total, id, store.scrubbed_bytes());
+    series.add(Metric::compaction_passes_total, id, compaction.passes);
+    series.add(Metric::compaction_read_bytes_total, id, compaction.read_bytes);
+    series.add(Metric::compaction_written_bytes_total, id, compaction.written_bytes);
+    series.add(Metric::compaction_seconds_total, id, compaction.time);
+    series.add(Metric::compaction_milliseconds_total, id, compaction.time.as_millis() as u64);
+    series.add(Metric::compaction_max_dirty_ratio, id, compaction.max_dirty_ratio);
+    series.add(Metric::compaction_max_dirty_percent, id, (compaction.max_dirty_ratio * 100.0).trunc());
+    series.add(Metric::compaction_uncleanable_partitions, id, compaction.uncleanable_logs);
+}
+
+fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
+    let (budgets, store) = (&core.budgets, &core.store);
+    let of_requests = budgets.of_requests().map(|(name, budget)| (name, budget.used_bytes(), budget.total_bytes()));
+    series.add(Metric::request_memory_bytes, id, of_requests.iter().map(|(_, used, _)| used).sum::<usize>());
+    let others = [
+        ("fetches", budgets.fetches.held_bytes(), budgets.fetches.total_bytes()),
+        ("unwritten", store.wal().gathered_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
+        ("tail_cache", store.cached_bytes(), store.limits().tail_cache_bytes),
+        ("read_cache", store.read_cache_bytes(), store.limits().read_cache_bytes),
+    ];
+    for (name, used_bytes, limit_bytes) in of_requests.into_iter().chain(others) {
+        let labels = &[id[0].clone(), name.into()];
+        series.add(Metric::memory_used_bytes, labels, used_bytes);
+        series.add(Metric::memory_limit_bytes, labels, limit_bytes);
+    }
+}
+
+fn report_cluster(series: &mut Series, core: &Core) {
+    let image = core.image();
+    series.add(Metric::cluster_topics, &[], image.topics.len());
+    series.add(Metric::cluster_partitions, &[], image.partition_count());
+    series.add(Metric::metadata_leader, &[], core.with_partition(GROUP, |partition| partition.leads()) == Some(true));
+    for node in image.brokers.keys().filter(|node| **node != core.shared.config.node_id.0) {
+        series.add(Metric::peer_up, &[(*node).into()], core.is_up(NodeId(*node)));
+        series.add(Metric::raft_follower_lag_entries, &[(*node).into()], 0);
+    }
+}
+
+async fn report_connections(series: &mut Series, core: &Core) {
+    let clients = core.clients.connections.all();
+    for (index, listener) in core.shared.config.listeners.iter().enumerate() {
+        let count = clients.iter().filter(|client| client.listener == index).count();
+        series.add(Metric::listener_connections, &[listener.name.as_str().into()], count);
+    }
+    for step in clients.chunks(ITEMS_PER_STEP) {
+        yield_now().await;
+        for software in step.iter().map(|client| client.software()) {
+            series.add(Metric::software_connections, &[&*software.name, &software.version].map(Into::into), 1);
+        }
+    }
 }

@@ -1,11 +1,10 @@
 //! Throttling, by kind of quota.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use thalweg_model::quota::Kind;
 
-use super::{Counter, write_header};
+use super::{Counter, Metric, Series};
 
 /// In the order of [`Kind::ALL`].
 #[derive(Default)]
@@ -22,16 +21,12 @@ impl Throttled {
         }
     }
 
-    pub(super) fn render(&self, text: &mut String) {
-        let counters = [
-            ("throttled_requests_total", "Requests of clients that were over a quota", &self.requests),
-            ("throttled_milliseconds_total", "Time for which clients were throttled", &self.time_ms),
-        ];
-        for (name, help, counters) in counters {
-            write_header(text, name, help, Counter::TYPE);
-            for (kind, counter) in Kind::ALL.iter().zip(counters) {
-                let _ = writeln!(text, "thalweg_{name}{{quota=\"{}\"}} {}", kind.key(), counter.get());
-            }
+    pub(super) fn report(&self, series: &mut Series) {
+        for ((kind, requests), time_ms) in Kind::ALL.iter().zip(&self.requests).zip(&self.time_ms) {
+            let (quota, time_ms) = (&[kind.key().into()], time_ms.get());
+            series.add(Metric::throttled_requests_total, quota, requests.get());
+            series.add(Metric::throttled_seconds_total, quota, Duration::from_millis(time_ms));
+            series.add(Metric::throttled_milliseconds_total, quota, time_ms);
         }
     }
 }

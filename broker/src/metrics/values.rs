@@ -30,8 +30,6 @@ impl Default for Counter {
 pub struct Gauge(AtomicU64);
 
 impl Counter {
-    pub(super) const TYPE: &str = "counter";
-
     pub fn get(&self) -> u64 {
         self.0.iter().map(|stripe| stripe.0.load(Ordering::Relaxed)).sum()
     }
@@ -44,8 +42,6 @@ impl Counter {
 }
 
 impl Gauge {
-    pub(super) const TYPE: &str = "gauge";
-
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

@@ -1,6 +1,7 @@
 //! One client connection. A reader splits the stream into frames and starts requests in order. A writer sends the
 //! responses in the same order, each as soon as it is ready.
 
+use std::cell::OnceCell;
 use std::net::{SocketAddr, TcpStream};
 use std::pin::pin;
 use std::rc::Rc;
@@ -28,12 +29,15 @@ use super::transport::{Secured, Transport};
 use super::{Client, Luggage, Software};
 use crate::cores::Core;
 use crate::dispatch::{self, Answer, Started, Starting};
+use crate::metrics::Recorder;
 use crate::security::sasl;
+use crate::timeline::Timeline;
 
 /// A request in flight: its future response, and the memory it holds until the response is sent.
 struct InFlight {
     answer: LocalBoxFuture<'static, Answer>,
     memory: Rc<RequestMemory>,
+    timeline: Rc<Timeline>,
     /// The reader waits for this before it starts the next request (all but Produce).
     done: Option<oneshot::Sender<()>>,
 }
@@ -74,7 +78,14 @@ impl Arrival {
         // With Nagle's algorithm, a small response would wait for the TCP acknowledgement of the previous one.
         let _ = stream.set_nodelay(true);
         let principal = Arc::new(Principal::anonymous());
-        let luggage = Luggage { name: None, principal, sasl: None, software: Software::default(), share_session: None };
+        let luggage = Luggage {
+            name: None,
+            principal,
+            sasl: None,
+            software: Software::default(),
+            share_session: None,
+            usage: OnceCell::new(),
+        };
         Self { stream, address, listener, moves: 0, received: BytesMut::new(), session: None, luggage }
     }
 }
@@ -132,11 +143,16 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
 
 async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: bool) -> Result<Left, Ended> {
     if is_new && let Some(secured) = frames.transport.secured() {
-        greet(&core, &client, secured).await?;
+        let greeted = greet(&core, &client, secured).await;
+        if !matches!(greeted, Err(Ended::ByClient)) {
+            core.recorder.note_login(Recorder::TLS, greeted.is_ok());
+        }
+        greeted?;
     }
     let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
     // The writer is a separate task, so responses are sent while the reader waits for bytes.
-    let (writer, writer_abort) = abortable(write_answers(Rc::clone(&client), frames.transport.clone(), queued));
+    let (writer, writer_abort) =
+        abortable(write_answers(Rc::clone(&core), Rc::clone(&client), frames.transport.clone(), queued));
     let writer = thalweg_reactor::spawn(writer);
     let to = match read_requests(&core, &client, &mut frames, queue).await {
         Ok(core) => Some(core),
@@ -190,6 +206,7 @@ async fn read_requests(
             Some(prefix) => frame_len(prefix, &limits(&core.shared.config, client))?,
             None => return Err(Ended::ByClient),
         };
+        let began = client.frame_began.get();
         frames.make_room(length.min(FRAME_ROOM_BYTES));
         // The budget is charged only after the start of the body arrives, so a length prefix alone cannot use it up.
         frames.buffer_up_to(length.min(READ_BUFFER_BYTES)).await?;
@@ -197,14 +214,15 @@ async fn read_requests(
         frames.make_room(length.min(LARGE_FRAME_BYTES));
         let frame = frames.body(length).await?;
         client.frame_began.set(None);
-        client.touch();
+        let now = client.touch();
         if core.shared.is_stopping() {
             // Drop the request: the client retries later or elsewhere. Earlier requests still get their responses.
             return Err(Ended::ByClient);
         }
         core.shared.metrics.request_bytes.add(length as u64 + 4);
         let memory = Rc::new(RequestMemory::new(permit));
-        let started = dispatch::start(core, client, frame, Rc::clone(&memory));
+        let timeline = Rc::new(Timeline::new(began.unwrap_or(now), now, length + 4));
+        let started = dispatch::start(core, client, frame, Rc::clone(&memory), Rc::clone(&timeline));
         let Started { starting, in_order } = started.map_err(Ended::Request)?;
         let answer = match starting {
             Starting::Ordered(answer) => answer,
@@ -217,7 +235,7 @@ async fn read_requests(
             (None, None)
         };
         client.requests_in_flight.set(client.requests_in_flight.get() + 1);
-        if queue.send(InFlight { answer, memory, done }).await.is_err() {
+        if queue.send(InFlight { answer, memory, timeline, done }).await.is_err() {
             return Err(Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
         }
         if let Some(done) = wait {
@@ -276,35 +294,35 @@ async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
 }
 
 async fn write_answers(
+    core: Rc<Core>,
     client: Rc<Client>,
     transport: Transport,
     mut queued: mpsc::Receiver<InFlight>,
 ) -> std::io::Result<()> {
-    while let Some(InFlight { answer, memory, done }) = queued.next().await {
-        match answer.await {
-            Answer::Send(pieces) => {
-                transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
-                client.sending.set(None);
-            }
-            Answer::Nothing => {}
-            Answer::Last(pieces, why) => {
-                transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
-                tracing::warn!(client = %client.address, "closing the connection: {why}");
-                client.abort.abort();
-                return Ok(());
-            }
+    while let Some(InFlight { answer, memory, timeline, done }) = queued.next().await {
+        let (pieces, closing) = match answer.await {
+            Answer::Send(pieces) => (pieces, None),
+            Answer::Nothing => (Vec::new(), None),
+            Answer::Last(pieces, why) => (pieces, Some(why)),
+            Answer::Close(why) => (Vec::new(), Some(why)),
             Answer::NotYet => {
                 client.abort.abort();
                 return Ok(());
             }
-            Answer::Close(why) => {
-                tracing::warn!(client = %client.address, "closing the connection: {why}");
-                client.abort.abort();
-                return Ok(());
-            }
+        };
+        timeline.set_ready(Instant::now);
+        let response_bytes = pieces.iter().map(Bytes::len).sum();
+        if !pieces.is_empty() {
+            transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
+            client.sending.set(None);
+        }
+        timeline.finish(&core, &client, response_bytes, client.touch());
+        if let Some(why) = closing {
+            tracing::warn!(client = %client.address, "closing the connection: {why}");
+            client.abort.abort();
+            return Ok(());
         }
         memory.release();
-        client.touch();
         client.requests_in_flight.set(client.requests_in_flight.get() - 1);
         if let Some(done) = done {
             // The reader may have ended. The remaining responses are still sent.

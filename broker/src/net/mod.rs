@@ -7,7 +7,7 @@ mod request_memory;
 mod session;
 mod transport;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -30,6 +30,7 @@ pub(crate) use transport::{Secured, Transport};
 use self::placement::Placement;
 use crate::cores::Core;
 use crate::handlers::share::session::Member;
+use crate::metrics::ClientUsage;
 use crate::quota::Pause;
 use crate::security::sasl::Session;
 
@@ -79,6 +80,8 @@ pub struct Client {
     pause: Cell<Option<Pause>>,
     /// The client's quotas, cached from the last lookup.
     quotas: RefCell<Option<Rc<ClientQuotas>>>,
+    /// The client's counters, from the first request after authentication on.
+    usage: OnceCell<Arc<ClientUsage>>,
     placement: Placement,
     abort: AbortHandle,
 }
@@ -104,6 +107,7 @@ struct Luggage {
     sasl: Option<Session>,
     software: Software,
     share_session: Option<Member>,
+    usage: OnceCell<Arc<ClientUsage>>,
 }
 
 impl Connections {
@@ -133,6 +137,7 @@ impl Connections {
             looks: Signal::default(),
             pause: Cell::default(),
             quotas: RefCell::default(),
+            usage: luggage.usage,
             placement,
             abort,
         });
@@ -142,6 +147,10 @@ impl Connections {
 
     fn close(&self, id: u64) {
         self.open.borrow_mut().remove(&id);
+    }
+
+    pub(crate) fn all(&self) -> Vec<Rc<Client>> {
+        self.open.borrow().values().cloned().collect()
     }
 
     pub fn count(&self) -> usize {
@@ -232,6 +241,18 @@ impl Client {
         self.share_session.replace(Some(member));
     }
 
+    /// Attributes the connection to a client in metrics. Its first client id after authentication decides.
+    pub(crate) fn attribute(&self, core: &Core, client_id: Option<&str>) {
+        if self.usage.get().is_none() && !self.is_stranger() {
+            let (clients, user) = (&core.shared.metrics.clients, self.principal());
+            self.usage.get_or_init(|| clients.connect(core, &user.name, client_id.unwrap_or(""), self.address.ip()));
+        }
+    }
+
+    pub(crate) fn usage(&self) -> Option<&ClientUsage> {
+        self.usage.get().map(Arc::as_ref)
+    }
+
     /// The quotas that apply to the client, if any.
     pub fn quotas(&self, core: &Core, client_id: Option<&StrBytes>) -> Option<Rc<ClientQuotas>> {
         let (principal, generation) = (self.principal(), core.clients.quotas.generation());
@@ -263,10 +284,13 @@ impl Client {
             sasl: self.sasl.as_ref().map(|session| session.borrow().clone()),
             software: self.software(),
             share_session: self.share_session.borrow().clone(),
+            usage: self.usage.clone(),
         }
     }
 
-    fn touch(&self) {
+    /// Restarts the idle timeout, and returns the current time.
+    fn touch(&self) -> Instant {
         self.active.set(Instant::now());
+        self.active.get()
     }
 }

@@ -10,7 +10,7 @@ use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::types::WalSequence;
 
-use super::{Ack, Host, Partition, Role, WrittenAck};
+use super::{Ack, Completion, Host, Partition, Role, WrittenAck};
 
 /// The wire value of acks=all.
 pub(super) const ALL: i16 = -1;
@@ -102,7 +102,7 @@ impl Partition {
             self.verifications.end(valid.header.producer_id);
         }
         self.turned_away.forget(valid.header.producer_id);
-        core.note_produced(bytes);
+        core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
         if acks == LEADER {
             return Produced::Pending(appended, self.await_written(core.store().wal().last_appended()));
@@ -174,6 +174,13 @@ impl Partition {
         Ok((index, term))
     }
 
+    /// Records in `completion` when the last pending write is committed or fails.
+    pub(crate) fn time_commit(&mut self, completion: &Completion) {
+        if let Some(ack) = self.acks.back_mut() {
+            ack.stamp.get_or_insert_with(|| completion.stamp());
+        }
+    }
+
     /// Resolves once everything appended so far is committed.
     pub fn await_all(&mut self) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let end = self.log.borrow().next_offset();
@@ -184,7 +191,7 @@ impl Partition {
     /// given.
     fn await_commit(&mut self, end: KafkaOffset, index: Option<RaftIndex>) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
-        let ack = Ack { end, index, sender };
+        let ack = Ack { end, index, sender, stamp: None };
         // Acks resolve in order, so this one queues if others are waiting.
         match self.fate(&ack).filter(|_| self.acks.is_empty()) {
             Some(fate) => drop(ack.sender.send(fate)),

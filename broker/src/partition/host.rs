@@ -18,7 +18,7 @@ pub trait Host {
     /// Whether the coordinator must verify a transaction before it begins on a partition.
     fn verifies_transactions(&self) -> bool;
     /// Records the size of an accepted batch.
-    fn note_produced(&self, bytes: u64);
+    fn note_produced(&self, group: GroupId, bytes: u64, records: u64);
     /// Whether there is memory for one more idempotent producer. Reports a shortage to the operator.
     fn has_room_for_producer(&self) -> bool;
 }
@@ -36,8 +36,8 @@ impl<H: Host> Host for Rc<H> {
         self.as_ref().verifies_transactions()
     }
 
-    fn note_produced(&self, bytes: u64) {
-        self.as_ref().note_produced(bytes);
+    fn note_produced(&self, group: GroupId, bytes: u64, records: u64) {
+        self.as_ref().note_produced(group, bytes, records);
     }
 
     fn has_room_for_producer(&self) -> bool {

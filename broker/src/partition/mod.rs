@@ -13,6 +13,7 @@ mod host;
 mod read;
 mod ready;
 pub mod replay;
+mod stamp;
 mod transaction;
 mod turned_away;
 mod verification;
@@ -29,6 +30,7 @@ use futures::channel::oneshot;
 pub use host::Host;
 pub use read::EpochCheck;
 pub use ready::{Driver, act, propose_members};
+pub(crate) use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_model::config::{Config, TopicConfig};
 use thalweg_model::metadata::{Leader, Leadership, Topic};
@@ -108,6 +110,7 @@ struct Ack {
     /// With acks=all: the last entry that `min.insync.replicas` replicas must hold.
     index: Option<RaftIndex>,
     sender: oneshot::Sender<Result<(), ErrorCode>>,
+    stamp: Option<Stamp>,
 }
 
 impl Partition {

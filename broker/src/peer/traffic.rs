@@ -1,12 +1,11 @@
 //! Traffic counters per peer, for `GET /metrics`.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use thalweg_protocol::NodeId;
 
-use crate::metrics::Counter;
+use crate::metrics::{Counter, Metric, Series};
 
 /// The limit on tracked peers. Traffic of further peers is not counted.
 const NODES_MAX: usize = 1000;
@@ -32,18 +31,6 @@ pub struct Traffic {
     nodes: RwLock<BTreeMap<NodeId, Arc<NodeTraffic>>>,
 }
 
-type Read = fn(&NodeTraffic) -> &Counter;
-
-const ROWS: [(&str, &str, Read); 7] = [
-    ("peer_sent_bytes_total", "Bytes sent to another node", |node| &node.sent_bytes),
-    ("peer_sent_frames_total", "Frames sent to another node", |node| &node.sent_frames),
-    ("peer_received_bytes_total", "Bytes received from another node", |node| &node.received_bytes),
-    ("peer_received_frames_total", "Frames received from another node", |node| &node.received_frames),
-    ("peer_connects_total", "Connections made to another node", |node| &node.connects),
-    ("peer_connect_failures_total", "Failed attempts to connect to another node", |node| &node.connect_failures),
-    ("peer_dropped_messages_total", "Raft messages to another node that were not sent", |node| &node.dropped_messages),
-];
-
 impl Traffic {
     /// The counters of a node.
     pub fn of(&self, node: NodeId) -> Arc<NodeTraffic> {
@@ -57,17 +44,16 @@ impl Traffic {
         Arc::clone(nodes.entry(node).or_default())
     }
 
-    /// Prometheus text format.
-    pub fn render(&self, text: &mut String) {
-        let nodes = self.nodes.read().unwrap_or_else(PoisonError::into_inner);
-        if nodes.is_empty() {
-            return;
-        }
-        for (name, help, read) in ROWS {
-            let _ = writeln!(text, "# HELP thalweg_{name} {help}.\n# TYPE thalweg_{name} counter");
-            for (node, counters) in &*nodes {
-                let _ = writeln!(text, "thalweg_{name}{{node=\"{node}\"}} {}", read(counters).get());
-            }
+    pub(crate) fn report(&self, series: &mut Series) {
+        for (node, traffic) in &*self.nodes.read().unwrap_or_else(PoisonError::into_inner) {
+            let node = &[node.0.into()];
+            series.add(Metric::peer_sent_bytes_total, node, traffic.sent_bytes.get());
+            series.add(Metric::peer_sent_frames_total, node, traffic.sent_frames.get());
+            series.add(Metric::peer_received_bytes_total, node, traffic.received_bytes.get());
+            series.add(Metric::peer_received_frames_total, node, traffic.received_frames.get());
+            series.add(Metric::peer_connects_total, node, traffic.connects.get());
+            series.add(Metric::peer_connect_failures_total, node, traffic.connect_failures.get());
+            series.add(Metric::peer_dropped_messages_total, node, traffic.dropped_messages.get());
         }
     }
 }

@@ -186,7 +186,11 @@ impl Meter {
 
     fn report(&self) {
         if let Some((kind, until)) = self.throttled.get() {
-            self.core.shared.metrics.throttled.add(kind, until.saturating_duration_since(Instant::now()));
+            let time = until.saturating_duration_since(Instant::now());
+            self.core.shared.metrics.throttled.add(kind, time);
+            if let Some(usage) = self.client.usage() {
+                usage.note_throttled(self.core.id, time);
+            }
         }
     }
 

@@ -22,9 +22,8 @@ impl Host for Core {
         self.view.config.borrow().transaction_partition_verification_enable
     }
 
-    fn note_produced(&self, bytes: u64) {
-        self.shared.metrics.produced_batches.add(1);
-        self.shared.metrics.produced_bytes.add(bytes);
+    fn note_produced(&self, group: GroupId, bytes: u64, records: u64) {
+        self.recorder.note_produced(group, bytes, records);
     }
 
     fn has_room_for_producer(&self) -> bool {

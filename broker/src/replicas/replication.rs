@@ -241,22 +241,6 @@ impl Core {
         led.into_iter().for_each(|group| self.refresh_in_sync(group));
     }
 
-    pub(crate) fn count_led(&self) -> Led {
-        let partitions = self.replicas.partitions.borrow();
-        let mut led = Led::default();
-        for partition in partitions.values().map(|partition| partition.borrow()).filter(|partition| partition.leads()) {
-            led.partitions += 1;
-            // The controller's group accepts no records from clients.
-            if partition.group == GROUP {
-                continue;
-            }
-            led.refusing += u64::from(partition.refusal(self).is_some());
-            led.under_replicated += u64::from(partition.is_under_replicated());
-            led.under_min_isr += u64::from(partition.in_sync().len() < partition.config.min_insync_replicas);
-        }
-        led
-    }
-
     /// Partitions that this core leads, and that refuse records with acks=all.
     pub(crate) fn refusing_partitions(&self) -> Vec<RefusingPartition> {
         let (image, partitions) = (self.image(), self.replicas.partitions.borrow());
@@ -268,32 +252,17 @@ impl Core {
         refusing.collect()
     }
 
-    /// Counts the cluster's leaderless partitions that map to this core. An isolated node may still be recorded as the
+    /// Whether a partition that maps to this core has no known leader. An isolated node may still be recorded as the
     /// leader, so its replica's actual role decides.
-    pub(crate) fn count_leaderless(&self) -> u64 {
-        let (image, here) = (self.image(), self.shared.config.node_id);
-        let all = image.topics.values().flat_map(|topic| topic.partitions.iter());
-        let is_leaderless = |info: &&PartitionInfo| match self.leader_of(info).node {
-            Some(node) if node == here => self.with_partition(info.group, |partition| partition.leads()) != Some(true),
+    pub(crate) fn is_leaderless(&self, info: &PartitionInfo) -> bool {
+        match self.leader_of(info).node {
+            Some(node) if node == self.shared.config.node_id => {
+                self.with_partition(info.group, |partition| partition.leads()) != Some(true)
+            }
             leader => leader.is_none(),
-        };
-        all.filter(|info| self.owner(info.group) == self.id).filter(is_leaderless).count() as u64
+        }
     }
-}
 
-/// The number of partitions that a core leads, in total and by problem.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Led {
-    pub(crate) partitions: u64,
-    /// Not all replicas are in sync.
-    pub(crate) under_replicated: u64,
-    /// Fewer than `min.insync.replicas` are in sync.
-    pub(crate) under_min_isr: u64,
-    /// Records with acks=all are rejected, for any reason.
-    pub(crate) refusing: u64,
-}
-
-impl Core {
     /// Whether a node was last reported as up. Always true for this node.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.peers.is_up(node)

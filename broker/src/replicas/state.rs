@@ -16,7 +16,7 @@ use super::recovery::HeldAppends;
 use super::replication::EarlyMessages;
 use super::shipments::Shipments;
 use super::without_room::WithoutRoom;
-use crate::partition::PartitionRef;
+use crate::partition::{PartitionRef, Stamp};
 
 /// Owned by one core.
 pub(crate) struct Replicas {
@@ -26,6 +26,8 @@ pub(crate) struct Replicas {
     pub(crate) turn: Signal,
     /// Readies whose entries are in the WAL but not durable yet, in WAL order.
     pub(crate) unpersisted: RefCell<VecDeque<(WalSequence, GroupId, ReadyNumber)>>,
+    /// The writes of Produce requests that are not durable yet, in WAL order.
+    pub(crate) timed_writes: RefCell<VecDeque<(WalSequence, Stamp)>>,
     /// Raised after a write of the WAL.
     pub(crate) written: Signal,
     /// Raised when a group's role or commit index changes.
@@ -52,6 +54,7 @@ impl Replicas {
             partitions: RefCell::default(),
             turn: Signal::default(),
             unpersisted: RefCell::default(),
+            timed_writes: RefCell::default(),
             written: Signal::default(),
             progress: Signal::default(),
             early: RefCell::default(),

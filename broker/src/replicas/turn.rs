@@ -9,7 +9,7 @@ use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
 use crate::cores::Core;
-use crate::partition::{Driver, PartitionRef, act};
+use crate::partition::{Completion, Driver, PartitionRef, act};
 
 impl Core {
     /// Proposes a stamped batch to a group, and requests a turn.
@@ -63,6 +63,7 @@ impl Core {
     /// batch's write starts when it is proposed.
     fn note_persisted(&self) {
         let durable = self.store.wal().durable();
+        self.complete_timed_writes(durable);
         loop {
             let next = match self.replicas.unpersisted.borrow().front() {
                 Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
@@ -73,6 +74,22 @@ impl Core {
             // The leader's own copy may be the last one that acks=all waits for.
             self.note_matched(next.0);
             self.with_partition(next.0, |partition| partition.note_written(durable));
+        }
+    }
+
+    /// Records when the entries appended so far become durable.
+    pub(crate) fn time_write(&self) -> Completion {
+        let (completion, wal) = (Completion::default(), self.store.wal());
+        self.replicas.timed_writes.borrow_mut().push_back((wal.last_required(), completion.stamp()));
+        // A duplicate batch needs no write.
+        self.complete_timed_writes(wal.durable());
+        completion
+    }
+
+    fn complete_timed_writes(&self, durable: WalSequence) {
+        let mut writes = self.replicas.timed_writes.borrow_mut();
+        while writes.front().is_some_and(|(sequence, _)| *sequence <= durable) {
+            writes.pop_front();
         }
     }
 
@@ -139,6 +156,7 @@ impl Driver for Rc<Core> {
     }
 
     fn role_changed(&self, group: GroupId, role: &RoleChange) {
+        self.recorder.note_role(role);
         self.follow_role(group, role);
         self.replicas.progress.raise();
     }

@@ -141,7 +141,7 @@ mod tests {
             false
         }
 
-        fn note_produced(&self, _: u64) {}
+        fn note_produced(&self, _: GroupId, _: u64, _: u64) {}
 
         fn has_room_for_producer(&self) -> bool {
             true

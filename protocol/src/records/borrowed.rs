@@ -4,12 +4,28 @@ use super::header::{BatchHeader, RecordError};
 use crate::types::KafkaOffset;
 use crate::wire::{Reader, WireError};
 
-/// One record, without its timestamp and headers.
+/// One record, without its timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RecordRef<'a> {
     pub offset: KafkaOffset,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
+    /// The encoded headers, with their count.
+    headers: &'a [u8],
+}
+
+impl<'a> RecordRef<'a> {
+    /// The value of the first header with this key. `None` if it is missing, null or malformed.
+    pub fn header(&self, key: &[u8]) -> Option<&'a [u8]> {
+        let mut headers = Reader::new(self.headers);
+        for _ in 0..headers.varint().ok()? {
+            let (found, value) = (nullable(&mut headers).ok()?, nullable(&mut headers).ok()?);
+            if found == Some(key) {
+                return value;
+            }
+        }
+        None
+    }
 }
 
 /// The records of one batch in its (decompressed) body. Gives an error and ends where the body does not hold what the
@@ -37,7 +53,7 @@ impl<'a> RecordRefs<'a> {
         let key = nullable(&mut record)?;
         let value = nullable(&mut record)?;
         let offset = KafkaOffset(self.base_offset.0.saturating_add(i64::from(offset_delta)));
-        Ok(RecordRef { offset, key, value })
+        Ok(RecordRef { offset, key, value, headers: record.take(record.remaining())? })
     }
 }
 

@@ -29,6 +29,10 @@ impl Budget {
         Self { inner: Rc::new(Inner { total, free: Cell::new(total), waiting: RefCell::default() }) }
     }
 
+    pub fn total_bytes(&self) -> usize {
+        self.inner.total
+    }
+
     pub fn used_bytes(&self) -> usize {
         self.inner.total - self.inner.free.get()
     }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use async_task::Runnable;
 use slab::Slab;
 
+use crate::load::LoadMeter;
 use crate::ring::{Ring, Wait};
 use crate::timer::Timers;
 use crate::wake::Inbox;
@@ -37,6 +38,7 @@ pub(crate) struct Local {
     pub(crate) ring: Rc<Ring>,
     inbox: Arc<Inbox>,
     idle_poll_max: Cell<Duration>,
+    pub(crate) load: LoadMeter,
 }
 
 impl Local {
@@ -65,6 +67,7 @@ impl Local {
             ring,
             inbox,
             idle_poll_max: Cell::new(Duration::ZERO),
+            load: LoadMeter::new(Instant::now()),
         })
     }
 
@@ -89,13 +92,17 @@ impl Local {
 
     /// The kernel, time, other threads; sleeps if nothing is ready. A timer that is due already makes it a short sleep.
     fn turn(&self) -> io::Result<()> {
-        let asleep = self.ready.borrow().is_empty() && !self.poll_idly()? && self.inbox.fall_asleep();
-        let wait = if asleep { Wait::For(self.timers.next_in()) } else { Wait::No };
+        let mut now = Instant::now();
+        self.load.end_turn(now);
+        let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.fall_asleep();
+        let wait = if asleep { Wait::For(self.timers.next_in(now)) } else { Wait::No };
         let entered = self.ring.enter(wait, self.inbox.bell());
         if asleep {
             self.inbox.awake();
+            now = Instant::now();
         }
-        self.timers.fire();
+        self.load.begin_turn(now);
+        self.timers.fire(now);
         self.take_inbox();
         entered
     }
@@ -106,7 +113,8 @@ impl Local {
     }
 
     /// Goes on looking for something to do, for as long as [`poll_before_sleep`] allows; whether there is something.
-    fn poll_idly(&self) -> io::Result<bool> {
+    /// Advances `now`.
+    fn poll_idly(&self, now: &mut Instant) -> io::Result<bool> {
         let time_max = self.idle_poll_max.get();
         if time_max.is_zero() {
             return Ok(false);
@@ -115,14 +123,18 @@ impl Local {
         if !self.ready.borrow().is_empty() {
             return Ok(true);
         }
-        let until = Instant::now() + self.timers.next_in().map_or(time_max, |due| due.min(time_max));
-        while !self.ring.has_news() && self.inbox.is_empty() {
-            if Instant::now() >= until {
-                return Ok(false);
+        let began = Instant::now();
+        let until = began + self.timers.next_in(began).map_or(time_max, |due| due.min(time_max));
+        let has_work = loop {
+            *now = Instant::now();
+            let has_work = self.ring.has_news() || !self.inbox.is_empty();
+            if has_work || *now >= until {
+                break has_work;
             }
             std::hint::spin_loop();
-        }
-        Ok(true)
+        };
+        self.load.note_polled(*now - began);
+        Ok(has_work)
     }
 
     fn take_inbox(&self) {

@@ -20,11 +20,7 @@ pub(crate) struct Timers {
 
 impl Timers {
     /// Wakes who waited for a moment that has come.
-    pub(crate) fn fire(&self) {
-        if self.waiting.borrow().is_empty() {
-            return;
-        }
-        let now = Instant::now();
+    pub(crate) fn fire(&self, now: Instant) {
         loop {
             let mut waiting = self.waiting.borrow_mut();
             match waiting.first_entry() {
@@ -39,10 +35,10 @@ impl Timers {
     }
 
     /// How long until the next one is due.
-    pub(crate) fn next_in(&self) -> Option<Duration> {
+    pub(crate) fn next_in(&self, now: Instant) -> Option<Duration> {
         let waiting = self.waiting.borrow();
         let ((due, _), _) = waiting.first_key_value()?;
-        Some(due.saturating_duration_since(Instant::now()))
+        Some(due.saturating_duration_since(now))
     }
 }
 

@@ -17,6 +17,7 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 use thalweg_reactor::{AlignedBuffer, File, sleep, unblock};
 
+use super::meter::{DriveMeter, Operation};
 use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, blocking};
 
 /// The largest read in one submission; longer ones are several.
@@ -24,19 +25,36 @@ const READ_SIZE_MAX_BYTES: usize = 4 << 20;
 
 /// The file systems of this host, through the reactor of the calling thread.
 pub fn direct_disk() -> Rc<dyn Disk> {
-    Rc::new(DirectDisk)
+    metered_disk(Vec::new())
 }
 
-struct DirectDisk;
+/// Like [`direct_disk`], and each meter measures the files in its directory.
+pub fn metered_disk(meters: Vec<Rc<DriveMeter>>) -> Rc<dyn Disk> {
+    Rc::new(DirectDisk { meters, elsewhere: Rc::new(DriveMeter::new(PathBuf::new())) })
+}
+
+struct DirectDisk {
+    meters: Vec<Rc<DriveMeter>>,
+    /// For files in other directories. It is never read.
+    elsewhere: Rc<DriveMeter>,
+}
+
+impl DirectDisk {
+    fn meter(&self, path: &Path) -> &Rc<DriveMeter> {
+        let containing = self.meters.iter().filter(|meter| path.starts_with(meter.dir()));
+        containing.max_by_key(|meter| meter.dir().as_os_str().len()).unwrap_or(&self.elsewhere)
+    }
+}
 
 impl Disk for DirectDisk {
     fn open<'a>(&'a self, path: &'a Path, mode: OpenMode) -> LocalBoxFuture<'a, io::Result<Rc<dyn DiskFile>>> {
         async move {
-            let path = path.to_path_buf();
+            let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
             let file = File::new(unblock(move || open(&path, mode)).await?);
             // Somebody waits for what is written durably.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
-            Ok(Rc::new(DirectFile { file }) as Rc<dyn DiskFile>)
+            let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
+            Ok(Rc::new(DirectFile { file, meter, write }) as Rc<dyn DiskFile>)
         }
         .boxed_local()
     }
@@ -71,10 +89,12 @@ impl Disk for DirectDisk {
     }
 
     fn replace_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.meter(path).note_written(content.len());
         on_path(path, move |path| blocking::replace_file(&path, &content))
     }
 
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.meter(path).note_written(content.len());
         on_path(path, move |path| blocking::write_file(&path, &content))
     }
 
@@ -130,19 +150,34 @@ fn options(mode: OpenMode, flags: i32) -> fs::OpenOptions {
 
 struct DirectFile {
     file: File,
+    meter: Rc<DriveMeter>,
+    /// The kind of this file's writes.
+    write: Operation,
 }
 
 impl DiskFile for DirectFile {
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
-        write(&self.file, position, buffer).boxed_local()
+        async move {
+            let (_timed, len) = (self.meter.begin(self.write), buffer.len());
+            write(&self.file, position, buffer).await.inspect(|()| self.meter.note_written(len))
+        }
+        .boxed_local()
     }
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
-        read(&self.file, position, len).boxed_local()
+        async move {
+            let _timed = self.meter.begin(Operation::Read);
+            read(&self.file, position, len).await.inspect(|bytes| self.meter.note_read(bytes.len()))
+        }
+        .boxed_local()
     }
 
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>> {
-        self.file.fdatasync().boxed_local()
+        async {
+            let _timed = self.meter.begin(Operation::Sync);
+            self.file.fdatasync().await
+        }
+        .boxed_local()
     }
 
     fn truncate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>> {

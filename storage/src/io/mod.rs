@@ -16,9 +16,11 @@ use thalweg_reactor::AlignedBuffer;
 
 mod blocking;
 mod direct;
+mod meter;
 pub mod sim;
 
-pub use self::direct::direct_disk;
+pub use self::direct::{direct_disk, metered_disk};
+pub use self::meter::{DriveMeter, DriveUsage};
 pub(crate) use thalweg_reactor::yield_now;
 
 /// Alignment of positions, lengths and memory for O_DIRECT, in bytes. Also the unit in which a write can be torn.

@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 
 use crate::event::Gate;
 use crate::types::{GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -72,8 +72,8 @@ pub(crate) use self::scrub::Scrub;
 pub(crate) use self::segment::{
     Active, Content, FileKind, SNAPSHOT_SUFFIX, Segment, cleaned_path, file_name, file_path, parse_file_name,
 };
-pub use self::shared::CoreLimits;
 pub(crate) use self::shared::CoreShared;
+pub use self::shared::{CoreLimits, UpkeepStats};
 pub use self::ship::{Delivery, Shipment, ShippedFile, Unloading};
 pub(crate) use self::ship::{encode_installed, pack};
 pub(crate) use self::state::STATE_VERSION;
@@ -262,6 +262,11 @@ impl PartitionLog {
     pub fn last_stable_offset(&self) -> KafkaOffset {
         let first_open = self.transactions.first_open().unwrap_or(self.high_watermark);
         first_open.min(self.high_watermark).max(self.log_start)
+    }
+
+    /// The time of the last write of the transaction that holds back the last stable offset.
+    pub fn first_open_transaction_written_at(&self) -> Option<TimestampMs> {
+        Some(self.producers().get(self.transactions.first_open_producer()?)?.written_at)
     }
 
     /// Whether a replica with all entries up to `index` has all records before `offset`, which must be committed.

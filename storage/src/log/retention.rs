@@ -30,6 +30,8 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
         return Ok(None);
     }
     let before = log.log_start;
+    let deleted_bytes: u64 = log.segments.iter().take(count).map(|segment| segment.content.size_bytes).sum();
+    log.shared.upkeep.borrow_mut().deleted_bytes += deleted_bytes;
     log.drop_segments(count);
     let new_start = log.segments.front().map_or(log.flushed.next_offset, |segment| segment.base_offset);
     log.log_start = before.max(new_start);

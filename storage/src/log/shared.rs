@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
 use thalweg_protocol::TimestampMs;
 
@@ -59,6 +60,15 @@ impl CoreLimits {
     }
 }
 
+/// Totals of a core's checkpoints and retention.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct UpkeepStats {
+    pub checkpoints: u64,
+    pub checkpoint_time: Duration,
+    /// Bytes of the segments that retention or DeleteRecords removed.
+    pub deleted_bytes: u64,
+}
+
 /// Owned by the store of one core; every log has a handle.
 pub(crate) struct CoreShared {
     pub(crate) disk: Rc<dyn Disk>,
@@ -67,6 +77,7 @@ pub(crate) struct CoreShared {
     pub(crate) indexes: IndexCache,
     pub(crate) windows: ReadCache,
     pub(crate) memory: MemoryUse,
+    pub(crate) upkeep: RefCell<UpkeepStats>,
     /// Something for the background: a log to flush, memory to give back, files to delete.
     pub(crate) work: Signal,
     flush_wanted: RefCell<BTreeSet<GroupId>>,
@@ -108,6 +119,7 @@ impl CoreShared {
             windows: ReadCache::new(limits.read_cache_bytes),
             limits,
             memory: MemoryUse::default(),
+            upkeep: RefCell::default(),
             work: Signal::default(),
             flush_wanted: RefCell::default(),
             cached: RefCell::default(),

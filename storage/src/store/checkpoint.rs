@@ -4,6 +4,7 @@
 //! newer state ends in the same place: committed entries are skipped, and what replaced others comes again.
 
 use std::cell::RefCell;
+use std::time::Instant;
 
 use futures::{Stream, StreamExt as _, stream};
 
@@ -50,6 +51,7 @@ impl Inner {
 
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
         let _passage = self.checkpointing.pass().await;
+        let began = Instant::now();
         // Not what was appended last: a full write-ahead log can write nothing before this checkpoint frees it.
         let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
@@ -73,6 +75,9 @@ impl Inner {
         }
         self.shared.set_disk_full(self.is_low_on_space.get());
         tracing::debug!(core = self.config.core, %sequence, groups = logs.len(), size_bytes, "checkpoint");
+        let mut upkeep = self.shared.upkeep.borrow_mut();
+        upkeep.checkpoints += 1;
+        upkeep.checkpoint_time += began.elapsed();
         Ok(())
     }
 }

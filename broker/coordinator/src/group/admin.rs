@@ -111,7 +111,7 @@ impl GroupShard {
 }
 
 impl Group {
-    fn listed(&self) -> ListedGroup {
+    pub(super) fn listed(&self) -> ListedGroup {
         let listed = ListedGroup::default().with_group_id(GroupId(self.id.clone()));
         if let Some(modern) = self.modern.durable() {
             let (protocol_type, group_type) = match modern.kind {

@@ -34,6 +34,7 @@ mod record_codec;
 mod shard;
 mod share;
 mod streams;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -47,6 +48,7 @@ pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat};
 pub use shard::GroupShard;
 pub use share::ShareConfig;
 pub use streams::{MissingTopic, StatusCode, StreamsConfig};
+pub use summary::GroupSummary;
 pub use thalweg_protocol::error::ErrorCode;
 
 pub use self::classic::state::GroupState;

@@ -1,6 +1,6 @@
 //! DescribeTransactions and ListTransactions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 use thalweg_protocol::{ProducerId, StrBytes, TimestampMs};
@@ -70,6 +70,14 @@ impl TransactionShard {
             started_at: current.started_at,
             partitions: current.partitions.iter().cloned().collect(),
         })
+    }
+
+    /// The number of transactional ids in each state.
+    #[must_use]
+    pub fn count_by_state(&self) -> BTreeMap<State, u64> {
+        let mut counts = BTreeMap::new();
+        self.transactions.values().for_each(|transaction| *counts.entry(transaction.current.state).or_default() += 1);
+        counts
     }
 
     /// Lists the transactional ids that pass the filter.

@@ -17,6 +17,7 @@ use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, Listener};
 use super::machine::Machine;
+use super::monitoring::MonitoringSettings;
 use super::transactions::TransactionSettings;
 use crate::limits::PEER_FRAME_EXTRA_BYTES;
 use crate::security::acl::Authorizer;
@@ -142,6 +143,7 @@ pub struct Config {
     pub metadata_snapshot_bytes: u64,
     /// `replica.selector.class`
     pub replica_selector_is_rack_aware: bool,
+    pub monitoring: MonitoringSettings,
     /// `leader.imbalance.check.interval.seconds`; `None` without `auto.leader.rebalance.enable`.
     pub leader_rebalance_interval: Option<Duration>,
 

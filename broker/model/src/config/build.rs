@@ -16,6 +16,7 @@ use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, invalid};
 use super::machine::Machine;
+use super::monitoring::{Detail, MonitoringSettings};
 use super::transactions::TransactionSettings;
 use super::value::{InvalidValue, Value};
 use super::{TopicConfig, listeners, tables};
@@ -115,6 +116,7 @@ impl Config {
             share: from.share()?,
             group_bounds: GroupBounds::new(&layers),
             streams: from.streams()?,
+            monitoring: from.monitoring()?,
             offsets_topic_num_partitions: from.size("offsets.topic.num.partitions")?,
             offsets_topic_replication_factor: from.replication_factor("offsets.topic.replication.factor")?,
             offsets_topic_segment_bytes: from.blocks("offsets.topic.segment.bytes")?,
@@ -270,6 +272,29 @@ impl Reader<'_> {
             moves_max: self.size("thalweg.balance.moves.max")?,
             spread_percent: self.int("thalweg.balance.spread.percent")?,
         })
+    }
+
+    fn monitoring(&self) -> Built<MonitoringSettings> {
+        let detail = self.optional_text("thalweg.metrics.detail")?.and_then(|name| name.parse().ok());
+        Ok(MonitoringSettings {
+            detail: detail.unwrap_or(Detail::Topic),
+            series_max: self.size("thalweg.metrics.series.max")?,
+            clients_max: self.size("thalweg.metrics.clients.max")?,
+            lag_interval: self.millis("thalweg.metrics.lag.interval.ms")?,
+            slow_request: self.millis("thalweg.slow.request.ms")?,
+            traces_endpoint: self.optional_url("thalweg.traces.endpoint")?,
+            traces_sample_ratio: self.double("thalweg.traces.sample.ratio")?,
+            traces_headers_enable: self.boolean("thalweg.traces.headers.enable")?,
+        })
+    }
+
+    fn optional_url(&self, name: &str) -> Built<Option<String>> {
+        match self.optional_text(name)?.filter(|url| !url.is_empty()) {
+            Some(url) if !url.starts_with("http://") && !url.starts_with("https://") => {
+                Err(invalid(name, &url, "a URL that begins with http:// or https://".to_owned()))
+            }
+            url => Ok(url),
+        }
     }
 
     fn transactions(&self) -> Built<TransactionSettings> {

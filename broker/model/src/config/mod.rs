@@ -19,6 +19,7 @@ pub mod listeners;
 pub mod load;
 pub mod loggers;
 mod machine;
+pub mod monitoring;
 mod nearest;
 pub mod properties;
 pub mod reference;

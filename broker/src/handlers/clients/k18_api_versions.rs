@@ -48,7 +48,7 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
                 session.borrow_mut().knows_versions();
             }
             let response = if code.is_error() { refusal(code) } else { response(&context) };
-            encode(context.correlation_id, context.version, &response)
+            context.respond(&response)
         }
     };
     future::ready(answer).boxed_local()

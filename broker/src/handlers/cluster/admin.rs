@@ -16,6 +16,7 @@ use crate::controller::ControllerError;
 use crate::dispatch::{Answer, Context};
 use crate::handlers::changes::await_level;
 use crate::handlers::topics::creation::Refused;
+use crate::metrics::{Query, scrape};
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -53,6 +54,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Metadata => Operation::Describe,
+        AdminRequest::Metrics { .. } => Operation::DescribeConfigs,
         AdminRequest::SetNodeState { .. }
         | AdminRequest::Rebalance
         | AdminRequest::Keep { .. }
@@ -62,7 +64,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Nodes => {
             let image = core.image();
             let me = core.shared.config.node_id.0;
-            let damaged: u64 = core.shared.metrics.per_core.iter().map(|core| core.damaged_partitions.get()).sum();
+            let damaged = core.shared.damaged_replicas() as u64;
             let dead_drives = core.shared.config.lost_dirs.len() as u64;
             let duty = |broker: &Arc<Broker>| NodeDuty {
                 node: broker.node_id,
@@ -79,6 +81,12 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             core.change(Command::SetNodeState { node_id: node, state }).await?;
             tracing::info!(node, state = state.name(), "node state changed");
             Ok(AdminReply::Done)
+        }
+        AdminRequest::Metrics { prefixes, detail } => {
+            let detail = detail.as_deref().map(str::parse).transpose();
+            let detail = detail.map_err(|why: &str| Refused::new(ErrorCode::InvalidRequest, why))?;
+            let query = Query { detail, prefixes, omits_deprecated: true };
+            Ok(AdminReply::Metrics(scrape(Arc::clone(&core.shared), query).await))
         }
         AdminRequest::Refusing => {
             let asked = core.cores().map(|owner| core.on(owner, |owner| ready(owner.refusing_partitions())));

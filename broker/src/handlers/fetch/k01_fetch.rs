@@ -34,6 +34,7 @@ use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, Mode, Wanted};
 use super::{memory, response};
 use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::topics;
+use crate::timeline::Spent;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 
@@ -291,12 +292,12 @@ impl Slots {
     }
 }
 
-fn ask(context: &Context, owner: CoreId, order: Order) -> impl Future<Output = Vec<Read>> + use<> {
+fn ask(context: &Context, owner: CoreId, order: Order) -> impl Future<Output = (Vec<Read>, Spent)> + use<> {
     let items = Arc::clone(&order.items);
     let asked = context.core.on(owner, move |core| execute(core, order));
     async move {
-        let stopping = |_| items.iter().map(|item| refused(item.slot, ErrorCode::NotLeaderOrFollower)).collect();
-        asked.await.unwrap_or_else(stopping)
+        let stopping = || items.iter().map(|item| refused(item.slot, ErrorCode::NotLeaderOrFollower)).collect();
+        asked.await.unwrap_or_else(|_| (stopping(), Spent::default()))
     }
 }
 
@@ -304,18 +305,21 @@ fn ask(context: &Context, owner: CoreId, order: Order) -> impl Future<Output = V
 async fn collect(
     context: &Context,
     orders: &[(CoreId, Order)],
-    mut running: FuturesUnordered<impl Future<Output = Vec<Read>>>,
+    mut running: FuturesUnordered<impl Future<Output = (Vec<Read>, Spent)>>,
     reads: &mut Slots,
 ) {
     // An owner whose deadline has passed has no wait to cancel.
     let waiting = orders.iter().filter(|(_, order)| order.deadline > Instant::now());
     let mut waits = Waits::new(&context.core, waiting.map(|(owner, order)| (*owner, order.watch)).collect());
-    while let Some(answers) = running.next().await {
+    let mut longest = Spent::default();
+    while let Some((answers, spent)) = running.next().await {
         if !running.is_empty() {
             waits.call_off();
         }
         reads.put(answers);
+        longest = std::cmp::max_by_key(longest, spent, Spent::total);
     }
+    context.timeline.add(longest);
     waits.are_over();
 }
 

@@ -38,6 +38,10 @@ impl FetchMemory {
         Self { total, held: Arc::default() }
     }
 
+    pub fn total_bytes(&self) -> usize {
+        self.total
+    }
+
     pub fn held_bytes(&self) -> usize {
         self.held.load(Ordering::Relaxed)
     }

@@ -1,14 +1,16 @@
 //! The owner's part of a fetch: reads the available records and waits for more until the client's deadline.
 
 use std::cell::Cell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_model::CoreId;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, within};
@@ -20,6 +22,7 @@ use super::session::Wanted;
 use crate::cores::Core;
 use crate::errors;
 use crate::partition::EpochCheck;
+use crate::timeline::Spent;
 
 /// One partition to read.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +51,8 @@ pub struct Order {
 #[derive(Clone, Debug)]
 pub struct Read {
     pub slot: usize,
+    /// `None` after an error.
+    pub group: Option<GroupId>,
     pub error: ErrorCode,
     pub high_watermark: i64,
     pub last_stable_offset: i64,
@@ -67,6 +72,13 @@ impl Read {
     /// Whether waiting for more would be of no use.
     pub fn is_settled(&self) -> bool {
         self.is_full || self.error != ErrorCode::None || self.divergence.is_some() || self.closer.is_some()
+    }
+
+    /// The number of records, without transaction markers.
+    pub fn record_count(&self) -> u64 {
+        let headers =
+            self.records.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok)).map(|batch| batch.header);
+        headers.filter(|it| !it.attributes.is_control()).map(|it| u64::from(it.records_count.unsigned_abs())).sum()
     }
 }
 
@@ -120,31 +132,33 @@ impl Drop for Waits {
 
 /// Reads until there is enough data, an error occurs or the deadline passes. The watch is registered before this
 /// function returns, so a cancellation may follow at once.
-pub fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = Vec<Read>> {
+pub(super) fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = (Vec<Read>, Spent)> {
     let may_wait = order.size_min_bytes > 0 && Instant::now() < order.deadline;
     let watch = may_wait.then(Rc::<Watch>::default);
     if let Some(watch) = &watch {
         core.clients.watches.borrow_mut().insert(order.watch, Rc::clone(watch));
     }
     async move {
-        let Some(watch) = watch else { return read_all(&core, &order).await };
-        let reads = wait_and_read(&core, &order, &watch).await;
+        let mut spent = Spent::default();
+        let Some(watch) = watch else { return (read_all(&core, &order, &mut spent).await, spent) };
+        let reads = wait_and_read(&core, &order, &watch, &mut spent).await;
         core.clients.watches.borrow_mut().remove(&order.watch);
-        reads
+        (reads, spent)
     }
 }
 
-async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch) -> Vec<Read> {
+async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch, spent: &mut Spent) -> Vec<Read> {
     loop {
         // Watch before reading, so that records that arrive in between are not missed.
         let seen = watch.signal.count();
         for item in order.items.iter() {
             core.with_partition(item.group, |partition| partition.watch(&watch.signal));
         }
-        let reads = read_all(core, order).await;
+        let reads = read_all(core, order, spent).await;
         let bytes: usize = reads.iter().map(|read| read.bytes).sum();
         let settled = reads.iter().any(|read| read.is_settled());
-        let left = order.deadline.saturating_duration_since(Instant::now());
+        let now = Instant::now();
+        let left = order.deadline.saturating_duration_since(now);
         if bytes >= order.size_min_bytes
             || settled
             || left.is_zero()
@@ -157,20 +171,32 @@ async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch) -> Vec<Rea
         drop(reads);
         // A timeout is not an error: the next round reads once more and returns.
         let _ = within(left, watch.signal.wait(seen)).await;
+        spent.waited += now.elapsed();
     }
 }
 
-async fn read_all(core: &Rc<Core>, order: &Order) -> Vec<Read> {
+async fn read_all(core: &Rc<Core>, order: &Order, spent: &mut Spent) -> Vec<Read> {
     let mut room = order.size_max_bytes;
     let mut reads = Vec::with_capacity(order.items.len());
     let mut first = true;
     for item in order.items.iter() {
-        let read = read_one(core, item, order, room, first).await;
+        let read = timed_if_pending(pin!(read_one(core, item, order, room, first)), &mut spent.device).await;
         room = room.saturating_sub(read.bytes);
         first = first && read.bytes == 0;
         reads.push(read);
     }
     reads
+}
+
+/// Adds the time for which a read waits for the drive. A read from memory costs no look at the clock.
+async fn timed_if_pending(mut read: impl Future<Output = Read> + Unpin, time: &mut Duration) -> Read {
+    if let Poll::Ready(read) = futures::poll!(&mut read) {
+        return read;
+    }
+    let began = Instant::now();
+    let read = read.await;
+    *time += began.elapsed();
+    read
 }
 
 /// Reads one partition. The first partition with data returns at least one batch, however large (KIP-74).
@@ -238,6 +264,7 @@ fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), Erro
     let (high_watermark, stable) = (partition.high_watermark(), partition.last_stable_offset());
     let mut read = Read {
         slot: item.slot,
+        group: Some(item.group),
         error: ErrorCode::None,
         high_watermark: high_watermark.0,
         last_stable_offset: stable.0,
@@ -272,6 +299,7 @@ fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), Erro
 fn failed(slot: usize, code: ErrorCode) -> Read {
     Read {
         slot,
+        group: None,
         error: code,
         high_watermark: -1,
         last_stable_offset: -1,

@@ -13,6 +13,7 @@ use crate::handlers::topics;
 
 /// A response with only a top-level error.
 pub fn refuse(context: &Context, error: ErrorCode) -> Answer {
+    context.note_error(error);
     send(context, &FetchBody { error, ..FetchBody::default() })
 }
 
@@ -39,7 +40,7 @@ pub fn lay_out(
         let partitions: Vec<FetchPartition> = news
             .map(|(key, read)| {
                 moved |= read.error == ErrorCode::NotLeaderOrFollower;
-                context.core.shared.metrics.fetched_bytes.add(read.bytes as u64);
+                count(context, &read);
                 let mut data = describe(context, &key, &read);
                 // Only `read_committed` consumers receive the aborted transactions.
                 let tells = read_committed && read.error == ErrorCode::None;
@@ -56,6 +57,14 @@ pub fn lay_out(
         body.node_endpoints = topics::endpoints(context).map(Into::into).collect();
     }
     send(context, &body)
+}
+
+fn count(context: &Context, read: &Read) {
+    context.note_error(read.error);
+    if let Some(group) = read.group.filter(|_| read.bytes > 0) {
+        context.core.recorder.note_fetched(group, read.bytes as u64, read.record_count());
+        context.timeline.set_partition(group);
+    }
 }
 
 fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransaction {

@@ -110,7 +110,7 @@ where
         Either::Left((answer, _)) => answer,
         Either::Right((_, asked)) => {
             context.memory.let_go();
-            asked.await
+            context.timeline.waiting(asked).await
         }
     }
 }

@@ -18,7 +18,7 @@
 //! - v13 names topics by id (KIP-516)
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::{FutureExt as _, future};
@@ -37,16 +37,20 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 
 use super::recompress::{Recompression, rules_of};
+use super::timing::{Stopwatch, Timing};
 use super::transactional;
 use crate::cores::{Core, Stopping};
 use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
 use crate::handlers::topics;
-use crate::partition::{Appended, Beginning, Checked, Produced, Sent};
+use crate::partition::{Appended, Beginning, Checked, Completion, Produced, Sent};
+use crate::traces::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 
 /// The response waits for the commit.
 const ACKS_ALL: i16 = -1;
+/// The response waits for the leader's write only.
+const ACKS_LEADER: i16 = 1;
 
 /// One partition's records, on their way to the owner.
 pub struct Item {
@@ -75,12 +79,22 @@ struct Outcome {
     result: Result<Appended, ProduceRejection>,
 }
 
+/// The results of one owner.
+struct Part {
+    outcomes: Vec<Outcome>,
+    /// The partition of the first item.
+    group: Option<GroupId>,
+    /// `None` if all batches were rejected.
+    timing: Option<Timing>,
+}
+
 /// Splits the request by owner. Returns [`Starting::Ordering`] if a migration, verification or recompression delays
 /// sending the parts.
 pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     let request = match ProduceBody::read(&body, context.version) {
         Ok(request) => request,
         Err(error) => {
+            context.note_error(ErrorCode::InvalidRequest);
             let close = Answer::Close(format!("unreadable ProduceRequest of version {}: {error}", context.version));
             return Starting::Ordered(future::ready(close).boxed_local());
         }
@@ -101,10 +115,14 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     };
     if let Some(code) = refused {
         refuse_all(&mut response, code);
-        let none: Vec<future::Ready<Result<Vec<Outcome>, Stopping>>> = Vec::new();
+        let none: Vec<future::Ready<Result<Part, Stopping>>> = Vec::new();
         return Starting::Ordered(finish(context, acks, response, none).boxed_local());
     }
     context.client.asks(items.iter().map(|(owner, _)| *owner));
+    if context.core.tracer.is_some() && context.core.view.config.borrow().monitoring.traces_headers_enable {
+        let batches = items.iter().flat_map(|(_, items)| items).map(|item| &item.records);
+        context.timeline.set_parents(find_parents(batches));
+    }
     let transaction = transactional::Transaction::of(transactional_id, &items);
     if transaction.is_none() && recompression.is_empty() {
         return Starting::Ordered(append(context, acks, timeout, response, items));
@@ -134,7 +152,7 @@ async fn start_after_migration(context: Context, body: Bytes) -> Pending {
 fn append(context: Context, acks: i16, timeout: Duration, response: ProduceResponse, items: Items) -> Pending {
     let parts: Vec<_> = items
         .into_iter()
-        .map(|(owner, items)| context.core.on(owner, move |core| execute(&core, items, acks, timeout)))
+        .map(|(owner, items)| context.core.on(owner, move |core| execute(core, items, acks, timeout)))
         .collect();
     finish(context, acks, response, parts).boxed_local()
 }
@@ -211,29 +229,31 @@ fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResp
 }
 
 /// Runs on the owner. Appends before returning; the future resolves once `acks` is satisfied for all batches.
-fn execute(
-    core: &Rc<Core>,
-    items: Vec<Item>,
-    acks: i16,
-    timeout: Duration,
-) -> impl Future<Output = Vec<Outcome>> + use<> {
+fn execute(core: Rc<Core>, items: Vec<Item>, acks: i16, timeout: Duration) -> impl Future<Output = Part> {
     let now = core.wall_clock();
+    let (group, commits) = (items.first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
     let mut pending = Vec::with_capacity(items.len());
     for Item { slot, group, records, guard, checked, .. } in items {
         let produced = core.with_partition(group, |partition| {
             let sent = Sent { records: &records, acks, guard, checked };
-            partition.produce(core, sent, now)
+            let produced = partition.produce(&core, sent, now);
+            if let (Produced::Pending(..), Some(commits)) = (&produced, &commits) {
+                partition.time_commit(commits);
+            }
+            produced
         });
         let produced = produced.ok_or_else(|| core.why_missing(group));
         pending.push((slot, produced));
     }
-    // Start the write now, so that it overlaps with Raft's turn and with building the response.
-    if pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))) {
+    let appended = Instant::now();
+    let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
+        // Start the write now, so that it overlaps with Raft's turn and with building the response.
         core.store.wal().flush();
-    }
+        Stopwatch { appended, durable: core.time_write(), committed: commits }
+    });
     async move {
         let mut outcomes = Vec::with_capacity(pending.len());
-        let deadline = std::time::Instant::now() + timeout;
+        let deadline = appended + timeout;
         for (slot, produced) in pending {
             let result = match produced {
                 Err(code) => Err(rejection(code)),
@@ -244,7 +264,7 @@ fn execute(
             };
             outcomes.push(Outcome { slot, result });
         }
-        outcomes
+        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core)) }
     }
 }
 
@@ -256,21 +276,21 @@ pub(super) async fn append_own(
     timeout: Duration,
 ) -> Result<Appended, ProduceRejection> {
     let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
-    let appended = core.on(core.owner(group), move |core| execute(&core, vec![item], ACKS_ALL, timeout)).await;
-    let outcome = appended.ok().and_then(|mut outcomes| outcomes.pop());
+    let appended = core.on(core.owner(group), move |core| execute(core, vec![item], ACKS_ALL, timeout)).await;
+    let outcome = appended.ok().and_then(|mut part| part.outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
 }
 
 /// Waits for a commit until the request's timeout.
 async fn committed(
     mut commit: futures::channel::oneshot::Receiver<Result<(), ErrorCode>>,
-    deadline: std::time::Instant,
+    deadline: Instant,
 ) -> Result<(), ErrorCode> {
     // The batches of a request usually share a write, so only the first needs a timer.
     if let Ok(Some(result)) = commit.try_recv() {
         return result;
     }
-    let left = deadline.saturating_duration_since(std::time::Instant::now());
+    let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() {
         return Err(ErrorCode::RequestTimedOut);
     }
@@ -286,35 +306,38 @@ async fn finish(
     context: Context,
     acks: i16,
     mut response: ProduceResponse,
-    parts: Vec<impl Future<Output = Result<Vec<Outcome>, Stopping>>>,
+    parts: Vec<impl Future<Output = Result<Part, Stopping>>>,
 ) -> Answer {
     let done = future::join_all(parts).await;
-    if acks == 0 {
-        return finish_unacknowledged(&response, &done);
+    if let Some(slowest) = done.iter().flatten().max_by_key(|part| part.timing.map(|timing| timing.done)) {
+        slowest.group.into_iter().for_each(|group| context.timeline.set_partition(group));
+        if let Some(Timing { spent, done }) = slowest.timing {
+            context.timeline.add(spent);
+            context.timeline.set_ready(|| done);
+        }
     }
-    for outcome in done.into_iter().flatten().flatten() {
+    for outcome in done.into_iter().flatten().flat_map(|part| part.outcomes) {
         let (topic, partition) = outcome.slot;
         let slot = response.responses.get_mut(topic).and_then(|topic| topic.partition_responses.get_mut(partition));
         if let Some(slot) = slot {
             fill(slot, outcome.result);
         }
     }
+    context.note_errors(&response);
+    if acks == 0 {
+        return finish_unacknowledged(&response);
+    }
     name_leader(&context, &mut response);
     encode_small(context.correlation_id, context.version, &response)
 }
 
 /// acks=0 has no response to carry an error. Closing the connection makes the client refresh its metadata, as in Kafka.
-fn finish_unacknowledged(response: &ProduceResponse, done: &[Result<Vec<Outcome>, Stopping>]) -> Answer {
-    let planned = response.responses.iter().flat_map(|topic| &topic.partition_responses).map(|slot| slot.error_code);
-    let refused = planned.into_iter().find(|code| *code != 0);
-    let failed = done.iter().flatten().flatten().find_map(|outcome| outcome.result.as_ref().err());
-    match (refused, failed) {
-        (Some(code), _) => Answer::Close(format!("an unacknowledged produce request failed with error {code}")),
-        (None, Some(error)) => {
-            Answer::Close(format!("an unacknowledged produce request failed: {:?} {}", error.code, error.message))
-        }
-        (None, None) => Answer::Nothing,
-    }
+fn finish_unacknowledged(response: &ProduceResponse) -> Answer {
+    let mut slots = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let Some(failed) = slots.find(|slot| slot.error_code != 0) else { return Answer::Nothing };
+    let code = ErrorCode::from_code(failed.error_code).unwrap_or(ErrorCode::UnknownServerError);
+    let message = failed.error_message.as_deref().unwrap_or_default();
+    Answer::Close(format!("an unacknowledged produce request failed: {code:?} {message}"))
 }
 
 fn fill(slot: &mut PartitionProduceResponse, result: Result<Appended, ProduceRejection>) {

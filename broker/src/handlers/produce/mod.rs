@@ -3,4 +3,5 @@
 pub mod internal;
 pub(crate) mod k00_produce;
 pub(super) mod recompress;
+mod timing;
 pub mod transactional;

@@ -15,7 +15,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::sasl;
-use crate::dispatch::{Answer, Context, decode, encode};
+use crate::dispatch::{Answer, Context, decode};
 use crate::security::sasl::HandshakeAnswer;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
@@ -46,8 +46,9 @@ async fn handle(context: Context, mut body: Bytes) -> Answer {
     if let Some(listener) = listener.filter(|_| answered != HandshakeAnswer::IllegalState) {
         response.mechanisms = sasl::names(&listener.mechanisms);
     }
-    let answer = encode(context.correlation_id, context.version, &response);
+    let answer = context.respond(&response);
     if answered == HandshakeAnswer::Unsupported {
+        context.core.recorder.note_login("unsupported", false);
         let name: String = request.mechanism.chars().take(32).collect();
         return sasl::refuse(&context.core, answer, format!("Unsupported SASL mechanism {name:?}")).await;
     }

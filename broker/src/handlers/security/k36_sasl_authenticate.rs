@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateRespon
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::sasl::{self, Accepted, Refused};
-use crate::dispatch::{Answer, Context, decode, encode};
+use crate::dispatch::{Answer, Context, decode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -29,7 +29,7 @@ async fn handle(context: Context, mut body: Bytes) -> Answer {
         Ok(request) => request,
         Err(close) => return close,
     };
-    let answer = |response: &SaslAuthenticateResponse| encode(context.correlation_id, context.version, response);
+    let answer = |response: &SaslAuthenticateResponse| context.respond(response);
     let failed = |code: ErrorCode, why: &str| {
         let why = StrBytes::from_string(why.to_owned());
         answer(&SaslAuthenticateResponse::default().with_error_code(code.code()).with_error_message(Some(why)))

@@ -41,6 +41,7 @@ pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Re
     };
     let now = || Now { instant: Instant::now(), wall_clock_ms: core.wall_clock().0 };
     let what = session.borrow().description();
+    let mechanism_name = session.borrow().mechanism_name();
     let step = session.borrow_mut().take(message, listener, &core.shared.provider_keys, now());
     let taken = match step {
         Ok(Step::Look(mechanism, first)) => {
@@ -54,11 +55,12 @@ pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Re
                 client.authenticate(Arc::clone(&identity.principal));
             }
             core.shared.metrics.authentications.add(1);
+            core.recorder.note_login(mechanism_name, true);
             Ok(Accepted { message, lifetime: lifetime.unwrap_or_default() })
         }
         Err(refusal) => Err(refusal),
     };
-    taken.map_err(|refusal| match refusal {
+    taken.inspect_err(|_| core.recorder.note_login(mechanism_name, false)).map_err(|refusal| match refusal {
         Refusal::Told(why) => Refused { why, is_told: true },
         Refusal::Credentials => Refused { why: format!("Authentication failed during {what}"), is_told: true },
         Refusal::NotNow(why) => Refused { why: why.to_owned(), is_told: false },

@@ -118,6 +118,7 @@ async fn acquire_one(
         core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
             got.records = up_to(read.batches, KafkaOffset(last.last));
+            core.recorder.note_fetched(item.group, got.size_bytes() as u64, got.record_count().unsigned_abs());
             return Ok(got);
         }
     }

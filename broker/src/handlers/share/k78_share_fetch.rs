@@ -29,7 +29,7 @@ use thalweg_reactor::yield_now;
 use super::Acknowledged;
 use super::fetch::{Got, Item, Order, acquire, wait};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
-use crate::dispatch::{Answer, Context, decode, encode};
+use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
 use crate::handlers::fetch::memory;
 use crate::handlers::fetch::read::Waits;
@@ -54,13 +54,12 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
 }
 
 async fn answer(context: Context, request: ShareFetchRequest) -> Answer {
-    let (version, correlation_id) = (context.version, context.correlation_id);
     let (response, bytes) = match fetch(&context, request).await {
         Ok(response) => response,
         Err(code) => (ShareFetchResponse::default().with_error_code(code.code()), 0),
     };
     let held = context.core.budgets.fetches.hold_bytes(bytes);
-    memory::until_sent(encode(correlation_id, version, &response), held)
+    memory::until_sent(context.respond(&response), held)
 }
 
 async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFetchResponse, usize), ErrorCode> {
@@ -220,7 +219,7 @@ async fn gather(
             let named = found.into_iter().filter_map(|got| Some((*wanted.get(got.slot)?, got)));
             return named.collect();
         }
-        wait_for_any(context, &by_owner, deadline).await;
+        context.timeline.waiting(wait_for_any(context, &by_owner, deadline)).await;
         // Another member may acquire the records first. Yield, so that this loop cannot starve the core's other tasks.
         yield_now().await;
     }

@@ -35,8 +35,9 @@ fn nodes_of_different_sizes_find_each_other_and_answer_on_every_core() {
     }
     let answer = ask_address(&nodes[0], nodes[2].address());
     assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
-    let mut metrics = String::new();
-    nodes[0].shared.metrics.peers.render(&mut metrics);
+    let mut series = crate::metrics::Series::default();
+    nodes[0].shared.metrics.peers.report(&mut series);
+    let metrics = series.into_text();
     assert!(metrics.contains("thalweg_peer_received_frames_total{node=\"2\"}"), "{metrics}");
 }
 

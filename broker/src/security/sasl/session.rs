@@ -297,11 +297,15 @@ impl Session {
     /// The description of a failure, in Kafka's words.
     pub fn description(&self) -> String {
         let what = if self.established.is_some() { "re-authentication" } else { "authentication" };
-        let name = match self.stage {
+        format!("{what} due to invalid credentials with SASL mechanism {}", self.mechanism_name())
+    }
+
+    /// The mechanism of the exchange in progress.
+    pub fn mechanism_name(&self) -> &'static str {
+        match self.stage {
             Stage::Exchanging { mechanism, .. } => mechanism.name(),
             _ => "unknown",
-        };
-        format!("{what} due to invalid credentials with SASL mechanism {name}")
+        }
     }
 
     fn fail(&mut self) {

@@ -4,6 +4,7 @@
 //! [`Listeners::renew`] reloads the files, so certificates can be replaced without a restart.
 
 mod client;
+mod expiry;
 mod mapping;
 mod name;
 mod nodes;
@@ -24,6 +25,7 @@ use rustls::pki_types::CertificateDer;
 use thalweg_model::config::{BrokerLayers, Config};
 use thalweg_model::security::{Principal, SecurityProtocol};
 
+use self::expiry::Expiry;
 use self::mapping::PrincipalMapper;
 pub(crate) use self::nodes::NodeTls;
 use self::own::Own;
@@ -61,6 +63,7 @@ pub struct ListenerTls {
     pub(crate) protocol: SecurityProtocol,
     pub(crate) server: Arc<ServerConfig>,
     principals: PrincipalMapper,
+    expiry: Expiry,
 }
 
 impl Listeners {
@@ -90,6 +93,12 @@ impl Listeners {
         matches!(self.clients.get(listener), Some(Some(_)))
     }
 
+    /// The name of each listener with TLS, and the expiry of its certificates.
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = (&str, Expiry)> {
+        let clients = self.clients.iter().flatten().map(|tls| (tls.listener.as_str(), tls.current().expiry));
+        clients.chain(self.nodes.iter().map(|tls| (tls.listener.as_str(), tls.current().expiry)))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.clients.iter().all(Option::is_none) && self.nodes.is_none()
     }
@@ -104,9 +113,11 @@ impl Listeners {
 
 impl ListenerTls {
     fn make(settings: &TlsSettings, protocol: SecurityProtocol) -> Result<Self, TlsError> {
+        let own = Own::read(settings)?;
         Ok(Self {
             protocol,
-            server: server::server_config(settings, &Own::read(settings)?)?,
+            server: server::server_config(settings, &own)?,
+            expiry: Expiry::of(settings, &own),
             principals: settings.principals()?,
         })
     }

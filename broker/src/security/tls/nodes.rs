@@ -8,6 +8,7 @@ use rustls::{ClientConfig, ServerConfig};
 use thalweg_model::config::Config;
 use thalweg_model::security::Principal;
 
+use super::expiry::Expiry;
 use super::mapping::PrincipalMapper;
 use super::own::Own;
 use super::renewed::Renewed;
@@ -21,6 +22,7 @@ const LISTENER: &str = "rpc";
 pub(crate) struct NodeTls {
     pub(crate) server: Arc<ServerConfig>,
     pub(crate) client: Arc<ClientConfig>,
+    pub(super) expiry: Expiry,
     principals: PrincipalMapper,
     super_users: Arc<BTreeSet<Principal>>,
 }
@@ -44,6 +46,7 @@ impl NodeTls {
         let tls = Self {
             client: client::client_config(&settings, &own)?,
             server: server::server_config(&settings, &own)?,
+            expiry: Expiry::of(&settings, &own),
             principals: settings.principals()?,
             super_users: Arc::clone(super_users),
         };

@@ -13,7 +13,7 @@ type Make<T> = Box<dyn Fn(&TlsSettings) -> Result<T, TlsError> + Send + Sync>;
 
 /// The TLS of one listener.
 pub(super) struct Renewed<T> {
-    listener: String,
+    pub(super) listener: String,
     protocol: SecurityProtocol,
     make: Make<T>,
     /// Read once for each new connection, never while one is served.

@@ -56,6 +56,10 @@ impl ReadCache {
         Self { budget_bytes, held: RefCell::default() }
     }
 
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.held.borrow().total_bytes
+    }
+
     pub(in crate::log) fn covering(&self, group: GroupId, offset: KafkaOffset) -> Option<Window> {
         self.held.borrow_mut().last_from(group, offset, |window| offset < window.up_to)
     }

@@ -74,6 +74,10 @@ impl Transactions {
         self.open.first_key_value().map(|(first, _)| *first)
     }
 
+    pub(crate) fn first_open_producer(&self) -> Option<ProducerId> {
+        self.open.first_key_value().map(|(_, producer)| *producer)
+    }
+
     /// Applies the log's next batch. Returns the transaction that it aborts, if that has records in this log.
     pub(crate) fn apply(&mut self, part: Part, base_offset: KafkaOffset) -> Option<AbortedTransaction> {
         let Some(marker) = part.end else {

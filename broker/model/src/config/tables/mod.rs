@@ -7,6 +7,7 @@ mod groups;
 mod groups_modern;
 mod internal;
 mod log;
+mod monitoring;
 mod network;
 mod quotas_metrics;
 mod reasons;
@@ -53,6 +54,7 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "Share groups", keys: share::KEYS },
     Area { title: "Producers and transactions", keys: transactions::KEYS },
     Area { title: "Quotas, metrics, telemetry", keys: quotas_metrics::KEYS },
+    Area { title: "Monitoring", keys: monitoring::KEYS },
     Area { title: "Tiered storage", keys: tiered::KEYS },
     Area { title: "SASL and delegation tokens", keys: sasl::KEYS },
     Area { title: "TLS", keys: tls::KEYS },

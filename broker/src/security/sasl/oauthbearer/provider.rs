@@ -7,14 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use thalweg_model::security::sasl::{KeySource, SaslSettings};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::keys::{Key, parse_set};
 use super::token::Token;
-use crate::security::tls::{cryptography, read_file};
+use crate::http_client;
+use crate::security::tls::read_file;
 
 const ANSWER_MAX_BYTES: u64 = 1 << 20;
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// The minimum interval between fetches triggered by unknown key ids.
 const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -118,18 +117,7 @@ fn fetch(url: &str) -> Result<Vec<Key>, String> {
     parse_set(&text)
 }
 
-/// Over TLS the provider needs a certificate that this host trusts.
 fn get(url: &str) -> Result<Vec<u8>, ureq::Error> {
-    let trusted = rustls_native_certs::load_native_certs().certs;
-    let trusted: Vec<_> = trusted.iter().map(|certificate| Certificate::from_der(certificate).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::new_with_certs(&trusted))
-        .unversioned_rustls_crypto_provider(Arc::new(cryptography()));
-    // Configure TLS for every URL, because the provider may redirect. Redirects from HTTPS to HTTP are refused.
-    let config = ureq::Agent::config_builder()
-        .timeout_global(Some(ANSWER_TIME_MAX))
-        .https_only(url.starts_with("https:"))
-        .tls_config(tls.build());
-    let mut answer = config.build().new_agent().get(url).call()?;
+    let mut answer = http_client::agent(url).get(url).call()?;
     answer.body_mut().with_config().limit(ANSWER_MAX_BYTES).read_to_vec()
 }

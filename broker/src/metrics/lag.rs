@@ -1,0 +1,131 @@
+//! Measures the records after committed offsets. The coordinator asks each partition's leader.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use thalweg_model::CoreId;
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::yield_now;
+use thalweg_storage::log::{LogRef, read};
+
+use super::per_core::ITEMS_PER_STEP;
+use crate::cluster::{Question, Reply};
+use crate::cores::Core;
+
+const POSITIONS_PER_QUESTION: usize = 1024;
+
+/// A core reads timestamps for one question for this time. The other positions get a lag without an age.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The search for the first record gives up after this many batches without one, such as transaction markers.
+const SKIPPED_BATCHES_MAX: usize = 16;
+
+const TIMESTAMPS_KEPT_MAX: usize = 1 << 15;
+
+/// A group's offset in a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Position {
+    /// The partition's Raft group.
+    pub group: u64,
+    pub offset: i64,
+}
+
+/// The committed records from a [`Position`] on, without those that retention has deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Backlog {
+    pub records: u64,
+    /// The age of the first batch by its timestamp. 0 if there is none, or if it was not read.
+    pub age_ms: u64,
+}
+
+/// Timestamps that were read before, so that an idle group costs no reads.
+#[derive(Default)]
+pub(super) struct Timestamps(RefCell<HashMap<(GroupId, KafkaOffset), TimestampMs>>);
+
+impl Core {
+    /// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
+    pub(super) async fn backlogs_on(self: &Rc<Self>, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
+        let mut found = Vec::with_capacity(positions.len());
+        for some in positions.chunks(POSITIONS_PER_QUESTION).map(<[_]>::to_vec) {
+            if node == self.shared.config.node_id {
+                found.extend(self.backlogs_here(some).await);
+                continue;
+            }
+            // An older release refuses the question.
+            let reply = self.ask_question(node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
+            let Ok(Reply::Backlogs(backlogs)) = reply else { break };
+            found.extend(backlogs);
+        }
+        found
+    }
+
+    /// Measures the positions in the partitions that this node leads.
+    pub(crate) async fn backlogs_here(self: &Rc<Self>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
+        let mut by_owner = BTreeMap::<CoreId, Vec<Position>>::new();
+        for position in positions {
+            by_owner.entry(self.owner(GroupId(position.group))).or_default().push(position);
+        }
+        let asked = by_owner.into_iter().map(|(owner, positions)| self.on(owner, |core| measure_all(core, positions)));
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+}
+
+async fn measure_all(core: Rc<Core>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
+    let deadline = Instant::now() + READ_TIME_MAX;
+    let mut found = Vec::with_capacity(positions.len());
+    for step in positions.chunks(ITEMS_PER_STEP) {
+        yield_now().await;
+        for position in step {
+            found.extend(measure(&core, *position, deadline).await.map(|backlog| (*position, backlog)));
+        }
+    }
+    found
+}
+
+async fn measure(core: &Core, position: Position, deadline: Instant) -> Option<Backlog> {
+    let group = GroupId(position.group);
+    let log = core.with_partition(group, |partition| partition.serves().then(|| Rc::clone(&partition.log)))??;
+    let end = log.borrow().high_watermark();
+    let from = KafkaOffset(position.offset).max(log.borrow().log_start_offset()).min(end);
+    let timestamp = if from < end { core.recorder.timestamps.at(&log, from, end, deadline).await } else { None };
+    let age_ms = timestamp.filter(|at| at.0 >= 0).map_or(0, |at| core.wall_clock().0 - at.0);
+    Some(Backlog { records: end.since(from).unsigned_abs(), age_ms: u64::try_from(age_ms).unwrap_or(0) })
+}
+
+impl Timestamps {
+    async fn at(&self, log: &LogRef, from: KafkaOffset, end: KafkaOffset, deadline: Instant) -> Option<TimestampMs> {
+        let key = (log.borrow().group(), from);
+        if let Some(known) = self.0.borrow().get(&key) {
+            return Some(*known);
+        }
+        if Instant::now() >= deadline {
+            return None;
+        }
+        let timestamp = read_timestamp(log, from, end).await?;
+        let mut known = self.0.borrow_mut();
+        if known.len() >= TIMESTAMPS_KEPT_MAX {
+            known.clear();
+        }
+        known.insert(key, timestamp);
+        Some(timestamp)
+    }
+}
+
+/// The timestamp of the first batch with records. A consumer that stands before a final marker has read everything.
+async fn read_timestamp(log: &LogRef, mut from: KafkaOffset, end: KafkaOffset) -> Option<TimestampMs> {
+    for _ in 0..SKIPPED_BATCHES_MAX {
+        let header = BatchHeader::parse(read(log, from, end, 1).await.ok()?.batches.first()?).ok()?;
+        if header.records_count > 0 && !header.attributes.is_control() {
+            return Some(header.max_timestamp);
+        }
+        from = header.next_offset();
+    }
+    None
+}

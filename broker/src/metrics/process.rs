@@ -1,0 +1,99 @@
+//! The metrics that need no core: the process, its settings, certificates and file systems.
+
+use std::fs;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use thalweg_model::config::{Config, Source, describe};
+use thalweg_model::state_memory::{Kind, StateMemory};
+
+use super::recorder::report_logins;
+use super::{Metric, Recorder, Series};
+use crate::cores::Shared;
+
+/// The time of its creation, after the Unix epoch.
+pub(super) struct StartTime(Duration);
+
+impl Default for StartTime {
+    fn default() -> Self {
+        Self(UNIX_EPOCH.elapsed().unwrap_or_default())
+    }
+}
+
+/// `config` includes the dynamic settings. Blocks.
+pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
+    let rack = config.broker_rack.as_deref().unwrap_or_default();
+    series.add(Metric::build_info, &[env!("CARGO_PKG_VERSION").into()], 1);
+    series.add(Metric::node_info, &[config.node_id.0.into(), shared.cluster_id().into(), rack.into()], 1);
+    series.add(Metric::ready, &[], shared.is_ready());
+    series.add(Metric::connections_limit, &[], config.connections_max());
+    series.add(Metric::process_start_time_seconds, &[], shared.metrics.started.0);
+    report_resources(series);
+    report_state_memory(series, &shared.state_memory);
+    report_settings(series, config);
+    report_security(series, shared, config);
+    for dir in &shared.config.log_dirs {
+        let Ok(space) = rustix::fs::statvfs(dir) else { continue };
+        let dir = &[dir.as_path().into()];
+        series.add(Metric::drive_size_bytes, dir, space.f_blocks * space.f_frsize);
+        series.add(Metric::drive_free_bytes, dir, space.f_bavail * space.f_frsize);
+    }
+}
+
+fn report_resources(series: &mut Series) {
+    let cpu_time = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
+    series.add(Metric::process_cpu_seconds_total, &[], cpu_time);
+    if let Some(bytes) = resident_bytes() {
+        series.add(Metric::process_resident_memory_bytes, &[], bytes);
+    }
+    if let Ok(files) = fs::read_dir("/proc/self/fd") {
+        series.add(Metric::process_open_fds, &[], files.count());
+    }
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
+        series.add(Metric::process_max_fds, &[], limit);
+    }
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let kib: u64 = status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
+}
+
+fn report_state_memory(series: &mut Series, memory: &StateMemory) {
+    series.add(Metric::state_memory_limit_bytes, &[], memory.limit_bytes());
+    series.add(Metric::state_memory_refusals_total, &[], memory.refusals());
+    for kind in Kind::ALL {
+        series.add(Metric::state_memory_bytes, &[kind.name().into()], memory.used_bytes(kind));
+    }
+}
+
+fn report_settings(series: &mut Series, config: &Config) {
+    for setting in describe::broker(config, describe::Wanted::default()) {
+        let source = match setting.source {
+            Source::StaticBroker => "file",
+            Source::DynamicBroker => "broker",
+            Source::DynamicDefaultBroker => "cluster",
+            _ => continue,
+        };
+        // The listener has no authentication, and a URL may hold credentials.
+        let value = setting.value.as_deref().filter(|value| !setting.sensitive && !value.starts_with("http"));
+        series.add(Metric::setting_info, &[&setting.name, value.unwrap_or("(hidden)"), source].map(Into::into), 1);
+    }
+}
+
+fn report_security(series: &mut Series, shared: &Shared, config: &Config) {
+    for (listener, expiry) in shared.tls.expiries() {
+        for (store, at) in [("keystore", expiry.key_store), ("truststore", expiry.trust_store)] {
+            let Some(at) = at else { continue };
+            series.add(Metric::certificate_expiry_timestamp_seconds, &[listener.into(), store.into()], at);
+        }
+    }
+    // A rate misses the events that create a series.
+    for listener in 0..config.listeners.len() {
+        let sasl = config.sasl.of(listener).into_iter().flat_map(|sasl| &sasl.mechanisms).map(|(it, _)| it.name());
+        let tls = shared.tls.is_for(listener).then_some(Recorder::TLS);
+        sasl.chain(tls).for_each(|mechanism| report_logins(series, mechanism, 0, 0));
+    }
+}

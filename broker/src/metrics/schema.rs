@@ -1,0 +1,84 @@
+//! The form of the table of metrics.
+
+use thalweg_model::config::monitoring::Detail;
+
+use super::Metric;
+
+/// The prefix of all names.
+pub(super) const PREFIX: &str = "thalweg_";
+
+/// A metric's type, which also decides how the values of several cores are merged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Kind {
+    Counter,
+    /// A gauge whose parts are summed.
+    Gauge,
+    /// A gauge that is the maximum of its parts.
+    Peak,
+    Histogram,
+}
+
+/// One row of the table.
+#[derive(Debug)]
+pub(super) struct Row {
+    #[cfg_attr(not(test), expect(dead_code, reason = "a heading of the reference page"))]
+    pub(super) area: &'static str,
+    /// Without [`PREFIX`].
+    pub(super) name: &'static str,
+    pub(super) kind: Kind,
+    pub(super) labels: &'static [&'static str],
+    /// The lowest detail that includes the metric, or `None` if all do.
+    pub(super) detail: Option<Detail>,
+    /// The replacement, if the metric is deprecated.
+    pub(super) successor: Option<Metric>,
+    pub(super) help: &'static str,
+}
+
+impl Row {
+    /// The help text as whole sentences, with the deprecation.
+    pub(super) fn description(&self) -> String {
+        match self.successor {
+            Some(successor) => format!("{}. Deprecated: use {PREFIX}{}.", self.help, successor.row().name),
+            None => format!("{}.", self.help),
+        }
+    }
+
+    /// Whether clients decide the number of series, so that `thalweg.metrics.series.max` applies.
+    pub(super) fn is_unbounded(&self) -> bool {
+        self.labels.iter().any(|label| ["topic", "group", "software"].contains(label))
+    }
+}
+
+macro_rules! metrics {
+    (@optional) => { None };
+    (@optional $value:expr) => { Some($value) };
+    ($($area:literal {
+        $($name:ident: $kind:ident[$($label:ident),*] $(from $detail:ident)? $(for $successor:ident)?, $help:literal;)*
+    })*) => {
+        #[expect(non_camel_case_types, reason = "a search for a metric's name finds its source")]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        pub(crate) enum Metric {
+            $($($name,)*)*
+        }
+
+        impl Metric {
+            pub(super) const ALL: &[Self] = &[$($(Self::$name,)*)*];
+
+            pub(super) fn row(self) -> &'static super::schema::Row {
+                match self {
+                    $($(Self::$name => &super::schema::Row {
+                        area: $area,
+                        name: stringify!($name),
+                        kind: super::schema::Kind::$kind,
+                        labels: &[$(stringify!($label)),*],
+                        detail: metrics!(@optional $(thalweg_model::config::monitoring::Detail::$detail)?),
+                        successor: metrics!(@optional $(Self::$successor)?),
+                        help: $help,
+                    },)*)*
+                }
+            }
+        }
+    };
+}
+
+pub(super) use metrics;

@@ -1,0 +1,124 @@
+//! One scrape: gathers the cores' samples and the node's counters.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use thalweg_model::config::monitoring::Detail;
+use thalweg_reactor::unblock;
+
+use super::groups::GroupsSample;
+use super::per_core::CoreSample;
+use super::schema::PREFIX;
+use super::series::Label;
+use super::source::{Source, Taken};
+use super::{Metric, Series, process};
+use crate::cores::{Core, Shared};
+
+/// After this time a core counts as unresponsive.
+const CORE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Lag depends on other nodes and on reads from segments. A slower measurement serves the next scrape.
+const GROUPS_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// A measurement of lag that is overdue by this time is omitted.
+const GROUPS_OVERDUE_MAX: Duration = Duration::from_secs(150);
+
+/// The choice of metrics.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Query {
+    /// Overrides `thalweg.metrics.detail`.
+    pub(crate) detail: Option<Detail>,
+    /// The beginnings of the wanted names. Empty for all metrics, including those that clients push.
+    pub(crate) prefixes: Vec<String>,
+    pub(crate) omits_deprecated: bool,
+}
+
+impl Query {
+    fn wants(&self, metric: Metric, detail: Detail) -> bool {
+        let row = metric.row();
+        let name = format!("{PREFIX}{}", row.name);
+        row.detail <= Some(detail)
+            && !(self.omits_deprecated && row.successor.is_some())
+            && (self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| name.starts_with(prefix)))
+    }
+}
+
+/// The samples of one core.
+#[derive(Default)]
+pub(super) struct Sources {
+    core: Source<CoreSample>,
+    groups: Source<GroupsSample>,
+}
+
+impl Core {
+    /// Takes samples when a scrape requests them.
+    pub(crate) async fn run_samples(self: Rc<Self>) {
+        let Some(sources) = self.shared.metrics.sources.get(self.id.0) else { return };
+        futures::join!(
+            sources.core.serve(async || CoreSample::take(&self).await),
+            sources.groups.serve(async || GroupsSample::take(&self).await),
+        );
+    }
+}
+
+/// The node's metrics as Prometheus text. Scrapes run one at a time, so they occupy one worker thread at most.
+pub(crate) async fn scrape(shared: Arc<Shared>, query: Query) -> String {
+    let asked = Instant::now();
+    let turn = Arc::clone(&shared.metrics.scraping).lock_owned().await;
+    unblock(move || {
+        let mut text = gather(&shared, &query, asked).into_text();
+        if query.prefixes.is_empty() {
+            text += &shared.telemetry.render(crate::cores::wall_clock_ms());
+        }
+        drop(turn);
+        text
+    })
+    .await
+}
+
+fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
+    let sources = &shared.metrics.sources;
+    sources.iter().for_each(|of| of.core.request(asked));
+    let cores: Vec<_> = sources.iter().map(|of| of.core.wait(asked, asked + CORE_WAIT_MAX)).collect();
+    let newest = cores.iter().flatten().max_by_key(|taken| taken.at);
+    let config = newest.map_or(&shared.config, |taken| &taken.sample.config);
+    let detail = query.detail.unwrap_or(config.monitoring.detail);
+
+    let mut series = Series::default();
+    for (core, taken) in (0..).zip(&cores) {
+        report_core(&mut series, &[core.into()], taken.as_deref(), asked, detail);
+    }
+    report_groups(&mut series, sources, asked.checked_sub(config.monitoring.lag_interval).unwrap_or(asked), detail);
+    shared.metrics.report(&mut series);
+    process::report(&mut series, shared, config);
+
+    series.0.retain(|metric, _| query.wants(*metric, detail));
+    let dropped = series.truncate(config.monitoring.series_max);
+    if query.wants(Metric::metrics_dropped_series, detail) {
+        series.add(Metric::metrics_dropped_series, &[], dropped);
+    }
+    series
+}
+
+fn report_core(series: &mut Series, core: &[Label], taken: Option<&Taken<CoreSample>>, asked: Instant, detail: Detail) {
+    series.add(Metric::core_unresponsive, core, taken.is_none_or(|taken| taken.at < asked));
+    match taken {
+        Some(taken) => taken.sample.report(series, detail),
+        // The core is still recovering its storage.
+        None => {
+            let by_core = Metric::ALL.iter().filter(|metric| metric.row().labels == ["core"]);
+            by_core.for_each(|metric| series.add(*metric, core, 0));
+        }
+    }
+}
+
+fn report_groups(series: &mut Series, sources: &[Sources], since: Instant, detail: Detail) {
+    sources.iter().for_each(|of| of.groups.request(since));
+    let deadline = Instant::now() + GROUPS_WAIT_MAX;
+    for taken in sources.iter().filter_map(|of| of.groups.wait(since, deadline)) {
+        if taken.at + GROUPS_OVERDUE_MAX >= since {
+            taken.sample.report(series, detail);
+        }
+    }
+}

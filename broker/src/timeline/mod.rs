@@ -1,0 +1,129 @@
+//! The timeline of one request, from its first byte until its response is sent. It feeds the histograms, the
+//! slow-request log and traces.
+
+mod slow_log;
+mod stages;
+
+use std::cell::{Cell, OnceCell};
+use std::time::Instant;
+
+use thalweg_protocol::messages::ApiKey;
+use thalweg_protocol::{ErrorCode, StrBytes};
+use thalweg_raft_types::GroupId;
+
+pub(crate) use self::stages::{Spent, Stage, Stages};
+use crate::cores::Core;
+use crate::net::Client;
+use crate::traces::Parent;
+
+/// Shared by the connection and the handler, on the connection's core.
+pub struct Timeline {
+    began: Instant,
+    /// When the whole request was in memory.
+    started: Instant,
+    request_bytes: usize,
+    /// Unset for frames that are no request of a Kafka API.
+    head: OnceCell<Head>,
+    spent: Cell<Spent>,
+    /// When the result was known.
+    ready: Cell<Option<Instant>>,
+    /// The first error code of the response.
+    error: Cell<ErrorCode>,
+    /// One of the request's partitions: for Produce, one on the slowest core.
+    partition: Cell<Option<GroupId>>,
+    parents: OnceCell<Vec<Parent>>,
+}
+
+/// The fields of a request's header.
+#[derive(Clone)]
+pub(crate) struct Head {
+    pub(crate) api: ApiKey,
+    pub(crate) version: i16,
+    pub(crate) correlation_id: i32,
+    pub(crate) client_id: Option<StrBytes>,
+}
+
+/// A request whose response was sent.
+pub(crate) struct Finished<'a> {
+    pub(crate) head: &'a Head,
+    pub(crate) client: &'a Client,
+    pub(crate) stages: Stages,
+    pub(crate) request_bytes: usize,
+    pub(crate) response_bytes: usize,
+    pub(crate) error: ErrorCode,
+    pub(crate) partition: Option<GroupId>,
+}
+
+impl Timeline {
+    pub(crate) fn new(began: Instant, started: Instant, request_bytes: usize) -> Self {
+        Self {
+            began,
+            started,
+            request_bytes,
+            head: OnceCell::new(),
+            spent: Cell::default(),
+            ready: Cell::default(),
+            error: Cell::default(),
+            partition: Cell::default(),
+            parents: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn set_head(&self, head: Head) {
+        self.head.get_or_init(|| head);
+    }
+
+    /// Makes the request part of its records' traces.
+    pub(crate) fn set_parents(&self, parents: Vec<Parent>) {
+        self.parents.get_or_init(|| parents);
+    }
+
+    pub(crate) fn set_partition(&self, group: GroupId) {
+        self.partition.set(Some(group));
+    }
+
+    pub(crate) fn add(&self, spent: Spent) {
+        self.spent.update(|before| before + spent);
+    }
+
+    /// Counts the time of `future` as [`Stage::Waited`].
+    pub(crate) async fn waiting<T>(&self, future: impl Future<Output = T>) -> T {
+        let began = Instant::now();
+        let output = future.await;
+        self.add(Spent { waited: began.elapsed(), ..Spent::default() });
+        output
+    }
+
+    /// Starts [`Stage::Answered`], unless it has started.
+    pub(crate) fn set_ready(&self, at: impl FnOnce() -> Instant) {
+        self.ready.update(|ready| ready.or_else(|| Some(at())));
+    }
+
+    /// Counts an error code of the response.
+    pub(crate) fn note_error(&self, core: &Core, error: ErrorCode) {
+        let Some(head) = self.head.get().filter(|_| error.is_error()) else { return };
+        core.recorder.requests.borrow_mut().of(head.api).note_error(error);
+        self.error.update(|first| if first.is_error() { first } else { error });
+    }
+
+    /// Records the request after its response was sent.
+    pub(crate) fn finish(&self, core: &Core, client: &Client, response_bytes: usize, now: Instant) {
+        let (request_bytes, error) = (self.request_bytes, self.error.get());
+        if let Some(usage) = client.usage() {
+            usage.note_request(core.id, request_bytes, response_bytes, error.is_error());
+        }
+        let Some(head) = self.head.get() else { return };
+        let stages =
+            Stages::between([self.began, self.started, self.ready.get().unwrap_or(now), now], self.spent.get());
+        let is_slow = stages.duration >= core.view.config.borrow().monitoring.slow_request;
+        core.recorder.requests.borrow_mut().of(head.api).record(&stages, request_bytes, response_bytes, is_slow);
+        let partition = self.partition.get();
+        let finished = || Finished { head, client, stages, request_bytes, response_bytes, error, partition };
+        if is_slow {
+            slow_log::write(core, &finished());
+        }
+        if let Some(tracer) = &core.tracer {
+            tracer.offer(core, &finished(), self.parents.get().map_or(&[], Vec::as_slice));
+        }
+    }
+}

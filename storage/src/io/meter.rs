@@ -1,0 +1,86 @@
+//! Counts and times one core's operations in a data directory.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use thalweg_reactor::Histogram;
+
+/// A kind of file operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Operation {
+    DurableWrite,
+    Write,
+    Read,
+    Sync,
+}
+
+/// The totals of a [`DriveMeter`].
+#[derive(Clone, Debug)]
+pub struct DriveUsage {
+    /// Writes with O_DSYNC, for which producers wait.
+    pub durable_writes: Histogram,
+    pub writes: Histogram,
+    pub reads: Histogram,
+    pub syncs: Histogram,
+    pub in_flight: u64,
+    pub written_bytes: u64,
+    pub read_bytes: u64,
+}
+
+/// Owned by one core.
+pub struct DriveMeter {
+    dir: PathBuf,
+    usage: RefCell<DriveUsage>,
+}
+
+impl DriveMeter {
+    pub fn new(dir: PathBuf) -> Self {
+        let [durable_writes, writes, reads, syncs] = [Histogram::SECONDS; _];
+        let usage = DriveUsage { durable_writes, writes, reads, syncs, in_flight: 0, written_bytes: 0, read_bytes: 0 };
+        Self { dir, usage: RefCell::new(usage) }
+    }
+
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    pub fn usage(&self) -> DriveUsage {
+        self.usage.borrow().clone()
+    }
+
+    /// Starts to time an operation. It ends when the result is dropped.
+    pub(super) fn begin(&self, operation: Operation) -> Timed<'_> {
+        self.usage.borrow_mut().in_flight += 1;
+        Timed { meter: self, operation, began: Instant::now() }
+    }
+
+    pub(super) fn note_written(&self, bytes: usize) {
+        self.usage.borrow_mut().written_bytes += bytes as u64;
+    }
+
+    pub(super) fn note_read(&self, bytes: usize) {
+        self.usage.borrow_mut().read_bytes += bytes as u64;
+    }
+}
+
+/// An operation in flight.
+pub(super) struct Timed<'a> {
+    meter: &'a DriveMeter,
+    operation: Operation,
+    began: Instant,
+}
+
+impl Drop for Timed<'_> {
+    fn drop(&mut self) {
+        let mut usage = self.meter.usage.borrow_mut();
+        usage.in_flight -= 1;
+        let latencies = match self.operation {
+            Operation::DurableWrite => &mut usage.durable_writes,
+            Operation::Write => &mut usage.writes,
+            Operation::Read => &mut usage.reads,
+            Operation::Sync => &mut usage.syncs,
+        };
+        latencies.record_time(self.began.elapsed());
+    }
+}
