@@ -98,6 +98,8 @@ type Start = fn(Context, Bytes) -> Starting;
 pub struct Api {
     pub key: ApiKey,
     pub versions: VersionRange,
+    /// The API is registered with `audited_api!`.
+    pub is_audited: bool,
     start: Start,
     in_order: bool,
 }
@@ -114,7 +116,7 @@ impl Api {
             versions.min >= R::VERSIONS.min && versions.max == newest,
             "the handler's VERSIONS differ from the schema"
         );
-        Self { key, versions, start, in_order: true }
+        Self { key, versions, is_audited: false, start, in_order: true }
     }
 }
 
@@ -127,6 +129,20 @@ macro_rules! api {
     };
     ($key:ident, $request:ident, $area:ident::$file:ident, $start:expr) => {
         Api::new::<messages::$request>(ApiKey::$key, handlers::$area::$file::VERSIONS, $start)
+    };
+}
+
+/// Like `api!`, for a request that implements `Audited`. Its outcome goes to the audit log.
+macro_rules! audited_api {
+    ($key:ident, $request:ident, $area:ident::$file:ident) => {
+        Api {
+            is_audited: true,
+            ..api!($key, $request, $area::$file, |context, body| {
+                let handler = handlers::$area::$file::handle;
+                let audited = move |context, request| crate::audit::requests::handle(context, request, handler);
+                Starting::Ordered(answer(context, body, audited).boxed_local())
+            })
+        }
     };
 }
 
@@ -148,46 +164,50 @@ pub static APIS: &[Api] = &[
     raw_api!(Fetch, FetchRequest, fetch::k01_fetch),
     api!(ListOffsets, ListOffsetsRequest, fetch::k02_list_offsets),
     api!(Metadata, MetadataRequest, topics::k03_metadata),
-    api!(OffsetCommit, OffsetCommitRequest, groups::k08_offset_commit),
+    audited_api!(OffsetCommit, OffsetCommitRequest, groups::k08_offset_commit),
     api!(OffsetFetch, OffsetFetchRequest, groups::k09_offset_fetch),
     api!(FindCoordinator, FindCoordinatorRequest, groups::k10_find_coordinator),
     api!(JoinGroup, JoinGroupRequest, groups::k11_join_group),
     api!(Heartbeat, HeartbeatRequest, groups::k12_heartbeat),
-    api!(LeaveGroup, LeaveGroupRequest, groups::k13_leave_group),
+    audited_api!(LeaveGroup, LeaveGroupRequest, groups::k13_leave_group),
     api!(SyncGroup, SyncGroupRequest, groups::k14_sync_group),
     api!(DescribeGroups, DescribeGroupsRequest, groups::k15_describe_groups),
     api!(ListGroups, ListGroupsRequest, groups::k16_list_groups),
     raw_api!(SaslHandshake, SaslHandshakeRequest, security::k17_sasl_handshake),
     raw_api!(ApiVersions, ApiVersionsRequest, clients::k18_api_versions),
-    api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics),
-    api!(DeleteTopics, DeleteTopicsRequest, topics::k20_delete_topics),
-    api!(DeleteRecords, DeleteRecordsRequest, topics::k21_delete_records),
+    audited_api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics),
+    audited_api!(DeleteTopics, DeleteTopicsRequest, topics::k20_delete_topics),
+    audited_api!(DeleteRecords, DeleteRecordsRequest, topics::k21_delete_records),
     api!(InitProducerId, InitProducerIdRequest, transactions::k22_init_producer_id),
     api!(OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, fetch::k23_offset_for_leader_epoch),
     api!(AddPartitionsToTxn, AddPartitionsToTxnRequest, transactions::k24_add_partitions_to_txn),
     api!(AddOffsetsToTxn, AddOffsetsToTxnRequest, transactions::k25_add_offsets_to_txn),
     api!(EndTxn, EndTxnRequest, transactions::k26_end_txn),
-    api!(WriteTxnMarkers, WriteTxnMarkersRequest, transactions::k27_write_txn_markers),
+    audited_api!(WriteTxnMarkers, WriteTxnMarkersRequest, transactions::k27_write_txn_markers),
     api!(TxnOffsetCommit, TxnOffsetCommitRequest, transactions::k28_txn_offset_commit),
     api!(DescribeAcls, DescribeAclsRequest, security::k29_describe_acls),
-    api!(CreateAcls, CreateAclsRequest, security::k30_create_acls),
-    api!(DeleteAcls, DeleteAclsRequest, security::k31_delete_acls),
+    audited_api!(CreateAcls, CreateAclsRequest, security::k30_create_acls),
+    audited_api!(DeleteAcls, DeleteAclsRequest, security::k31_delete_acls),
     api!(DescribeConfigs, DescribeConfigsRequest, configs::k32_describe_configs),
-    api!(AlterConfigs, AlterConfigsRequest, configs::k33_alter_configs),
-    api!(AlterReplicaLogDirs, AlterReplicaLogDirsRequest, cluster::k34_alter_replica_log_dirs),
+    audited_api!(AlterConfigs, AlterConfigsRequest, configs::k33_alter_configs),
+    audited_api!(AlterReplicaLogDirs, AlterReplicaLogDirsRequest, cluster::k34_alter_replica_log_dirs),
     api!(DescribeLogDirs, DescribeLogDirsRequest, cluster::k35_describe_log_dirs),
     raw_api!(SaslAuthenticate, SaslAuthenticateRequest, security::k36_sasl_authenticate),
-    api!(CreatePartitions, CreatePartitionsRequest, topics::k37_create_partitions),
-    api!(CreateDelegationToken, CreateDelegationTokenRequest, security::k38_create_delegation_token),
+    audited_api!(CreatePartitions, CreatePartitionsRequest, topics::k37_create_partitions),
+    audited_api!(CreateDelegationToken, CreateDelegationTokenRequest, security::k38_create_delegation_token),
     api!(RenewDelegationToken, RenewDelegationTokenRequest, security::k39_renew_delegation_token),
     api!(ExpireDelegationToken, ExpireDelegationTokenRequest, security::k40_expire_delegation_token),
     api!(DescribeDelegationToken, DescribeDelegationTokenRequest, security::k41_describe_delegation_token),
-    api!(DeleteGroups, DeleteGroupsRequest, groups::k42_delete_groups),
-    api!(ElectLeaders, ElectLeadersRequest, cluster::k43_elect_leaders),
-    api!(IncrementalAlterConfigs, IncrementalAlterConfigsRequest, configs::k44_incremental_alter_configs),
-    api!(AlterPartitionReassignments, AlterPartitionReassignmentsRequest, cluster::k45_alter_partition_reassignments),
+    audited_api!(DeleteGroups, DeleteGroupsRequest, groups::k42_delete_groups),
+    audited_api!(ElectLeaders, ElectLeadersRequest, cluster::k43_elect_leaders),
+    audited_api!(IncrementalAlterConfigs, IncrementalAlterConfigsRequest, configs::k44_incremental_alter_configs),
+    audited_api!(
+        AlterPartitionReassignments,
+        AlterPartitionReassignmentsRequest,
+        cluster::k45_alter_partition_reassignments
+    ),
     api!(ListPartitionReassignments, ListPartitionReassignmentsRequest, cluster::k46_list_partition_reassignments),
-    api!(OffsetDelete, OffsetDeleteRequest, groups::k47_offset_delete),
+    audited_api!(OffsetDelete, OffsetDeleteRequest, groups::k47_offset_delete),
     api!(DescribeClientQuotas, DescribeClientQuotasRequest, clients::k48_describe_client_quotas),
     api!(AlterClientQuotas, AlterClientQuotasRequest, clients::k49_alter_client_quotas),
     api!(
@@ -195,12 +215,16 @@ pub static APIS: &[Api] = &[
         DescribeUserScramCredentialsRequest,
         security::k50_describe_user_scram_credentials
     ),
-    api!(AlterUserScramCredentials, AlterUserScramCredentialsRequest, security::k51_alter_user_scram_credentials),
+    audited_api!(
+        AlterUserScramCredentials,
+        AlterUserScramCredentialsRequest,
+        security::k51_alter_user_scram_credentials
+    ),
     api!(DescribeQuorum, DescribeQuorumRequest, cluster::k55_describe_quorum),
-    api!(UpdateFeatures, UpdateFeaturesRequest, cluster::k57_update_features),
+    audited_api!(UpdateFeatures, UpdateFeaturesRequest, cluster::k57_update_features),
     api!(DescribeCluster, DescribeClusterRequest, cluster::k60_describe_cluster),
     api!(DescribeProducers, DescribeProducersRequest, transactions::k61_describe_producers),
-    api!(UnregisterBroker, UnregisterBrokerRequest, cluster::k64_unregister_broker),
+    audited_api!(UnregisterBroker, UnregisterBrokerRequest, cluster::k64_unregister_broker),
     api!(DescribeTransactions, DescribeTransactionsRequest, transactions::k65_describe_transactions),
     api!(ListTransactions, ListTransactionsRequest, transactions::k66_list_transactions),
     api!(ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest, groups::k68_consumer_group_heartbeat),
@@ -213,24 +237,24 @@ pub static APIS: &[Api] = &[
     api!(ShareGroupDescribe, ShareGroupDescribeRequest, share::k77_share_group_describe),
     raw_api!(ShareFetch, ShareFetchRequest, share::k78_share_fetch),
     api!(ShareAcknowledge, ShareAcknowledgeRequest, share::k79_share_acknowledge),
-    api!(AddRaftVoter, AddRaftVoterRequest, cluster::k80_add_raft_voter),
-    api!(RemoveRaftVoter, RemoveRaftVoterRequest, cluster::k81_remove_raft_voter),
-    api!(InitializeShareGroupState, InitializeShareGroupStateRequest, share::k83_initialize_share_group_state),
+    audited_api!(AddRaftVoter, AddRaftVoterRequest, cluster::k80_add_raft_voter),
+    audited_api!(RemoveRaftVoter, RemoveRaftVoterRequest, cluster::k81_remove_raft_voter),
+    audited_api!(InitializeShareGroupState, InitializeShareGroupStateRequest, share::k83_initialize_share_group_state),
     api!(ReadShareGroupState, ReadShareGroupStateRequest, share::k84_read_share_group_state),
-    api!(WriteShareGroupState, WriteShareGroupStateRequest, share::k85_write_share_group_state),
-    api!(DeleteShareGroupState, DeleteShareGroupStateRequest, share::k86_delete_share_group_state),
+    audited_api!(WriteShareGroupState, WriteShareGroupStateRequest, share::k85_write_share_group_state),
+    audited_api!(DeleteShareGroupState, DeleteShareGroupStateRequest, share::k86_delete_share_group_state),
     api!(ReadShareGroupStateSummary, ReadShareGroupStateSummaryRequest, share::k87_read_share_group_state_summary),
     api!(StreamsGroupHeartbeat, StreamsGroupHeartbeatRequest, streams::k88_streams_group_heartbeat),
     api!(StreamsGroupDescribe, StreamsGroupDescribeRequest, streams::k89_streams_group_describe),
     api!(DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, share::k90_describe_share_group_offsets),
-    api!(AlterShareGroupOffsets, AlterShareGroupOffsetsRequest, share::k91_alter_share_group_offsets),
-    api!(DeleteShareGroupOffsets, DeleteShareGroupOffsetsRequest, share::k92_delete_share_group_offsets),
+    audited_api!(AlterShareGroupOffsets, AlterShareGroupOffsetsRequest, share::k91_alter_share_group_offsets),
+    audited_api!(DeleteShareGroupOffsets, DeleteShareGroupOffsetsRequest, share::k92_delete_share_group_offsets),
     api!(
         StreamsGroupTopologyDescriptionUpdate,
         StreamsGroupTopologyDescriptionUpdateRequest,
         streams::k93_streams_group_topology_description_update
     ),
-    api!(UnregisterController, UnregisterControllerRequest, cluster::k94_unregister_controller),
+    audited_api!(UnregisterController, UnregisterControllerRequest, cluster::k94_unregister_controller),
 ];
 
 /// The API with this key, if it is served.

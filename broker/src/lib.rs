@@ -1,6 +1,7 @@
 //! The broker process. See `ARCHITECTURE.md` for the map.
 
 pub mod admin;
+pub mod audit;
 pub mod cluster;
 pub mod controller;
 pub mod coordination;

@@ -69,6 +69,8 @@ pub enum AdminRequest {
     KeepMetadata {
         node: i32,
     },
+    /// The next page of this node's audit files.
+    Audit(Box<crate::audit::Query>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -83,6 +85,7 @@ pub enum AdminReply {
     Refusing(Vec<RefusingPartition>),
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
+    Audit(crate::audit::Page),
     /// Kafka's error code, and why.
     Refused {
         code: i16,

@@ -7,6 +7,7 @@
 
 pub mod admin;
 pub mod api;
+pub mod audit;
 pub mod error;
 pub mod fetch_response;
 pub mod fetch_view;

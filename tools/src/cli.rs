@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::commands::{cluster, completion, config, consume, group, log, node, produce, topic, txn};
+use crate::commands::{audit, cluster, completion, config, consume, group, log, node, produce, topic, txn};
 use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -82,6 +82,8 @@ pub(crate) enum Command {
     /// Settings of topics and brokers
     #[command(subcommand)]
     Config(config::Command),
+    /// Show the audit log: who changed what, logins and denials
+    Audit(audit::Arguments),
     /// Inspect data files without a broker
     #[command(subcommand)]
     Log(log::Command),

@@ -4,6 +4,8 @@
 
 mod support;
 
+#[path = "cli/audit.rs"]
+mod audit;
 #[path = "../../broker/tests/tls/certificates.rs"]
 #[allow(unreachable_pub, reason = "another program's")]
 mod certificates;

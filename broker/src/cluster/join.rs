@@ -13,6 +13,7 @@ use thalweg_reactor::within;
 
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
+use crate::audit::Entry;
 use crate::controller::GROUP;
 use crate::cores::Core;
 use crate::partition::propose_members;
@@ -39,6 +40,9 @@ impl Core {
                 }
                 self.owe_vote(NodeId(joining.node_id)).await;
                 let taken = within(PEER_ANSWER_TIME_MAX, self.add_learner(NodeId(joining.node_id))).await;
+                if matches!(taken, Some(Ok(_))) {
+                    self.audit(Entry::node("node.join", joining.node_id).with("address", &joining.address));
+                }
                 match taken {
                     Some(Ok(index)) => Reply::Joined(ClusterIdentity { joined_at: index.0, ..cluster }),
                     Some(Err(ProposeError::NotLeader { .. })) | None => Reply::NotController,

@@ -12,6 +12,7 @@ use thalweg_model::state_memory::StateMemory;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
+use crate::audit::Audit;
 use crate::cluster::balance::Space;
 use crate::cluster::{ClusterIdentity, Generations};
 use crate::metrics::Metrics;
@@ -63,6 +64,7 @@ pub struct Shared {
     /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
     pub admission: Admission,
+    pub audit: Audit,
     /// The TLS state of the listeners that use TLS.
     pub tls: tls::Listeners,
     /// The secrets with which peers authenticate each other.
@@ -180,6 +182,7 @@ impl Shared {
             stopping: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
             admission: Admission::new(config.cores),
+            audit: Audit::new(&config),
             tls: tls::Listeners::default(),
             node_secrets: None,
             provider_keys: ProviderKeys::default(),

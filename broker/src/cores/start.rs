@@ -28,6 +28,7 @@ use crate::{drives, peer, settings};
 /// The running reactors.
 pub struct Node {
     threads: Vec<Thread<()>>,
+    audit: crate::audit::Writer,
 }
 
 impl Node {
@@ -36,7 +37,7 @@ impl Node {
         for thread in self.threads {
             thread.join().map_err(|_| "a reactor panicked".to_owned())?;
         }
-        Ok(())
+        self.audit.close()
     }
 }
 
@@ -65,6 +66,7 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     let mut threads = Vec::with_capacity(shared.cores);
     let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
     let exporter = start_exporter(shared).map_err(|error| format!("cannot start the thread for traces: {error}"))?;
+    let audit = crate::audit::Writer::start(shared)?;
     for (core, ends) in connect(shared.cores).into_iter().enumerate() {
         let cpu = cpus.next();
         let shared = Arc::clone(shared);
@@ -73,7 +75,7 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
             .map_err(|error| format!("cannot start the reactor of core {core}: {error}; {}", crate::preflight::HINT))?;
         threads.push(thread);
     }
-    Ok(Node { threads })
+    Ok(Node { threads, audit })
 }
 
 /// With `thalweg.cpu.pin`, checks that each core can have its own CPU.
@@ -262,6 +264,7 @@ impl Core {
         self.renew_tls().await;
         self.renew_provider_keys().await;
         self.in_background(Rc::clone(self).run_provider_key_renewal());
+        self.start_audit();
         self.accept_clients(clients);
         self.shared.ready.store(true, Ordering::Release);
         self.in_background(Rc::clone(self).run_returned());

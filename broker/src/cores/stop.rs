@@ -26,6 +26,9 @@ impl Core {
             self.wake_all_watches();
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
+        if self.id == thalweg_model::CoreId::FIRST {
+            self.stop_audit().await;
+        }
         // Another core's requests may still need this one.
         self.shared.drained_cores.fetch_add(1, Ordering::AcqRel);
         while self.shared.drained_cores.load(Ordering::Acquire) < self.shared.cores

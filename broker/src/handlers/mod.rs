@@ -27,3 +27,8 @@ pub fn internal(name: &str) -> bool {
             | thalweg_coordinator::share::STATE_TOPIC
     )
 }
+
+/// Whether only the broker may write to a topic or delete its records.
+pub fn is_broker_owned(core: &crate::cores::Core, name: &str) -> bool {
+    internal(name) || crate::audit::topic::is_audit_topic(core, name)
+}

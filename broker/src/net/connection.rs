@@ -147,6 +147,7 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
         if !matches!(greeted, Err(Ended::ByClient)) {
             core.recorder.note_login(Recorder::TLS, greeted.is_ok());
         }
+        core.audit_tls(&client, if let Err(Ended::Tls(why)) = &greeted { Some(why) } else { None });
         greeted?;
     }
     let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);

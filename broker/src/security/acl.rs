@@ -36,6 +36,7 @@ impl Context {
         }
         self.core.shared.metrics.requests_denied.add(1);
         tracing::debug!(principal = %self.client.principal(), client = %self.client.address, ?operation, ?resource, name, "denied");
+        self.audit_denial(operation, resource, name);
         Err(resource.refusal())
     }
 

@@ -1,5 +1,6 @@
 //! One file per command.
 
+pub(crate) mod audit;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
@@ -25,6 +26,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Cluster(command) => cluster::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
         Command::Config(command) => config::run(&global, command),
+        Command::Audit(arguments) => audit::run(&global, arguments),
         Command::Log(command) => log::run(&global, &command),
         Command::Completion(arguments) => completion::run(&arguments),
     }

@@ -57,6 +57,10 @@ fn transactions_are_listed_described_and_aborted() {
     let aborted = run(&["txn", "abort", &id, "--json"]).json();
     assert_eq!((&aborted["transactional_id"], &aborted["was_running"]), (&json!(id), &json!(true)));
     producer.commit_transaction(PATIENCE).unwrap_err();
+    if broker.data_dir().is_some() {
+        let audited = run(&["audit", "--action", "transaction.abort", "--json"]).json_lines();
+        assert_eq!(audited.iter().filter(|event| event["resource"] == id && event["result"] == "OK").count(), 1);
+    }
     assert_eq!(list(&[])["transactions"][0]["state"], "Empty");
     assert!(run(&["txn", "abort", &id]).ok().contains("had no transaction to abort (Empty)"));
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use thalweg_protocol::NodeId;
 
 use super::TopicConfig;
+use super::audit::AuditSettings;
 use super::balance::BalanceSettings;
 use super::group::GroupBounds;
 use super::group::share::ShareSettings;
@@ -156,6 +157,7 @@ pub struct Config {
     pub add_partitions_retry_backoff_max: Duration,
 
     pub sasl: SaslSettings,
+    pub audit: AuditSettings,
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,
     pub share: ShareSettings,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use thalweg_protocol::NodeId;
 
+use super::audit::AuditSettings;
 use super::balance::BalanceSettings;
 use super::broker::{CleanerConfig, Config, GroupConsumerConfig, ReplicationFactor};
 use super::group::GroupBounds;
@@ -111,6 +112,7 @@ impl Config {
             add_partitions_retry_backoff: from.millis("add.partitions.to.txn.retry.backoff.ms")?,
             add_partitions_retry_backoff_max: from.millis("add.partitions.to.txn.retry.backoff.max.ms")?,
             sasl,
+            audit: from.audit()?,
             balance: from.balance()?,
             transactions: from.transactions()?,
             share: from.share()?,
@@ -264,6 +266,23 @@ impl Reader<'_> {
         })
     }
 
+    fn audit(&self) -> Built<AuditSettings> {
+        let excluded = self.principals("thalweg.audit.exclude.principals")?;
+        Ok(AuditSettings {
+            categories: self.list("thalweg.audit.categories")?,
+            exclude_principals: excluded.iter().map(Principal::to_string).collect(),
+            exclude_topics: self.list("thalweg.audit.exclude.topics")?,
+            file_enable: self.boolean("thalweg.audit.file.enable")?,
+            file_dir: self.optional_file("thalweg.audit.file.dir")?,
+            file_bytes: self.size("thalweg.audit.file.bytes")? as u64,
+            files_max: self.size("thalweg.audit.files.max")?,
+            topic_enable: self.boolean("thalweg.audit.topic.enable")?,
+            topic_replication_factor: self.replication_factor("thalweg.audit.topic.replication.factor")?,
+            topic_retention_ms: self.integer("thalweg.audit.topic.retention.ms")?,
+            topic_retention_bytes: self.integer("thalweg.audit.topic.retention.bytes")?,
+        })
+    }
+
     fn balance(&self) -> Built<BalanceSettings> {
         Ok(BalanceSettings {
             enable: self.boolean("thalweg.balance.enable")?,
@@ -357,11 +376,14 @@ impl Reader<'_> {
     }
 
     fn super_users(&self) -> Built<BTreeSet<Principal>> {
-        let users = self.optional_text("super.users")?.unwrap_or_default();
+        self.principals("super.users")
+    }
+
+    fn principals(&self, name: &'static str) -> Built<BTreeSet<Principal>> {
+        let users = self.optional_text(name)?.unwrap_or_default();
         let parse = |user| {
-            Principal::parse(user).ok_or_else(|| {
-                invalid("super.users", user, "must be User:name entries separated by semicolons".to_owned())
-            })
+            Principal::parse(user)
+                .ok_or_else(|| invalid(name, user, "must be User:name entries separated by semicolons".to_owned()))
         };
         users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(parse).collect()
     }

@@ -7,6 +7,7 @@
 //! - [`reference`] generates `docs/configuration.md`.
 
 pub mod alter;
+pub mod audit;
 pub mod balance;
 pub mod broker;
 mod build;

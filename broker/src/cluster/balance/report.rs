@@ -62,6 +62,7 @@ impl Core {
             | AdminRequest::Leftovers
             | AdminRequest::Keep { .. }
             | AdminRequest::Metadata
+            | AdminRequest::Audit(_)
             | AdminRequest::KeepMetadata { .. } => None,
         }
     }

@@ -33,7 +33,7 @@ pub(crate) async fn handle(context: Context, request: DescribeClientQuotasReques
 }
 
 fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, Refused> {
-    if !context.is_allowed_to_cluster(Operation::DescribeConfigs) {
+    if context.check_cluster(Operation::DescribeConfigs).is_err() {
         return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
     }
     let wanted = filter(&request.components)?;

@@ -18,6 +18,7 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::{StrBytes, VersionRange};
 
+use crate::audit::requests::quota_entry;
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
@@ -32,6 +33,11 @@ type Changes = BTreeMap<String, Option<f64>>;
 type Results = BTreeMap<QuotaEntity, Option<Refused>>;
 
 pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+    context.run_to_end(|context| alter(context, request)).await
+}
+
+/// Records its own audit events, because the response reports only the error for a duplicate entity.
+async fn alter(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let mut results = Results::new();
     let mut wanted = Vec::new();
     let refused = refuse_all(&context, &request).err();
@@ -46,17 +52,26 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
             None => check(entry, &entity),
         };
         let refused = checked.map(|changes| wanted.push((entity.clone(), changes))).err();
+        if let Some(refused) = refused.as_ref().filter(|_| !request.validate_only) {
+            context.audit(quota_entry(&entity, &Changes::new()).result(refused.code));
+        }
         results.insert(entity, refused);
     }
     if !request.validate_only {
-        change(&context, &wanted, &mut results).await;
+        let mut failures = Results::new();
+        change(&context, &wanted, &mut failures).await;
+        for (entity, changes) in &wanted {
+            let code = failures.get(entity).and_then(Option::as_ref).map_or(ErrorCode::None, |refused| refused.code);
+            context.audit(quota_entry(entity, changes).result(code));
+        }
+        results.extend(failures);
     }
     let entries = results.into_iter().map(|(entity, refused)| answer(&entity, refused));
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
 fn refuse_all(context: &Context, request: &AlterClientQuotasRequest) -> Result<(), Refused> {
-    if !context.is_allowed_to_cluster(Operation::AlterConfigs) {
+    if context.check_cluster(Operation::AlterConfigs).is_err() {
         return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
     }
     if request.entries.iter().map(|entry| entry.ops.len()).sum::<usize>() > QUOTA_CHANGES_MAX {

@@ -12,6 +12,7 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
 
+use crate::audit;
 use crate::controller::ControllerError;
 use crate::dispatch::{Answer, Context};
 use crate::handlers::changes::await_level;
@@ -26,7 +27,7 @@ impl From<Refused> for AdminReply {
 
 pub async fn answer(context: Context, body: Bytes) -> Answer {
     let reply = match serde_json::from_slice(&body) {
-        Ok(request) => handle(&context, request).await.unwrap_or_else(AdminReply::from),
+        Ok(request) => audited(&context, request).await.unwrap_or_else(AdminReply::from),
         // A newer `thalweg` may send a request that this release does not know.
         Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
     };
@@ -45,6 +46,17 @@ fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
     Some(frame.freeze())
 }
 
+/// Handles a request, and records it if it is a change.
+async fn audited(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
+    let Some(entry) = audit::requests::admin_entry(&request) else { return handle(context, request).await };
+    let change = |context| async move {
+        let reply = handle(&context, request).await;
+        context.audit(entry.result(reply.as_ref().err().map_or(ErrorCode::None, |refused| refused.code)));
+        reply
+    };
+    context.run_to_end(change).await
+}
+
 async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
     let core = &context.core;
     context.check_cluster(match request {
@@ -53,6 +65,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::Plan { .. }
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
+        | AdminRequest::Audit(_)
         | AdminRequest::Metadata => Operation::Describe,
         AdminRequest::Metrics { .. } => Operation::DescribeConfigs,
         AdminRequest::SetNodeState { .. }
@@ -92,6 +105,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             let asked = core.cores().map(|owner| core.on(owner, |owner| ready(owner.refusing_partitions())));
             Ok(AdminReply::Refusing(join_all(asked).await.into_iter().flatten().flatten().collect()))
         }
+        AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
         AdminRequest::Keep { topic, partition, node } => {
             await_level(core, ClusterLevel::FULL_NODES).await?;

@@ -7,6 +7,7 @@ use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Wish;
+use crate::audit::topic::protect_settings;
 use crate::dispatch::Context;
 use crate::handlers::configs;
 use crate::handlers::twins::Altered;
@@ -22,7 +23,7 @@ pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> Al
             .map(|config| (config.name.to_string(), config.value.as_ref().map(StrBytes::to_string)));
         let wish = Wish::Replace(entries.collect());
         let found = configs::find(&context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name);
-        let result = match found {
+        let result = match found.and_then(protect_settings) {
             Ok(found) => configs::change(&context, found, wish, request.validate_only).await,
             Err(refused) => Err(refused),
         };

@@ -12,6 +12,7 @@ use thalweg_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlte
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Wish;
+use crate::audit::topic::protect_settings;
 use crate::dispatch::Context;
 use crate::handlers::configs;
 use crate::handlers::topics::creation::Refused;
@@ -52,5 +53,8 @@ async fn alter(context: &Context, resource: &AlterConfigsResource, validate_only
             value: config.value.as_ref().map(StrBytes::to_string),
         });
     }
+    // Kafka's reassignment tool sets and clears the throttles of every topic that it moves.
+    let only_throttles = alterations.iter().all(|it| it.name.ends_with(".replication.throttled.replicas"));
+    let found = if only_throttles { found } else { protect_settings(found)? };
     configs::change(context, found, Wish::Alter(alterations), validate_only).await
 }

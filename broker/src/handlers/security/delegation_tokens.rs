@@ -8,6 +8,7 @@ use thalweg_model::security::sasl::TokenSettings;
 use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
+use crate::audit::Entry;
 use crate::dispatch::Context;
 use crate::handlers::changes::change_security;
 
@@ -59,6 +60,24 @@ impl Asking {
         let token = self.find(context, hmac)?;
         if token.may_be_renewed_by(&self.principal) { Ok(token) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
     }
+}
+
+/// Runs a change of a token's expiry and records it. The token's id is looked up first, as the change may delete it.
+pub(super) async fn audited(
+    context: &Context,
+    action: &'static str,
+    hmac: &[u8],
+    change: impl Future<Output = Result<i64, ErrorCode>>,
+) -> Result<i64, ErrorCode> {
+    let asking = Asking::new(context).ok().filter(|_| is_client_known(context));
+    let token = asking.and_then(|asking| asking.find(context, hmac).ok());
+    let entry = Entry::new(action, "token", token.as_ref().map_or("", |token| &token.token_id));
+    let changed = change.await;
+    context.audit(match changed {
+        Ok(expiry_ms) => entry.with("expiry_ms", expiry_ms),
+        Err(code) => entry.result(code),
+    });
+    changed
 }
 
 /// Submits a token change to the controller.

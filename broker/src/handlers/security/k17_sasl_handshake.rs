@@ -15,6 +15,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::sasl;
+use crate::audit::Entry;
 use crate::dispatch::{Answer, Context, decode};
 use crate::security::sasl::HandshakeAnswer;
 
@@ -50,6 +51,7 @@ async fn handle(context: Context, mut body: Bytes) -> Answer {
     if answered == HandshakeAnswer::Unsupported {
         context.core.recorder.note_login("unsupported", false);
         let name: String = request.mechanism.chars().take(32).collect();
+        context.audit(Entry::new("login.sasl", "user", "").result(code).with("mechanism", &name));
         return sasl::refuse(&context.core, answer, format!("Unsupported SASL mechanism {name:?}")).await;
     }
     answer

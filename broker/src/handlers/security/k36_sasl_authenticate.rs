@@ -40,7 +40,7 @@ async fn handle(context: Context, mut body: Bytes) -> Answer {
             "SaslAuthenticate request received after successful authentication",
         );
     }
-    match sasl::take(&context.core, &context.client, &request.auth_bytes).await {
+    match sasl::take(&context.core, &context.client, context.client_id.as_deref(), &request.auth_bytes).await {
         Ok(Accepted { message, lifetime }) => answer(
             &SaslAuthenticateResponse::default().with_auth_bytes(message).with_session_lifetime_ms(millis(lifetime)),
         ),

@@ -63,7 +63,7 @@ async fn create(
         return Err(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let is_for_another = owner != requester;
-    if is_for_another && !context.is_allowed(Operation::CreateTokens, ResourceType::User, &owner.to_string()) {
+    if is_for_another && context.check(Operation::CreateTokens, ResourceType::User, &owner.to_string()).is_err() {
         return Err(ErrorCode::DelegationTokenAuthorizationFailed);
     }
     if request.renewers.iter().any(|renewer| &*renewer.principal_type != Principal::USER) {

@@ -15,7 +15,10 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
 pub(crate) async fn handle(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
     let response = RenewDelegationTokenResponse::default();
-    match renew(&context, &request).await {
+    let audited = |context| async move {
+        delegation_tokens::audited(&context, "token.renew", &request.hmac, renew(&context, &request)).await
+    };
+    match context.run_to_end(audited).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),
         Err(code) => response.with_error_code(code.code()).with_expiry_timestamp_ms(NO_TIME),
     }

@@ -14,7 +14,10 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
 pub(crate) async fn handle(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
     let response = ExpireDelegationTokenResponse::default();
-    match expire(&context, &request).await {
+    let audited = |context| async move {
+        delegation_tokens::audited(&context, "token.expire", &request.hmac, expire(&context, &request)).await
+    };
+    match context.run_to_end(audited).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),
         Err(code) => response.with_error_code(code.code()).with_expiry_timestamp_ms(NO_TIME),
     }

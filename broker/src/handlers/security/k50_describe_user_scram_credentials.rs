@@ -23,7 +23,7 @@ pub(crate) async fn handle(
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let response = DescribeUserScramCredentialsResponse::default();
-    if !context.is_allowed_to_cluster(Operation::Describe) {
+    if context.check_cluster(Operation::Describe).is_err() {
         return response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code());
     }
     let image = context.core.image();

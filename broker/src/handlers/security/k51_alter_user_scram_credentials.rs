@@ -35,7 +35,7 @@ pub(crate) async fn handle(
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let image = context.core.image();
-    let mut planned = if !context.is_allowed_to_cluster(Operation::Alter) {
+    let mut planned = if context.check_cluster(Operation::Alter).is_err() {
         refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")
     } else {
         plan(&image.security, request)

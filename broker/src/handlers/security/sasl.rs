@@ -10,14 +10,16 @@ use futures::future::LocalBoxFuture;
 use thalweg_model::metadata::ScramMechanism;
 use thalweg_model::security::Principal;
 use thalweg_model::security::sasl::{Mechanism, Refusal};
+use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::scram::{self, ClientFirst, Credential};
 use thalweg_reactor::{sleep, unblock};
 use uuid::Uuid;
 
+use crate::audit::{Entry, clip};
 use crate::cores::Core;
 use crate::dispatch::Answer;
 use crate::net::Client;
-use crate::security::sasl::{Identity, Now, Step};
+use crate::security::sasl::{Identity, Now, Session, Step};
 
 /// The response to a valid SASL message.
 pub(super) struct Accepted {
@@ -33,8 +35,41 @@ pub(super) struct Refused {
     pub(super) is_told: bool,
 }
 
-/// Processes a client's next SASL message.
-pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Result<Accepted, Refused> {
+/// Processes a client's next SASL message, and records a login that it decides.
+pub(super) async fn take(
+    core: &Rc<Core>,
+    client: &Client,
+    client_id: Option<&str>,
+    message: &[u8],
+) -> Result<Accepted, Refused> {
+    // A rejected token is recorded at once, because the client need not acknowledge the error.
+    let undecided = client.sasl().filter(|session| session.borrow().token_error().is_none());
+    let mechanism = undecided.and_then(|session| session.borrow().mechanism());
+    let taken = exchange(core, client, message).await;
+    if let (Some(session), Some(mechanism)) = (undecided, mechanism)
+        && let Some(entry) = login_entry(&session.borrow(), mechanism, message, taken.as_ref().err())
+    {
+        core.audit_client(client, client_id, entry.with("mechanism", mechanism.name()));
+    }
+    taken
+}
+
+/// The audit entry after a message; `None` while the exchange continues.
+fn login_entry(session: &Session, mechanism: Mechanism, message: &[u8], refused: Option<&Refused>) -> Option<Entry> {
+    if let Some(identity) = session.identity() {
+        let entry = Entry::new("login.sasl", "user", &identity.principal.name);
+        return Some(if identity.by_token { entry.with("token", &session.claimed) } else { entry });
+    }
+    let why = refused.map(|refused| refused.why.as_str()).or_else(|| session.token_error())?;
+    // In a malformed PLAIN message, the second field could be the password.
+    let user = match (mechanism, message.splitn(4, |byte| *byte == 0).collect::<Vec<_>>().as_slice()) {
+        (Mechanism::Plain, [_, user, [_, ..]]) => std::str::from_utf8(user).unwrap_or_default(),
+        _ => &session.claimed,
+    };
+    Some(Entry::new("login.sasl", "user", user).result(ErrorCode::SaslAuthenticationFailed).with("reason", why))
+}
+
+async fn exchange(core: &Rc<Core>, client: &Client, message: &[u8]) -> Result<Accepted, Refused> {
     let config = core.config();
     let (Some(session), Some(listener)) = (client.sasl(), config.sasl.of(client.listener)) else {
         return Err(Refused { why: "SASL is not enabled on this listener".to_owned(), is_told: true });
@@ -45,6 +80,7 @@ pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Re
     let step = session.borrow_mut().take(message, listener, &core.shared.provider_keys, now());
     let taken = match step {
         Ok(Step::Look(mechanism, first)) => {
+            session.borrow_mut().claimed = clip(&first.user);
             let (credential, identity) = look_up(core, mechanism, &first).await;
             let proved = session.borrow_mut().prove(&first, credential, identity, &random_text());
             proved.map(|message| Accepted { message, lifetime: Duration::ZERO })
@@ -70,7 +106,7 @@ pub(super) async fn take(core: &Rc<Core>, client: &Client, message: &[u8]) -> Re
 /// Processes a raw SASL message, as sent after SaslHandshake v0. A failure closes the connection without a response.
 pub fn take_bare(core: Rc<Core>, client: Rc<Client>, message: Bytes) -> LocalBoxFuture<'static, Answer> {
     let answer = async move {
-        match take(&core, &client, &message).await {
+        match take(&core, &client, None, &message).await {
             Ok(accepted) => {
                 let mut frame = BytesMut::with_capacity(4 + accepted.message.len());
                 frame.put_u32(u32::try_from(accepted.message.len()).unwrap_or(0));

@@ -83,7 +83,7 @@ async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartb
         tell_missing(&mut response, &format!("Unauthorized to CREATE on topics {}.", denied.join(", ")));
         return response;
     }
-    let failures = streams::create_topics(&context.core, missing).await;
+    let failures = streams::create_topics(context, missing).await;
     if failures.is_empty() {
         return response;
     }

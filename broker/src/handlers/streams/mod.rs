@@ -7,7 +7,6 @@ pub(crate) mod k89_streams_group_describe;
 pub(crate) mod k93_streams_group_topology_description_update;
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use thalweg_coordinator::group::MissingTopic;
 use thalweg_model::config::alter;
@@ -19,6 +18,7 @@ use super::topics::creation;
 use super::topics::creation::{NewTopic, Refused};
 use crate::cluster::balance::Placer;
 use crate::cores::Core;
+use crate::dispatch::Context;
 
 /// Whether streams groups are served: `streams.version`.
 pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
@@ -26,7 +26,8 @@ pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {
 }
 
 /// Creates topics, and returns the name and reason of each failure. A topic that already exists counts as created.
-pub async fn create_topics(core: &Rc<Core>, missing: Vec<MissingTopic>) -> Vec<(String, String)> {
+pub async fn create_topics(context: &Context, missing: Vec<MissingTopic>) -> Vec<(String, String)> {
+    let core = &context.core;
     let (mut new, mut failures) = (Vec::new(), Vec::new());
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let mut placer = Placer::new(core, &core.image());
@@ -38,7 +39,7 @@ pub async fn create_topics(core: &Rc<Core>, missing: Vec<MissingTopic>) -> Vec<(
         }
     }
     let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
-    for (name, result) in names.into_iter().zip(creation::create(core, new).await) {
+    for (name, result) in names.into_iter().zip(creation::create_implicitly(context, "streams", new).await) {
         match result {
             Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}
             Err(refused) => failures.push((name, refused.message)),

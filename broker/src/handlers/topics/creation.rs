@@ -8,9 +8,11 @@ use thalweg_model::metadata::{ClusterImage, Command, Rejection, Topic};
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
+use crate::audit::Entry;
 use crate::cluster::balance::Placer;
 use crate::controller::{ControllerError, LOG_TOPIC};
 use crate::cores::Core;
+use crate::dispatch::Context;
 use crate::handlers::topics;
 
 /// A validated topic, ready to be created.
@@ -82,6 +84,10 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     }
     if image.topic(name).is_some() {
         return Err(Refused::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
+    }
+    if name == thalweg_protocol::audit::TOPIC {
+        let message = format!("The name {name} is reserved for the audit log; see thalweg.audit.topic.enable.");
+        return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }
     if let Some(other) = topics::colliding(image, name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
@@ -158,6 +164,27 @@ pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Ref
     }
 }
 
+/// Like [`create`], for topics that a request creates as a side effect. Records them in the audit log.
+pub async fn create_implicitly(
+    context: &Context,
+    cause: &'static str,
+    new: Vec<NewTopic>,
+) -> Vec<Result<Uuid, Refused>> {
+    let audited = |context: Context| async move {
+        let entries: Vec<Entry> = new.iter().map(|topic| audit_entry(topic, cause)).collect();
+        let results = create(&context.core, new).await;
+        for (entry, result) in entries.into_iter().zip(&results) {
+            context.audit(entry.result(result.as_ref().err().map_or(ErrorCode::None, |refused| refused.code)));
+        }
+        results
+    };
+    context.run_to_end(audited).await
+}
+
+fn audit_entry(topic: &NewTopic, cause: &str) -> Entry {
+    Entry::topic("topic.create", &topic.name).with("cause", cause).with("partitions", topic.assignments.len())
+}
+
 /// A topic with the broker's defaults. A coordinator's topic uses its own broker settings, such as `offsets.topic.*`.
 pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
     let config = &core.shared.config;
@@ -188,11 +215,15 @@ pub async fn create_dead_letter_queue(core: &Rc<Core>, name: &str) -> Result<(),
     let mut topic = by_default(core, &mut Placer::new(core, &image), name)?;
     let settings = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
     topic.configs.extend(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    create(core, vec![topic]).await.pop().map_or(Ok(()), |created| created.map(drop))
+    let entry = audit_entry(&topic, "dead_letters");
+    create(core, vec![topic]).await.pop().transpose()?;
+    core.audit(entry);
+    Ok(())
 }
 
 /// Creates the unknown topics of a Metadata request. Returns the errors by topic name.
-pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+pub async fn auto_create(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+    let core = &context.core;
     let mut failed = BTreeMap::new();
     let mut new = Vec::new();
     let image = core.image();
@@ -217,7 +248,7 @@ pub async fn auto_create(core: &Rc<Core>, names: Vec<String>) -> BTreeMap<String
         return failed;
     }
     let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
-    for (name, result) in names.into_iter().zip(create(core, new).await) {
+    for (name, result) in names.into_iter().zip(create_implicitly(context, "auto", new).await) {
         match result {
             // A concurrent creation also counts as success.
             Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}

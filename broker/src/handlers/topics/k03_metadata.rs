@@ -123,7 +123,7 @@ async fn create(context: &Context, names: Vec<String>) -> Failures {
     let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
     let is_new = |name: &str| creation::check_free(&image, name).is_ok();
     allowed.retain(|name| !is_new(name) || context.change_partitions(partitions, 0).is_ok());
-    let mut failed = creation::auto_create(&context.core, allowed).await;
+    let mut failed = creation::auto_create(context, allowed).await;
     failed.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
     failed
 }

@@ -17,6 +17,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::creation::Refused;
+use crate::audit;
 use crate::controller::ControllerError;
 use crate::dispatch::Context;
 use crate::handlers::topics;
@@ -131,6 +132,9 @@ fn find(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<(TopicN
     let topic = found.map_err(|code| Refused::new(code, "This server does not host this topic."))?;
     if !may_delete_all {
         context.check_topic(Operation::Delete, &topic.name)?;
+    }
+    if context.core.shared.config.audit.topic_enable {
+        audit::topic::protect(topic)?;
     }
     Ok((topics::wire(&topic.name), topic.id))
 }

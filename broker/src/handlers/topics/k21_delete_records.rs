@@ -30,7 +30,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
             asked.push(Asked {
                 topic: topic.name.clone(),
                 partition: partition.partition_index,
-                question: (crate::handlers::internal(&topic.name.0), partition.offset),
+                question: (crate::handlers::is_broker_owned(&context.core, &topic.name.0), partition.offset),
             });
         }
     }

@@ -53,6 +53,7 @@ async fn add(
     let topic = image.topic(wanted.name.0.as_str()).ok_or_else(|| {
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;
+    crate::audit::topic::protect(topic)?;
     let existing = topic.partitions.len();
     let count = usize::try_from(wanted.count).unwrap_or(0);
     if count <= existing {

@@ -70,6 +70,7 @@ pub(crate) async fn handle(
         topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
     }
     if !request.topics.is_empty() {
+        denied.iter().for_each(|name| context.audit_denial(Operation::Describe, ResourceType::Topic, name));
         described.extend(denied.iter().map(|name| refused(name, ErrorCode::TopicAuthorizationFailed)));
     }
     DescribeTopicPartitionsResponse::default().with_topics(described).with_next_cursor(next)

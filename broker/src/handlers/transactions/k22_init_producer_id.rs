@@ -10,12 +10,14 @@
 //! - v3 takes the producer's present id and epoch (KIP-360)
 //! - v4 PRODUCER_FENCED, v5 transactions V2 (KIP-890)
 
-use thalweg_coordinator::transaction::{Producer, Response};
+use futures::channel::oneshot;
+use thalweg_coordinator::transaction::{Effect, Producer, Response, State};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
+use crate::audit::Entry;
 use crate::dispatch::Context;
 use crate::handlers::transactions;
 
@@ -58,11 +60,33 @@ async fn produce_id(context: &Context, request: &InitProducerIdRequest) -> Resul
         return Ok(Producer { id, epoch: ProducerEpoch(0) });
     };
     let expected = (id != -1).then_some(Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) });
-    let (of, timeout_ms) = (transactional_id.0.to_string(), request.transaction_timeout_ms);
-    let asked = transactions::ask_with_ids(&context.core, &transactional_id.0, move |shard, token, now| {
-        shard.init_producer_id(&of, timeout_ms, expected, token, now)
+    let (id, timeout_ms) = (transactional_id.0.to_string(), request.transaction_timeout_ms);
+    context.run_to_end(|context| ask_coordinator(context, id, timeout_ms, expected)).await
+}
+
+/// Records the abort of an ongoing transaction in the audit log: tools use this request to force one.
+async fn ask_coordinator(
+    context: Context,
+    id: String,
+    timeout_ms: i32,
+    expected: Option<Producer>,
+) -> Result<Producer, ErrorCode> {
+    let (of, (tell_aborted, mut aborted)) = (id.clone(), oneshot::channel());
+    let asked = transactions::ask_with_ids(&context.core, &id, move |shard, token, now| {
+        let ongoing = shard.describe(&of).ok().filter(|before| before.state == State::Ongoing);
+        let effects = shard.init_producer_id(&of, timeout_ms, expected, token, now);
+        if let Some(before) = ongoing.filter(|_| effects.iter().any(|effect| matches!(effect, Effect::Append { .. }))) {
+            let _ = tell_aborted.send(before.producer.id);
+        }
+        effects
     });
-    match asked.await? {
+    let response = asked.await;
+    if let Ok(Some(producer)) = aborted.try_recv() {
+        let is_stored = matches!(response, Ok(Response::Init(Ok(_) | Err(ErrorCode::ConcurrentTransactions))));
+        let entry = Entry::new("transaction.abort", "transactional_id", &id).with("producer_id", producer.0);
+        context.audit(if is_stored { entry } else { entry.result(ErrorCode::RequestTimedOut) });
+    }
+    match response? {
         Response::Init(result) => result,
         _ => Err(ErrorCode::UnknownServerError),
     }

@@ -80,7 +80,7 @@ fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Resu
     }
     let find = |(topic, index): (&TopicName, i32)| {
         // Clients must add groups with AddOffsetsToTxn, which checks the permission on the group.
-        if needed.is_some() && crate::handlers::internal(&topic.0) {
+        if needed.is_some() && crate::handlers::is_broker_owned(&context.core, &topic.0) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
         let topic = topics::find(context, needed, false, topic, uuid::Uuid::nil())?;

@@ -40,6 +40,8 @@ pub struct Session {
     /// The last successful authentication. It stays set during re-authentication.
     established: Option<Established>,
     reauthenticated: Option<Instant>,
+    /// The user or token that the client named in its latest attempt, for the audit log.
+    pub claimed: String,
 }
 
 #[derive(Clone)]
@@ -103,7 +105,13 @@ pub enum Step {
 
 impl Session {
     pub fn new(now: Instant) -> Self {
-        Self { began: now, stage: Stage::Greeting { knows_versions: false }, established: None, reauthenticated: None }
+        Self {
+            began: now,
+            stage: Stage::Greeting { knows_versions: false },
+            established: None,
+            reauthenticated: None,
+            claimed: String::new(),
+        }
     }
 
     /// Whether the next frame is a raw SASL message instead of a request (SaslHandshake v0).
@@ -292,6 +300,16 @@ impl Session {
         self.established = Some(Established { identity, mechanism, ends });
         self.stage = Stage::Done;
         Ok(Step::Done { message, lifetime })
+    }
+
+    /// The mechanism of the exchange in progress.
+    pub fn mechanism(&self) -> Option<Mechanism> {
+        if let Stage::Exchanging { mechanism, .. } = self.stage { Some(mechanism) } else { None }
+    }
+
+    /// The error of a rejected bearer token that the client has yet to acknowledge.
+    pub fn token_error(&self) -> Option<&str> {
+        if let Stage::Exchanging { exchange: Exchange::BadToken(why), .. } = &self.stage { Some(why) } else { None }
     }
 
     /// The description of a failure, in Kafka's words.

@@ -1,5 +1,6 @@
 //! The tables of settings, by area, and row lookup.
 
+mod audit;
 mod authorizer;
 mod cluster;
 mod group;
@@ -59,6 +60,7 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "SASL and delegation tokens", keys: sasl::KEYS },
     Area { title: "TLS", keys: tls::KEYS },
     Area { title: "ACLs", keys: authorizer::KEYS },
+    Area { title: "Audit log", keys: audit::KEYS },
     Area { title: "Internal", keys: internal::KEYS },
 ];
 

@@ -1,0 +1,138 @@
+//! Events of an administrator's changes to groups.
+
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::leave_group_request::MemberIdentity;
+use thalweg_protocol::messages::{
+    AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DeleteShareGroupOffsetsRequest, DeleteShareGroupStateRequest,
+    InitializeShareGroupStateRequest, LeaveGroupRequest, OffsetCommitRequest, OffsetDeleteRequest,
+    WriteShareGroupStateRequest,
+};
+use uuid::Uuid;
+
+use super::{Audited, Codes, Entry, audit_partitions, topic_name};
+use crate::audit::commits;
+use crate::dispatch::Context;
+
+/// The default reason of Kafka's `Admin.removeMembersFromConsumerGroup`.
+const REMOVED_BY_ADMIN: &str = "member was removed by an admin";
+
+impl Audited for DeleteGroupsRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        for result in &response.results {
+            context.audit(Entry::group("group.delete", &result.group_id).code(result.error_code));
+        }
+    }
+}
+
+impl Audited for OffsetCommitRequest {
+    fn is_audited(&self) -> bool {
+        self.generation_id_or_member_epoch < 0
+    }
+
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let by_id = context.version >= 10;
+        let key = |name, id| if by_id { (None, id) } else { (Some(name), Uuid::nil()) };
+        let results = response.topics.iter().flat_map(|topic| {
+            let key = key(&topic.name, topic.topic_id);
+            topic.partitions.iter().map(move |it| ((key, it.partition_index), it.error_code))
+        });
+        let codes = Codes::new(0, results);
+        for topic in &self.topics {
+            let name = if by_id { topic_name(context, topic.topic_id) } else { topic.name.to_string() };
+            let code = |index| codes.of((key(&topic.name, topic.topic_id), index));
+            let offsets = topic.partitions.iter().map(|it| (it.partition_index, it.committed_offset));
+            let mut stored = offsets.clone().filter(|(index, _)| code(*index) == ErrorCode::None.code()).peekable();
+            if stored.peek().is_some() && commits::note(context.client.address, &self.group_id, &name, stored) {
+                continue;
+            }
+            let entry = Entry::group("group.set_offsets", &self.group_id).with("topic", name);
+            let offsets = offsets.map(|(index, offset)| (code(index), format!("{index}:{offset}")));
+            audit_partitions(context, &entry, "offsets", offsets);
+        }
+    }
+}
+
+impl Audited for OffsetDeleteRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let results = response.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(move |it| ((&topic.name, it.partition_index), it.error_code))
+        });
+        let codes = Codes::new(response.error_code, results);
+        for topic in &self.topics {
+            let entry = Entry::group("group.delete_offsets", &self.group_id).with("topic", topic.name.as_str());
+            let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
+            let partitions = indexes.map(|index| (codes.of((&topic.name, index)), index.to_string()));
+            audit_partitions(context, &entry, "partitions", partitions);
+        }
+    }
+}
+
+impl Audited for LeaveGroupRequest {
+    /// A member that leaves by itself names only itself, by its member id.
+    fn is_audited(&self) -> bool {
+        let is_removed =
+            |member: &MemberIdentity| member.member_id.is_empty() || member.reason.as_deref() == Some(REMOVED_BY_ADMIN);
+        self.members.len() > 1 || self.members.iter().any(is_removed)
+    }
+
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let entry = Entry::group("group.remove_member", &self.group_id);
+        if response.error_code != ErrorCode::None.code() {
+            return context.audit(entry.code(response.error_code));
+        }
+        for member in &response.members {
+            let name = member.group_instance_id.as_ref().unwrap_or(&member.member_id);
+            context.audit(entry.clone().with("member", name.as_str()).code(member.error_code));
+        }
+    }
+}
+
+impl Audited for AlterShareGroupOffsetsRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let results = response.responses.iter().flat_map(|topic| {
+            topic.partitions.iter().map(move |it| ((&topic.topic_name, it.partition_index), it.error_code))
+        });
+        let codes = Codes::new(response.error_code, results);
+        for topic in &self.topics {
+            let entry = Entry::group("group.set_offsets", &self.group_id).with("topic", topic.topic_name.as_str());
+            let offsets = topic.partitions.iter().map(|it| {
+                (
+                    codes.of((&topic.topic_name, it.partition_index)),
+                    format!("{}:{}", it.partition_index, it.start_offset),
+                )
+            });
+            audit_partitions(context, &entry, "offsets", offsets);
+        }
+    }
+}
+
+impl Audited for DeleteShareGroupOffsetsRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let codes =
+            Codes::new(response.error_code, response.responses.iter().map(|it| (&it.topic_name, it.error_code)));
+        for topic in &self.topics {
+            let entry = Entry::group("group.delete_offsets", &self.group_id).with("topic", topic.topic_name.as_str());
+            context.audit(entry.code(codes.of(&topic.topic_name)));
+        }
+    }
+}
+
+/// Nodes change share state over the peer protocol, so these requests always come from a client.
+macro_rules! share_state {
+    ($request:ty, $action:literal) => {
+        impl Audited for $request {
+            fn audit(&self, response: &Self::Response, context: &Context) {
+                for topic in &response.results {
+                    let entry =
+                        Entry::group($action, &self.group_id).with("topic", topic_name(context, topic.topic_id));
+                    let partitions = topic.partitions.iter().map(|it| (it.error_code, it.partition.to_string()));
+                    audit_partitions(context, &entry, "partitions", partitions);
+                }
+            }
+        }
+    };
+}
+
+share_state!(InitializeShareGroupStateRequest, "group.initialize_state");
+share_state!(WriteShareGroupStateRequest, "group.write_state");
+share_state!(DeleteShareGroupStateRequest, "group.delete_state");

@@ -1,0 +1,135 @@
+//! The events of the audited APIs, derived from each request and its response.
+//!
+//! Error messages are never recorded, because they can quote a secret from the request.
+
+mod cluster;
+mod configs;
+mod groups;
+mod security;
+mod topics;
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
+
+use futures::FutureExt as _;
+use thalweg_protocol::Request;
+use thalweg_protocol::error::ErrorCode;
+use uuid::Uuid;
+
+pub(crate) use self::cluster::admin_entry;
+pub(crate) use self::configs::quota_entry;
+pub(super) use self::security::{operation_name, resource_type_name};
+use super::Entry;
+use crate::dispatch::Context;
+
+/// Keeps a line's list of partitions below the limit on text.
+const PARTITIONS_PER_EVENT_MAX: usize = 32;
+
+/// A request that can change the cluster.
+pub(crate) trait Audited: Request + Clone + 'static {
+    /// False for a dry run, and for the routine use of an API that also serves administrators.
+    fn is_audited(&self) -> bool {
+        true
+    }
+
+    /// Records one event for each resource.
+    fn audit(&self, response: &Self::Response, context: &Context);
+}
+
+/// Runs a handler and records its outcome, even if the client disconnects first.
+pub(crate) async fn handle<R: Audited, F>(context: Context, request: R, handler: fn(Context, R) -> F) -> R::Response
+where
+    F: Future<Output = R::Response> + 'static,
+{
+    if !(request.is_audited() && context.core.shared.config.audit.is_enabled()) {
+        return handler(context, request).await;
+    }
+    let audited = |context: Context| {
+        handler(context.clone(), request.clone()).inspect(move |response| request.audit(response, &context))
+    };
+    context.run_to_end(audited).await
+}
+
+/// The error codes of a response by resource.
+struct Codes<K> {
+    top_level: i16,
+    codes: HashMap<K, i16>,
+}
+
+impl<K: Hash + Eq> Codes<K> {
+    fn new(top_level: i16, results: impl Iterator<Item = (K, i16)>) -> Self {
+        let mut codes = HashMap::new();
+        for (key, code) in results {
+            // A failed duplicate in the request must not hide a success.
+            let known = codes.entry(key).or_insert(code);
+            if code == ErrorCode::None.code() {
+                *known = code;
+            }
+        }
+        Self { top_level, codes }
+    }
+
+    fn of(&self, key: K) -> i16 {
+        if self.top_level != ErrorCode::None.code() {
+            return self.top_level;
+        }
+        self.codes.get(&key).copied().unwrap_or(ErrorCode::UnknownServerError.code())
+    }
+}
+
+/// Records a topic's partitions, given as error code and description, with one event for each code.
+fn audit_partitions(context: &Context, entry: &Entry, name: &str, partitions: impl Iterator<Item = (i16, String)>) {
+    let mut by_code: BTreeMap<i16, Vec<String>> = BTreeMap::new();
+    for (code, partition) in partitions {
+        by_code.entry(code).or_default().push(partition);
+    }
+    for (code, partitions) in by_code {
+        for some in partitions.chunks(PARTITIONS_PER_EVENT_MAX) {
+            context.audit(entry.clone().code(code).with(name, some.join(",")));
+        }
+    }
+}
+
+/// The name of a topic, or its id if it is unknown.
+fn topic_name(context: &Context, id: Uuid) -> String {
+    let image = context.core.image();
+    image.topic_by_id(id).map_or_else(|| thalweg_protocol::uuid_text(id.as_bytes()), |topic| topic.name.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_protocol::messages::ApiKey;
+
+    use crate::dispatch::APIS;
+
+    /// These handlers record their events themselves, because the response does not show them.
+    const AUDITED_BY_HANDLER: &[ApiKey] = &[
+        ApiKey::Metadata,
+        ApiKey::SaslHandshake,
+        ApiKey::InitProducerId,
+        ApiKey::SaslAuthenticate,
+        ApiKey::RenewDelegationToken,
+        ApiKey::ExpireDelegationToken,
+        ApiKey::AlterClientQuotas,
+        ApiKey::StreamsGroupHeartbeat,
+    ];
+
+    fn is_listed(key: ApiKey, heading: &str) -> bool {
+        let mut sections = include_str!("../../../../docs/audit.md").split("\n## ");
+        let section = sections.find(|section| section.starts_with(heading)).unwrap_or_default();
+        section.split(|letter: char| !letter.is_alphabetic()).any(|word| word == format!("{key:?}"))
+    }
+
+    #[test]
+    fn every_api_is_classified_as_audited_or_not() {
+        for api in APIS {
+            let is_audited = api.is_audited || AUDITED_BY_HANDLER.contains(&api.key);
+            assert_eq!(
+                (is_listed(api.key, "Actions"), is_listed(api.key, "APIs without events")),
+                (is_audited, !is_audited),
+                "{:?} needs `audited_api!` and an action in docs/audit.md, or a place in \"APIs without events\"",
+                api.key
+            );
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Events of the topic APIs.
+
+use std::collections::HashMap;
+
+use thalweg_protocol::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+};
+use thalweg_protocol::uuid_text;
+use uuid::Uuid;
+
+use super::configs::shown;
+use super::{Audited, Codes, Entry, audit_partitions, topic_name};
+use crate::dispatch::Context;
+
+impl Audited for CreateTopicsRequest {
+    fn is_audited(&self) -> bool {
+        !self.validate_only
+    }
+
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let configs: HashMap<_, _> = self.topics.iter().map(|topic| (&topic.name, &topic.configs)).collect();
+        let image = context.core.image();
+        for result in &response.topics {
+            let mut entry = with_id(Entry::topic("topic.create", &result.name), result.topic_id);
+            if let Some(topic) = image.topic_by_id(result.topic_id) {
+                let factor = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
+                entry = entry.with("partitions", topic.partitions.len()).with("replication_factor", factor);
+            }
+            for config in configs.get(&result.name).copied().into_iter().flatten() {
+                let value = shown(&config.name, config.value.as_deref().unwrap_or_default());
+                entry = entry.with(&format!("set:{}", config.name.as_str()), value);
+            }
+            context.audit(entry.code(result.error_code));
+        }
+    }
+}
+
+impl Audited for DeleteTopicsRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        for result in &response.responses {
+            let name =
+                result.name.as_ref().map_or_else(|| topic_name(context, result.topic_id), |name| name.to_string());
+            context.audit(with_id(Entry::topic("topic.delete", &name), result.topic_id).code(result.error_code));
+        }
+    }
+}
+
+impl Audited for CreatePartitionsRequest {
+    fn is_audited(&self) -> bool {
+        !self.validate_only
+    }
+
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        let codes = Codes::new(0, response.results.iter().map(|result| (&result.name, result.error_code)));
+        for topic in &self.topics {
+            let entry = Entry::topic("topic.add_partitions", &topic.name).with("partitions", topic.count);
+            context.audit(entry.code(codes.of(&topic.name)));
+        }
+    }
+}
+
+impl Audited for DeleteRecordsRequest {
+    fn audit(&self, response: &Self::Response, context: &Context) {
+        for topic in &response.topics {
+            let starts = topic.partitions.iter();
+            let starts = starts.map(|it| (it.error_code, format!("{}:{}", it.partition_index, it.low_watermark)));
+            audit_partitions(context, &Entry::topic("topic.delete_records", &topic.name), "start_offsets", starts);
+        }
+    }
+}
+
+fn with_id(entry: Entry, id: Uuid) -> Entry {
+    if id.is_nil() { entry } else { entry.with("id", uuid_text(id.as_bytes())) }
+}
