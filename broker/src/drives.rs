@@ -146,6 +146,7 @@ fn replace_process(restarts: u32) -> String {
         let _ = sched_setaffinity(None, &cpus);
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    crate::logging::flush();
     // The kernel ends all I/O in flight before the new program starts.
     let failed = Command::new("/proc/self/exe").args(arguments).env(RESTARTS, restarts.to_string()).exec();
     let why = format!("the process cannot restart itself: {failed}");

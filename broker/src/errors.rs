@@ -53,8 +53,7 @@ pub fn is_news(text: &str, now: Instant) -> bool {
 /// Exits the process at once, because continuing could lose or corrupt acknowledged data. Durable data is unaffected.
 pub fn fatal(why: &str) -> ! {
     tracing::error!("fatal: {why}");
-    // The log line may go through a buffer that a hard exit would lose.
-    eprintln!("thalwegd: fatal: {why}");
+    crate::logging::report_exit(&format!("fatal: {why}"));
     std::process::exit(70);
 }
 

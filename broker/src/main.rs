@@ -1,9 +1,8 @@
 //! `thalwegd [--check] [server.properties] [--override key=value]…`
 
 mod allocator;
-mod log_filter;
-mod log_lines;
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,10 +14,8 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use thalweg_broker::cores::{Listeners, Shared};
 use thalweg_broker::peer::NodeSecrets;
 use thalweg_broker::security::tls;
-use thalweg_broker::{admin, cores, drives, net, preflight, probe};
+use thalweg_broker::{admin, cores, drives, logging, net, preflight, probe};
 use thalweg_model::config::{Config, HostPort, Loaded};
-
-use self::log_lines::Lines;
 
 const USAGE: &str = "\
 usage: thalwegd [--check] [server.properties] [--override key=value]...
@@ -42,14 +39,13 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    log_to_stderr();
     end_on_panic();
-    match run(&arguments, began) {
+    let ended = run(&arguments, began);
+    logging::flush();
+    match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
-            for line in message.lines() {
-                eprintln!("thalwegd: {line}");
-            }
+            logging::report_exit(&message);
             ExitCode::FAILURE
         }
     }
@@ -58,6 +54,7 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     let Loaded { mut config, warnings } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
+    logging::start(&config).map_err(|error| format!("cannot start the log: {error}"))?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -69,6 +66,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     let node_secrets = NodeSecrets::load(&config)?;
     cores::check_cpus(&config)?;
     if arguments.check {
+        logging::flush();
         println!("These settings are good.");
         return Ok(());
     }
@@ -159,6 +157,7 @@ fn stop_on_signals(shared: &Arc<Shared>) -> Result<(), String> {
     let spawned = std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
         for signal in signals.forever() {
             if shared.ask_to_stop() {
+                logging::flush();
                 std::process::exit(128 + signal);
             }
             tracing::info!(signal, "stopping");
@@ -169,22 +168,15 @@ fn stop_on_signals(shared: &Arc<Shared>) -> Result<(), String> {
 
 /// Aborts on any panic, because a core that lost a task cannot continue safely. Acknowledged writes are durable.
 fn end_on_panic() {
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
+    std::panic::set_hook(Box::new(|panic| {
+        let mut report = format!("thread '{}' {panic}", std::thread::current().name().unwrap_or("<unnamed>"));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            report = format!("{report}\n{backtrace}");
+        }
+        logging::report_exit(&report);
         std::process::abort();
     }));
-}
-
-fn log_to_stderr() {
-    use std::io::IsTerminal as _;
-    let colours = std::io::stderr().is_terminal();
-    tracing_subscriber::fmt()
-        .with_env_filter(log_filter::from_environment())
-        .with_writer(move || Lines { colours })
-        .with_ansi(colours)
-        .with_target(false)
-        .init();
 }
 
 struct Arguments {

@@ -212,7 +212,7 @@ fn java_command_line_tools() {
         bash.arg(source_dir("tools").join("run.sh")).env("KAFKA_LIBS", java_installed().join("libs"));
         // Two, so that there is somewhere to move a replica to.
         let with_two = |options| Options { log_dirs: 2, ..options };
-        with_options(with_two, |bootstrap, prefix| run_suite(suite, 49, bash, [bootstrap, prefix]));
+        with_options(with_two, |bootstrap, prefix| run_suite(suite, 50, bash, [bootstrap, prefix]));
     }
 }
 

@@ -92,9 +92,9 @@ fn crates_use_what_the_map_says() {
 /// Each module uses only the modules before it.
 #[test]
 fn lower_modules_use_no_higher_ones() {
-    let layers = [
-        ("broker/model/src", ["limits", "state_memory", "security", "quota", "config", "metadata"]),
-        ("broker/src", ["errors", "telemetry", "probe", "settings", "partition", "shards"]),
+    let layers: [(_, &[_]); 2] = [
+        ("broker/model/src", &["limits", "state_memory", "security", "quota", "config", "metadata"]),
+        ("broker/src", &["logging", "errors", "telemetry", "probe", "settings", "partition", "shards"]),
     ];
     for (folder, modules) in layers {
         let uses = mentions(folder, &["crate::"]);
@@ -166,9 +166,14 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
         let elsewhere: Vec<_> = mentions(&folder, &["unsafe {", "unsafe fn", "unsafe impl"])
             .into_iter()
             .filter(|place| {
-                !["storage/reactor/src/", "bench/src/probe/ring.rs:", "broker/src/allocator.rs:"]
-                    .iter()
-                    .any(|at| place.starts_with(at))
+                ![
+                    "storage/reactor/src/",
+                    "bench/src/probe/ring.rs:",
+                    "broker/src/allocator.rs:",
+                    "broker/src/debug/profile/sampler.rs:",
+                ]
+                .iter()
+                .any(|at| place.starts_with(at))
             })
             .collect();
         assert_eq!(elsewhere, Vec::<String>::new());

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
+
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
 
@@ -53,6 +55,8 @@ pub enum AdminRequest {
     },
     /// Move that, although nobody waits for the next look, and even if nothing is balanced by itself.
     Rebalance,
+    /// Log levels and debug bundles.
+    Diagnostics(DiagnosticsRequest),
     /// Partitions that this node leads, and that refuse records with acks=all.
     Refusing,
     /// Partitions without a leader, and what is left of them.
@@ -81,6 +85,7 @@ pub enum AdminReply {
     /// In the Prometheus text format.
     Metrics(String),
     Balance(BalanceReport),
+    Diagnostics(DiagnosticsReply),
     Plan(Vec<PlannedMove>),
     Refusing(Vec<RefusingPartition>),
     Leftovers(Vec<Leftover>),

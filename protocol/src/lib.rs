@@ -8,6 +8,7 @@
 pub mod admin;
 pub mod api;
 pub mod audit;
+pub mod diagnostics;
 pub mod error;
 pub mod fetch_response;
 pub mod fetch_view;

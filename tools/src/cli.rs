@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::commands::{audit, cluster, completion, config, consume, group, log, node, produce, topic, txn};
+use crate::commands::{audit, cluster, completion, config, consume, debug, group, log, node, produce, topic, txn};
 use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -84,9 +84,12 @@ pub(crate) enum Command {
     Config(config::Command),
     /// Show the audit log: who changed what, logins and denials
     Audit(audit::Arguments),
-    /// Inspect data files without a broker
+    /// Log levels of nodes; data files without a broker
     #[command(subcommand)]
     Log(log::Command),
+    /// Collect diagnostics for a bug report
+    #[command(subcommand)]
+    Debug(debug::Command),
     /// Print a completion script for a shell
     Completion(completion::Arguments),
 }

@@ -13,12 +13,16 @@ mod certificates;
 mod cluster_and_config;
 #[path = "cli/consume.rs"]
 mod consume;
+#[path = "cli/debug_bundle.rs"]
+mod debug_bundle;
 #[path = "cli/failures.rs"]
 mod failures;
 #[path = "cli/groups.rs"]
 mod groups;
 #[path = "cli/log.rs"]
 mod log;
+#[path = "cli/logging.rs"]
+mod logging;
 #[path = "cli/members.rs"]
 mod members;
 #[path = "cli/nodes.rs"]

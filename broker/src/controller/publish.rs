@@ -72,6 +72,7 @@ impl Core {
         loop {
             seen = controller.changed.wait(seen).await;
             let Some(image) = controller.image_for_cores() else { continue };
+            crate::logging::adopt(&image);
             self.refresh_directory();
             self.shared.note_level(image.level);
             let handed = self.cores().map(|target| {

@@ -45,7 +45,7 @@ impl Kind for ShareStateShard {
         let (core, group) = (Rc::clone(core), hosted.group);
         let deleted = async move {
             if let Err(code) = k21_delete_records::delete(core, group, offset.0).await {
-                tracing::warn!(%code, %offset, "cannot prune a partition of {STATE_TOPIC}");
+                tracing::warn!(%code, %offset, %group, "cannot prune a partition of {STATE_TOPIC}");
             }
         };
         thalweg_reactor::spawn(deleted).detach();
@@ -219,7 +219,8 @@ impl Core {
             let ask = Ask::Write { state_epoch, leader_epoch, change };
             let result = self.share_state(&hosted.key, ask).await.map(drop);
             if let Err(code) = result {
-                tracing::warn!(group = &*hosted.key.group, %code, "cannot write the state of a share-partition");
+                let StateKey { group, topic, partition } = &hosted.key;
+                tracing::warn!(group = &**group, %code, %topic, partition, "cannot write the state of a share-partition");
                 self.forget_share(hosted, ErrorCode::NotLeaderOrFollower);
             }
             for (_, waits) in changes {

@@ -135,7 +135,7 @@ impl Core {
             if let Err(code) = result {
                 let id = &*marking.transactional_id;
                 let (topic, index) = (&*partition.topic, partition.index);
-                tracing::warn!(transactional_id = id, %code, "a transaction marker for {topic}-{index} was not written");
+                tracing::warn!(transactional_id = id, %code, %topic, partition = %index, "a transaction marker for {topic}-{index} was not written");
             }
         }
         if !marked.is_empty() && !self.shared.is_stopping() {

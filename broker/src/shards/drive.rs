@@ -35,7 +35,7 @@ pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) ->
         _ if hosted.appends.is_closed() => false,
         Ok(()) => true,
         Err(error) => {
-            tracing::error!(%error, "cannot load a coordinator shard from its partition");
+            tracing::error!(%error, group = %hosted.group, "cannot load a coordinator shard from its partition");
             false
         }
     };

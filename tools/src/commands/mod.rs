@@ -5,6 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod consume;
+pub(crate) mod debug;
 pub(crate) mod group;
 pub(crate) mod log;
 pub(crate) mod node;
@@ -28,6 +29,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Config(command) => config::run(&global, command),
         Command::Audit(arguments) => audit::run(&global, arguments),
         Command::Log(command) => log::run(&global, &command),
+        Command::Debug(command) => debug::run(&global, &command),
         Command::Completion(arguments) => completion::run(&arguments),
     }
 }

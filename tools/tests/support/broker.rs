@@ -13,7 +13,7 @@ use super::program;
 
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// Below the range from which Linux takes ports for clients, and away from that of the broker's own tests.
-pub(super) const PORTS: std::ops::Range<u16> = 31_400..32_700;
+pub(crate) const PORTS: std::ops::Range<u16> = 31_400..32_700;
 
 static SHARED: Mutex<Weak<Broker>> = Mutex::new(Weak::new());
 static NAMES: AtomicU32 = AtomicU32::new(0);

@@ -4,11 +4,11 @@ mod broker;
 mod cluster;
 mod command;
 mod failing_drive;
-mod program;
+pub(crate) mod program;
 mod running;
 mod secured;
 
-pub(crate) use broker::{Broker, broker, unique};
+pub(crate) use broker::{Broker, PORTS, broker, unique};
 pub(crate) use cluster::Nodes;
 pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
 pub(crate) use failing_drive::FailingDrive;

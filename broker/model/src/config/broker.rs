@@ -17,6 +17,7 @@ use super::group::share::ShareSettings;
 use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, Listener};
+use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
 use super::transactions::TransactionSettings;
@@ -68,6 +69,10 @@ pub struct Config {
     /// The protocol of `rpc_listener`: plaintext or mutual TLS.
     pub inter_broker_protocol: SecurityProtocol,
     pub admin_listener: Option<HostPort>,
+
+    pub log_format: LogFormat,
+    /// The limit of each call site; 0 means none.
+    pub log_lines_per_second: usize,
 
     pub cores: usize,
     pub cpu_pin: bool,

@@ -16,6 +16,7 @@ use super::group::share::ShareSettings;
 use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
 use super::listeners::{HostPort, invalid};
+use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::{Detail, MonitoringSettings};
 use super::transactions::TransactionSettings;
@@ -46,6 +47,8 @@ impl Config {
             inter_broker_protocol: from.inter_broker_protocol()?,
             admin_listener: from.host_port("thalweg.admin.listener")?,
             cores: from.cores(&machine)?,
+            log_format: from.log_format()?,
+            log_lines_per_second: from.size("thalweg.log.lines.per.second")?,
             cpu_pin: from.boolean("thalweg.cpu.pin")?,
             migration_interval: Some(from.millis("thalweg.migration.interval.ms")?).filter(|time| !time.is_zero()),
             migration_busy_percent: from.size("thalweg.migration.busy.percent")? as u64,
@@ -373,6 +376,11 @@ impl Reader<'_> {
 
     fn optional_file(&self, name: &str) -> Built<Option<PathBuf>> {
         Ok(self.optional_text(name)?.filter(|file| !file.is_empty()).map(PathBuf::from))
+    }
+
+    fn log_format(&self) -> Built<LogFormat> {
+        let is_json = self.optional_text("thalweg.log.format")?.as_deref() == Some("json");
+        Ok(if is_json { LogFormat::Json } else { LogFormat::Text })
     }
 
     fn super_users(&self) -> Built<BTreeSet<Principal>> {

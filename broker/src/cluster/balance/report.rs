@@ -60,6 +60,7 @@ impl Core {
             | AdminRequest::SetNodeState { .. }
             | AdminRequest::Refusing
             | AdminRequest::Leftovers
+            | AdminRequest::Diagnostics(_)
             | AdminRequest::Keep { .. }
             | AdminRequest::Metadata
             | AdminRequest::Audit(_)

@@ -12,6 +12,7 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
 
+use super::diagnostics;
 use crate::audit;
 use crate::controller::ControllerError;
 use crate::dispatch::{Answer, Context};
@@ -72,6 +73,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::Rebalance
         | AdminRequest::Keep { .. }
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
+        AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
     })?;
     match request {
         AdminRequest::Nodes => {
@@ -107,6 +109,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
+        AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
         AdminRequest::Keep { topic, partition, node } => {
             await_level(core, ClusterLevel::FULL_NODES).await?;
             let image = core.image();

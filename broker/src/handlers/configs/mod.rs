@@ -7,11 +7,12 @@ pub(crate) mod k33_alter_configs;
 pub(crate) mod k44_incremental_alter_configs;
 pub(crate) mod k74_list_config_resources;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use thalweg_model::config::alter::{AlterError, Alteration, BrokerTarget, Change};
 use thalweg_model::config::describe::{Described, Wanted};
+use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
 use thalweg_model::config::{BrokerLayers, Overrides, alter, client_metrics, describe, group};
 use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::security::acl::Operation;
@@ -19,6 +20,7 @@ use thalweg_protocol::error::ErrorCode;
 
 use super::topics::creation::Refused;
 use crate::dispatch::Context;
+use crate::logging::levels;
 
 /// Kafka's `ConfigResource.Type`.
 pub const TOPIC: i8 = 2;
@@ -36,7 +38,7 @@ pub enum Resource {
     Broker(BrokerTarget),
     /// The group need not exist.
     Group(String),
-    /// The log level, which is set by the environment and cannot be changed by request.
+    /// This broker's log levels, which last until it restarts (KIP-412).
     Logger,
     /// A client metrics subscription, which may have no settings yet.
     ClientMetrics(String),
@@ -132,7 +134,10 @@ pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> V
         Resource::Broker(BrokerTarget::Default) => describe::broker_default(&config.layers.dynamic_default, wanted),
         Resource::Group(name) => describe::group(&of_group(context, name), &config.layers, wanted),
         Resource::ClientMetrics(name) => client_metrics::describe(&subscription(context, name), wanted),
-        Resource::Logger => describe::loggers(&BTreeMap::from([("root".to_owned(), "INFO".to_owned())]), wanted),
+        Resource::Logger => describe::loggers(
+            &levels::loggers().into_iter().map(|logger| (kafka_name(&logger.name), logger.level)).collect(),
+            wanted,
+        ),
     }
 }
 
@@ -162,18 +167,36 @@ pub async fn change(context: &Context, resource: Resource, wish: Wish, validate_
                 Wish::Replace(entries) => client_metrics::replace(name, &current, &entries)?,
             }
         }
-        Resource::Logger => {
-            let message = "log levels are set by the environment variable THALWEG_LOG at start";
-            return Err(Refused::new(ErrorCode::InvalidRequest, message));
-        }
+        Resource::Logger => return change_loggers(context, wish, validate_only),
     };
     for (key, reason) in &change.without_effect {
-        tracing::warn!("{key} was set and has no effect: {reason}");
+        tracing::warn!(client = %context.client.address, "{key} was set and has no effect: {reason}");
     }
     if validate_only || (change.set.is_empty() && change.unset.is_empty()) {
         return Ok(());
     }
     context.core.change(command(&resource, config.node_id.0, change)).await?;
+    Ok(())
+}
+
+fn change_loggers(context: &Context, wish: Wish, validate_only: bool) -> Result<(), Refused> {
+    let Wish::Alter(alterations) = wish else {
+        return Err(Refused::new(ErrorCode::InvalidRequest, "Only IncrementalAlterConfigs can change log levels."));
+    };
+    let changes = alter_loggers(levels::exists, &alterations)?;
+    if validate_only { Ok(()) } else { change_log_levels(context, &changes, None) }
+}
+
+pub(crate) fn change_log_levels(
+    context: &Context,
+    changes: &LevelChanges,
+    expires_at: Option<Instant>,
+) -> Result<(), Refused> {
+    levels::change(changes, expires_at)?;
+    let (principal, client) = (context.client.principal(), context.client.address);
+    for (name, level) in changes {
+        tracing::info!(name, to = level.as_deref().unwrap_or("default"), %principal, %client, "log level changed");
+    }
     Ok(())
 }
 

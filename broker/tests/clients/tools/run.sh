@@ -87,6 +87,20 @@ configs_describe_broker() {
   expect "^  listeners=" "$scratch/out"
 }
 
+configs_loggers() {
+  local node logger
+  node=$(sed -n 's/.*Leader: \([0-9]*\).*/\1/p' "$scratch/described" | head -1)
+  local loggers=(kafka-configs --bootstrap-server "$bootstrap" --entity-type broker-loggers --entity-name "$node")
+  capture out tool "${loggers[@]}" --describe
+  logger=$(sed -n 's/^  \([^=]*\)=INFO .*/\1/p' "$scratch/out" | grep -F . | tail -1)
+  tool "${loggers[@]}" --alter --add-config "$logger=DEBUG"
+  capture out tool "${loggers[@]}" --describe
+  expect "^  $logger=DEBUG " "$scratch/out"
+  tool "${loggers[@]}" --alter --delete-config "$logger"
+  capture out tool "${loggers[@]}" --describe
+  expect "^  $logger=INFO " "$scratch/out"
+}
+
 configs_quotas() {
   local client="${prefix}client"
   capture out tool kafka-configs --bootstrap-server "$bootstrap" --alter --entity-type users --entity-default --entity-type clients --entity-name "$client" --add-config "producer_byte_rate=1048576,request_percentage=12.5"
@@ -445,6 +459,7 @@ check configs-alter-topic configs_alter_topic
 check configs-delete-topic configs_delete_topic
 check configs-describe-all-of-topic configs_describe_all
 check configs-describe-broker configs_describe_broker
+check configs-broker-loggers configs_loggers
 check configs-unknown-key configs_wrong
 check configs-quotas configs_quotas
 check console-keys-and-headers console_keys_and_headers

@@ -17,7 +17,7 @@ use crate::output::commas;
 const NAMED_MAX: usize = 10;
 
 #[derive(Serialize)]
-struct Health {
+pub(crate) struct Health {
     healthy: bool,
     nodes: usize,
     nodes_down: Vec<i32>,
@@ -59,7 +59,7 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     Err(Failure::new("the cluster is not healthy").hint(hint))
 }
 
-fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
+pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     let (_, brokers) = nodes::nodes(cluster)?;
     let nodes_down: Vec<i32> =
         brokers.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id.0).collect();

@@ -11,7 +11,7 @@ use crate::nodes;
 use crate::output::{Table, or_dash};
 
 #[derive(Serialize)]
-struct Members {
+pub(crate) struct Members {
     cluster_id: String,
     members: Vec<Member>,
 }
@@ -38,7 +38,7 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     global.output().emit(&members, text_of)
 }
 
-fn gather(cluster: &mut Cluster) -> Result<Members, Failure> {
+pub(crate) fn gather(cluster: &mut Cluster) -> Result<Members, Failure> {
     let (cluster_id, brokers) = nodes::nodes(cluster)?;
     let quorum = nodes::quorum(cluster)?;
     let states = cluster.states()?;

@@ -1,10 +1,10 @@
 //! `thalweg cluster …`
 
 mod balance;
-mod health;
+pub(super) mod health;
 mod info;
 mod join_info;
-mod members;
+pub(super) mod members;
 mod recover;
 mod recover_metadata;
 mod strangers;

@@ -1,9 +1,10 @@
-//! `thalweg log …`: data files, read without a broker.
+//! `thalweg log …`: data files, read without a broker, and the log levels of nodes.
 
 mod batch;
 mod dump;
 mod files;
 mod index;
+mod level;
 mod segment;
 mod verify;
 mod wal;
@@ -19,11 +20,14 @@ pub(crate) enum Command {
     Dump(dump::Arguments),
     /// Check every byte of data files
     Verify(verify::Arguments),
+    /// Show or change the log levels of running nodes
+    Level(level::Arguments),
 }
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     match command {
         Command::Dump(arguments) => dump::run(global, arguments),
+        Command::Level(arguments) => level::run(global, arguments),
         Command::Verify(arguments) => verify::run(global, arguments),
     }
 }

@@ -1,6 +1,6 @@
 //! The `thalweg.` keys.
 
-use crate::config::schema::Check::{Any, AtLeast, Between};
+use crate::config::schema::Check::{Any, AtLeast, Between, OneOf};
 use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
@@ -39,6 +39,11 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.balance.spread.percent": Int = Is("20"), Between(1, 1_000), Medium, ClusterWide, Used;
         "Tolerated difference between two nodes, as a percentage of the mean of all nodes. Above it, the \
          balancer reassigns replicas. The same threshold applies to leader load."
+    "thalweg.log.format": String = Is("text"), OneOf(&["text", "json"]), Medium, ReadOnly, Used;
+        "Format of the log on stderr. `json` writes one object per line."
+    "thalweg.log.lines.per.second": Int = Is("100"), AtLeast(0), Low, ReadOnly, Used;
+        "Sustained rate of log lines from one place in the code, after a burst of 30 times as many. Further lines \
+         are suppressed and counted. 0 disables the limit."
     "thalweg.memory.bytes": Long = Unset, AtLeast(67_108_864), High, ReadOnly, Used;
         "Memory budget for in-flight requests and in-memory records, across all cores. While it is exhausted, \
          the broker stops reading from connections. If unset, 256 MiB per core."

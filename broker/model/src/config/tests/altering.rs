@@ -261,10 +261,9 @@ fn operations_have_kafkas_numbers() {
 
 #[test]
 fn loggers_change_their_level() {
-    let levels = overrides("root=INFO thalweg_storage=DEBUG");
-    let altered = |asked: &str| alter_loggers(&levels, &alterations(asked));
-    assert_eq!(altered("+root=warn").unwrap(), overrides("root=WARN"));
-    assert_eq!(altered("-thalweg_storage").unwrap(), overrides("thalweg_storage=INFO"));
+    let altered = |asked: &str| alter_loggers(|name| ["root", "thalweg_storage"].contains(&name), &alterations(asked));
+    assert_eq!(altered("+root=warn").unwrap(), [("root".to_owned(), Some("WARN".to_owned()))].into());
+    assert_eq!(altered("-thalweg_storage").unwrap(), [("thalweg_storage".to_owned(), None)].into());
     for (asked, config, message) in [
         ("+kafka=INFO", INVALID_CONFIG, "Logger kafka does not exist!"),
         ("+root=LOUD", INVALID_CONFIG, "Cannot set the log level of root to LOUD"),

@@ -1,0 +1,50 @@
+//! The admin API's requests for log levels and debug bundles. See `thalweg_protocol::diagnostics`.
+
+use std::time::{Duration, Instant};
+
+use thalweg_model::config::loggers::{LevelChanges, parse_level, parse_logger};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource};
+use thalweg_protocol::error::ErrorCode;
+
+use crate::debug;
+use crate::dispatch::Context;
+use crate::handlers::configs::change_log_levels;
+use crate::handlers::topics::creation::Refused;
+use crate::logging::levels;
+
+/// The operation on the cluster that a request needs.
+pub(super) fn operation(request: &DiagnosticsRequest) -> Operation {
+    match request {
+        DiagnosticsRequest::Loggers => Operation::DescribeConfigs,
+        DiagnosticsRequest::SetLogLevel { .. } | DiagnosticsRequest::ResetLogLevel { .. } => Operation::AlterConfigs,
+        // A bundle names topics and principals regardless of their ACLs. `Alter` already allows changing those ACLs.
+        DiagnosticsRequest::Collect(_) => Operation::Alter,
+    }
+}
+
+pub(super) async fn handle(context: &Context, request: DiagnosticsRequest) -> Result<DiagnosticsReply, Refused> {
+    match request {
+        DiagnosticsRequest::Collect(part) => {
+            let files = debug::collect(&context.core, part).await;
+            return files.map(DiagnosticsReply::Files).map_err(|why| Refused::new(ErrorCode::InvalidRequest, why));
+        }
+        DiagnosticsRequest::Loggers => {}
+        DiagnosticsRequest::SetLogLevel { logger, level, expires_in_ms } => {
+            let logger = parse_logger(levels::exists, &logger)?;
+            // Kafka's API has no level OFF.
+            let level = if level == "OFF" { level } else { parse_level(&logger, &level)? };
+            let expires_at = expires_in_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+            change_log_levels(context, &LevelChanges::from([(logger, Some(level))]), expires_at)?;
+        }
+        DiagnosticsRequest::ResetLogLevel { logger: Some(logger) } => {
+            let logger = parse_logger(levels::exists, &logger)?;
+            change_log_levels(context, &LevelChanges::from([(logger, None)]), None)?;
+        }
+        DiagnosticsRequest::ResetLogLevel { logger: None } => {
+            let dynamic = levels::loggers().into_iter().filter(|logger| logger.source == LevelSource::Dynamic);
+            change_log_levels(context, &dynamic.map(|logger| (logger.name, None)).collect(), None)?;
+        }
+    }
+    Ok(DiagnosticsReply::Loggers(levels::loggers()))
+}

@@ -1,0 +1,132 @@
+//! Writes lines to stderr without waiting for its reader.
+
+use std::collections::VecDeque;
+use std::io::{self, Write as _};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use rustix::fs::{FileType, fstat};
+
+use super::{DROPPED, lock};
+
+const QUEUE_SIZE_BYTES: usize = 4 << 20;
+/// A blocked stderr delays an exit by this time at most.
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(2);
+
+pub(super) enum Stderr {
+    /// A regular file has no reader to wait for. The calling thread writes it, so `kill -9` loses no line.
+    File,
+    /// A pipe, socket or terminal, which has a writer thread.
+    Stream(Arc<Queue>),
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    backlog: Mutex<Backlog>,
+    filled: Condvar,
+    drained: Condvar,
+}
+
+#[derive(Default)]
+struct Backlog {
+    lines: VecDeque<String>,
+    /// Includes the line that is being written.
+    size_bytes: usize,
+    /// Lines dropped since the writer last made progress.
+    dropped: u64,
+    /// Dropped lines that can be reported, because stderr accepts lines again.
+    to_report: u64,
+}
+
+impl Stderr {
+    pub(super) fn open() -> io::Result<Self> {
+        if fstat(io::stderr()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile) {
+            return Ok(Self::File);
+        }
+        let queue = Arc::<Queue>::default();
+        let shared = Arc::clone(&queue);
+        thread::Builder::new().name("log-writer".to_owned()).spawn(move || shared.write_forever())?;
+        Ok(Self::Stream(queue))
+    }
+
+    pub(super) fn write(&self, line: String) {
+        match self {
+            Self::File => write_now(&line),
+            Self::Stream(queue) => {
+                lock(&queue.backlog).push(line);
+                queue.filled.notify_one();
+            }
+        }
+    }
+
+    pub(super) fn flush(&self) {
+        if let Self::Stream(queue) = self {
+            drop(
+                queue
+                    .drained
+                    .wait_timeout_while(lock(&queue.backlog), FLUSH_TIME_MAX, |backlog| backlog.size_bytes > 0),
+            );
+        }
+    }
+
+    pub(super) fn take_dropped(&self) -> u64 {
+        match self {
+            Self::File => 0,
+            Self::Stream(queue) => std::mem::take(&mut lock(&queue.backlog).to_report),
+        }
+    }
+}
+
+impl Backlog {
+    /// A full queue drops its oldest lines, because the newest ones explain an exit.
+    fn push(&mut self, line: String) {
+        self.size_bytes += line.len();
+        while self.size_bytes > QUEUE_SIZE_BYTES
+            && let Some(oldest) = self.lines.pop_front()
+        {
+            self.size_bytes -= oldest.len();
+            self.dropped += 1;
+            DROPPED.fetch_add(1, Ordering::Relaxed);
+        }
+        self.lines.push_back(line);
+    }
+}
+
+impl Queue {
+    fn write_forever(&self) {
+        let mut backlog = lock(&self.backlog);
+        loop {
+            let Some(line) = backlog.lines.pop_front() else {
+                self.drained.notify_all();
+                backlog = self.filled.wait(backlog).unwrap_or_else(PoisonError::into_inner);
+                continue;
+            };
+            drop(backlog);
+            write_now(&line);
+            backlog = lock(&self.backlog);
+            backlog.size_bytes -= line.len();
+            backlog.to_report += std::mem::take(&mut backlog.dropped);
+        }
+    }
+}
+
+fn write_now(line: &str) {
+    if io::stderr().write_all(line.as_bytes()).is_err() {
+        DROPPED.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_queue_drops_and_counts_its_oldest_lines() {
+        let mut backlog = Backlog::default();
+        (0..5000).for_each(|number| backlog.push(format!("{number:1024}")));
+        assert_eq!((backlog.lines.len(), backlog.dropped), (4096, 904));
+        assert_eq!(backlog.lines.front().map(|line| line.trim()), Some("904"));
+    }
+}

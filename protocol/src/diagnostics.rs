@@ -1,0 +1,76 @@
+//! The admin API's messages for log levels and debug bundles. Each concerns only the node that receives it.
+
+use serde::{Deserialize, Serialize};
+
+/// The longest CPU profile.
+pub const PROFILE_SECONDS_MAX: u64 = 300;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiagnosticsRequest {
+    Loggers,
+    SetLogLevel {
+        logger: String,
+        level: String,
+        expires_in_ms: Option<u64>,
+    },
+    /// Restores the startup level of one logger, or of all.
+    ResetLogLevel {
+        logger: Option<String>,
+    },
+    Collect(BundlePart),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BundlePart {
+    /// The recent log lines.
+    Log,
+    /// The state of each replica.
+    Raft,
+    /// The process, its drives and the kernel.
+    Host,
+    /// A CPU profile. The response comes after this time.
+    Profile { seconds: u64 },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiagnosticsReply {
+    /// All loggers, after the requested change.
+    Loggers(Vec<Logger>),
+    Files(Vec<BundleFile>),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Logger {
+    pub name: String,
+    /// The effective level, such as `INFO`.
+    pub level: String,
+    pub source: LevelSource,
+    pub expires_in_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LevelSource {
+    /// The nearest parent logger.
+    Inherited,
+    /// `THALWEG_LOG`, or its default.
+    Startup,
+    /// A request.
+    Dynamic,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BundleFile {
+    /// Relative to the node's folder in the bundle.
+    pub path: String,
+    pub text: String,
+}
+
+impl BundleFile {
+    pub fn new(path: impl Into<String>, text: String) -> Self {
+        Self { path: path.into(), text }
+    }
+}
