@@ -74,6 +74,7 @@ fn a_bundle_describes_live_nodes_and_notes_a_dead_one() {
         let drive = &parse(file("drives.json"))[0];
         assert!(drive["free_bytes"].as_u64() > Some(0) && drive["mount"].is_string(), "{drive}");
         assert!(file("proc/self/limits").contains("Max open files"));
+        assert!(file("metrics-3.prom").contains("thalweg_connections"));
     }
 }
 

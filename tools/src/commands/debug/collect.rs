@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::thread::{self, ScopedJoinHandle};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
 use thalweg_client::metadata::{Partition, Topic};
-use thalweg_protocol::admin::AdminRequest;
+use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::diagnostics::{BundleFile, BundlePart, DiagnosticsReply, DiagnosticsRequest};
 use thalweg_protocol::error::ErrorCode;
 
@@ -18,7 +19,10 @@ use crate::commands::cluster::{health, members};
 use crate::commands::config::{self, Entry, Resource};
 use crate::diagnostics::{self, Target, unexpected_response};
 use crate::failure::Failure;
+use crate::time;
 
+/// At the start, the middle and the end.
+const METRICS_SAMPLES: u32 = 3;
 /// The time for a node to load symbols and to fold stacks.
 const PROFILE_EXTRA_SECONDS: u64 = 20;
 
@@ -97,6 +101,7 @@ pub(super) fn node(global: &Global, arguments: &Arguments, target: &Target) -> R
     folder.add("host", part(&mut node, BundlePart::Host));
     thread::scope(|scope| {
         let profiling = (!arguments.no_profile).then(|| scope.spawn(|| profile(global, target, arguments.seconds)));
+        sample_metrics(&mut node, Duration::from_secs(arguments.seconds), &mut folder);
         if let Some(thread) = profiling {
             folder.add("cpu.folded", join(thread));
         }
@@ -122,6 +127,26 @@ fn part(node: &mut Cluster, part: BundlePart) -> Result<Vec<BundleFile>, Failure
 fn profile(global: &Global, target: &Target, seconds: u64) -> Result<Vec<BundleFile>, Failure> {
     let patient = Global { timeout: global.timeout + seconds + PROFILE_EXTRA_SECONDS, ..global.clone() };
     part(&mut target.connect(&patient)?, BundlePart::Profile { seconds })
+}
+
+fn sample_metrics(node: &mut Cluster, duration: Duration, folder: &mut Folder) {
+    for number in 1..=METRICS_SAMPLES {
+        let path = format!("metrics-{number}.prom");
+        match metrics(node) {
+            Ok(text) => folder.files.push(BundleFile::new(path, text)),
+            Err(failure) => return folder.add(&path, Err(failure)),
+        }
+        if number < METRICS_SAMPLES {
+            thread::sleep(duration / (METRICS_SAMPLES - 1));
+        }
+    }
+}
+
+fn metrics(node: &mut Cluster) -> Result<String, Failure> {
+    match diagnostics::call(node, &AdminRequest::Metrics { prefixes: Vec::new(), detail: None })? {
+        AdminReply::Metrics(text) => Ok(format!("# Sampled at {}\n{text}", time::format_ms(time::now_ms()))),
+        _ => Err(unexpected_response()),
+    }
 }
 
 /// DescribeConfigs never returns the value of a secret.
