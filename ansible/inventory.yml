@@ -8,6 +8,12 @@ thalweg:
   vars:
     thalweg_founders: [broker-1, broker-2, broker-3]
     thalweg_release: thalweg.tar.gz
+    # For the monitoring host. Metrics need no login.
+    thalweg_expose_metrics: true
     thalweg_properties:
       default.replication.factor: 3
       min.insync.replicas: 2
+
+monitoring:
+  hosts:
+    monitor-1: {ansible_host: 10.20.0.20}

@@ -29,6 +29,7 @@ want mmdebstrap mmdebstrap
 want ssh openssh-client
 want ip iproute2
 want strip binutils
+want dpkg-scanpackages dpkg-dev
 # Debian's own is built with a profile, and runs Ansible a sixth faster than one built from source.
 python=/usr/bin/python3
 "$python" -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
@@ -45,10 +46,18 @@ if ! cmp --silent "$here/requirements.txt" "$kept/venv/requirements.txt"; then
   "$kept/venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$here/requirements.txt"
   cp "$here/requirements.txt" "$kept/venv/"
 fi
-if [ ! -d "$kept/debian" ]; then
+if [ ! -d "$kept/debian/srv/packages" ]; then
   echo "making a Debian for the hosts"
-  rm -rf "$kept/debian.new"
-  mmdebstrap --quiet --variant=minbase --include=systemd-sysv,dbus,openssh-server,sudo,procps,python3 bookworm "$kept/debian.new"
+  rm -rf "$kept/debian" "$kept/debian.new"
+  # The hosts reach no mirror, so they install Prometheus from a local repository.
+  # shellcheck disable=SC2016 # mmdebstrap expands the hook.
+  mmdebstrap --quiet --variant=minbase --include=systemd-sysv,dbus,openssh-server,sudo,procps,python3,python3-apt \
+    --customize-hook='mkdir -p "$1/srv/packages/partial" &&
+      APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qq --download-only -o "Dir::Cache::Archives=$1/srv/packages" prometheus' \
+    bookworm "$kept/debian.new"
+  (cd "$kept/debian.new/srv/packages" && dpkg-scanpackages . > Packages)
+  echo 'deb [trusted=yes] file:/srv/packages ./' > "$kept/debian.new/etc/apt/sources.list"
+  echo force-unsafe-io > "$kept/debian.new/etc/dpkg/dpkg.cfg.d/no-sync"
   mv "$kept/debian.new" "$kept/debian"
 fi
 exec {lock}>&-

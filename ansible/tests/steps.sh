@@ -74,6 +74,18 @@ all_up() {
   [[ $health == *" $1 (all up)"* ]] || fail "there should be $1 brokers: $health"
 }
 
+prometheus_api() {
+  on 4 python3 -c 'import sys, urllib.request as web; print(web.urlopen(sys.argv[1]).read().decode())' "http://127.0.0.1:9090/api/v1/$1"
+}
+# await_query QUERY: Prometheus must return a series for it.
+await_query() {
+  for _ in {1..60}; do
+    [[ $(on 4 promtool query instant http://127.0.0.1:9090 "$1") != *'=>'* ]] || return 0
+    sleep 0.5
+  done
+  fail "Prometheus has no result for $1: $(prometheus_api targets)"
+}
+
 step 'hosts, and the linters beside them'
 (cd "$here/.." && yamllint --strict . && ansible-lint -q --strict) > "$work/lint.log" 2>&1 &
 lint=$!
@@ -90,6 +102,14 @@ for name in io_uring_disabled io_uring_group; do
   on 1 sh -c "echo 2 > /root/$name && mount --bind /root/$name /proc/sys/kernel/$name"
 done
 cat > "$work/hosts.yml" <<EOF
+all:
+  vars:
+    ansible_user: deploy
+    ansible_ssh_private_key_file: $work/key
+    ansible_ssh_common_args: -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR
+monitoring:
+  hosts:
+    monitor-1: {ansible_host: $(address 4), monitoring_grafana: false, monitoring_cluster: tested, monitoring_scrape_interval: 1s}
 thalweg:
   hosts:
     # One drive is measured: all of them at once would only measure each other.
@@ -97,9 +117,6 @@ thalweg:
     # The unit hides home directories.
     broker-2: {thalweg_data_dirs: [/home/drive]}
   vars:
-    ansible_user: deploy
-    ansible_ssh_private_key_file: $work/key
-    ansible_ssh_common_args: -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR
     thalweg_release: $work/first.tar.gz
     thalweg_probe: none
     # All hosts share these CPUs.
@@ -151,6 +168,17 @@ changes_nothing again site.yml
 changes_nothing again-dry site.yml --check --limit broker-1
 pass
 
+step 'Prometheus scrapes the brokers'
+refused unexposed 'Set thalweg_expose_metrics' monitoring.yml --extra-vars thalweg_expose_metrics=false
+play monitoring monitoring.yml
+await_query 'count(thalweg_brokers{job="thalweg", cluster="tested"}) == 3'
+rules=$(cat "$here"/../../monitoring/prometheus/{alerts,recording}.yml | grep --count --extended-regexp '^ *- (alert|record):')
+loaded=$(prometheus_api rules | grep --only-matching --extended-regexp '"type":"(alerting|recording)"' | wc -l || true)
+[ "$loaded" -eq "$rules" ] || fail "Prometheus has $loaded of $rules rules"
+[[ $(prometheus_api targets) == *"$(address 1):9644/metrics?deprecated=false"* ]] || fail 'Prometheus scrapes deprecated metrics'
+on 4 systemctl stop prometheus
+pass
+
 step 'restarts, another setting, another release and a secret, while records are written'
 [[ $(on 1 thalweg cluster health) == *'open to strangers 1,2,3'* ]] || fail 'nobody says that strangers can join'
 "$binaries/thalweg-bench" verify --bootstrap "$(address 1):9092,$(address 2):9092,$(address 3):9092" --topic verified --partitions 6 \
@@ -191,7 +219,7 @@ stopped_since "$began" 1
 pass
 
 step 'a fourth host comes and goes'
-echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.14, thalweg_node_id: 4, thalweg_rack: d}}}' > "$work/further.yml"
+echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.14, thalweg_node_id: 4, thalweg_rack: d, thalweg_expose_metrics: false}}}' > "$work/further.yml"
 refused too-few 'too few for the 3 replicas' remove-host.yml --extra-vars leaving=broker-1
 began=$(now)
 play added site.yml --inventory "$work/further.yml"

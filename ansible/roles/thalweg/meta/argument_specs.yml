@@ -29,6 +29,9 @@ argument_specs:
       thalweg_rpc_port:
         type: int
         description: Port for the other brokers, the same on all hosts
+      thalweg_expose_metrics:
+        type: bool
+        description: Whether the admin listener binds to thalweg_rpc_address instead of 127.0.0.1
       thalweg_rack:
         type: str
         description: Rack of this host

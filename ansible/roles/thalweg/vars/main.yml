@@ -22,6 +22,7 @@ __thalweg_own_properties:
   log.dirs: "{{ thalweg_data_dirs }}"
   thalweg.cpu.pin: "{{ thalweg_cpu_pin }}"
 __thalweg_rack_property: "{{ {'broker.rack': thalweg_rack} if thalweg_rack is defined else {} }}"
+__thalweg_admin_property: "{{ {'thalweg.admin.listener': thalweg_rpc_address ~ ':9644'} if thalweg_expose_metrics | bool else {} }}"
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
   {{ 'thalweg.rpc.secret.file' not in thalweg_properties
@@ -33,7 +34,7 @@ __thalweg_open_property: >-
   {{ {'thalweg.rpc.secret.required': false} if __thalweg_secret_property and __thalweg_strangers_taken | default(false) else {} }}
 __thalweg_all_properties: >-
   {{ __thalweg_own_properties
-     | combine(__thalweg_rack_property, __thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
+     | combine(__thalweg_rack_property, __thalweg_admin_property, __thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
 
 # Where the command line on this host reaches its broker, and where the broker says that it is ready.
 __thalweg_bootstrap: >-
