@@ -209,7 +209,7 @@ step 'mistakes that only a broker notices'
 began=$(now)
 refused setting 'thalweg.cores' site.yml --extra-vars '{"thalweg_properties": {"thalweg.cores": 0}}'
 stopped_since "$began"
-refused mistake 'cannot listen on 10.20.0.99:9094' site.yml --extra-vars thalweg_rpc_address=10.20.0.99
+refused mistake 'cannot listen on 10.20.0.99:9094' site.yml --extra-vars 'thalweg_rpc_address=10.20.0.99 thalweg_expose_metrics=false'
 stopped_since "$began" 1
 refused not-whole 'under-replicated' rolling-restart.yml --limit broker-2 --extra-vars thalweg_whole_timeout=4
 stopped_since "$began" 1
