@@ -1,0 +1,126 @@
+"""Which client misbehaves?"""
+
+from .panels import Unit, any_of, board, graph, ranking
+from .promql import CLUSTER, top
+
+CLIENTS = CLUSTER.where('user=~"$user", client_id=~"$client_id"')
+CLIENT = "client_id, user, address"
+
+DASHBOARD = board(
+    "Clients",
+    [any_of(label, CLUSTER.metric("clients_requests_total"), label) for label in ("user", "client_id")],
+    "Which client misbehaves?",
+    [
+        ranking(
+            "Requests",
+            "Many requests for few bytes suggest a low linger.ms or fetch.max.wait.ms.",
+            Unit.PER_SECOND,
+            "requests",
+            top(CLIENTS.rate("clients_requests_total", CLIENT)),
+        ),
+        ranking(
+            "Failed requests",
+            "Responses with an error code. The panel Errors shows the codes.",
+            Unit.PER_SECOND,
+            "failures",
+            top(CLIENTS.rate("clients_failed_requests_total", CLIENT)),
+        ),
+        ranking(
+            "New connections",
+            "A steady rate suggests an application that creates a client for each record.",
+            Unit.PER_SECOND,
+            "opened",
+            top(CLIENTS.rate("clients_connections_opened_total", CLIENT)),
+        ),
+    ],
+    [
+        ranking(
+            "Open connections",
+            "A client needs one or two for each node. Many more suggest a leak.",
+            Unit.COUNT,
+            "open",
+            top(CLIENTS.sum("clients_connections", CLIENT)),
+        ),
+        ranking(
+            "Throttled clients",
+            "Share of the time spent over a quota, summed over the client's connections.",
+            Unit.RATIO,
+            "throttled",
+            top(CLIENTS.rate("clients_throttled_seconds_total", CLIENT)),
+        ),
+        ranking(
+            "Client libraries",
+            "The names and versions that all clients report.",
+            Unit.COUNT,
+            "connections",
+            top(CLUSTER.sum("software_connections", "software, version")),
+        ),
+    ],
+    "Since when?",
+    [
+        graph(
+            "Requests by client",
+            "Summed over users and addresses.",
+            Unit.PER_SECOND,
+            {"{{client_id}}": top(CLIENTS.rate("clients_requests_total", "client_id"))},
+        ),
+        graph(
+            "Bytes from clients",
+            "Whole requests.",
+            Unit.BYTES_PER_SECOND,
+            {"{{client_id}}": top(CLIENTS.rate("clients_request_bytes_total", "client_id"))},
+        ),
+        graph(
+            "Bytes to clients",
+            "Whole responses.",
+            Unit.BYTES_PER_SECOND,
+            {"{{client_id}}": top(CLIENTS.rate("clients_response_bytes_total", "client_id"))},
+        ),
+    ],
+    "All clients",
+    [
+        graph(
+            "Errors",
+            "Error codes in responses.",
+            Unit.PER_SECOND,
+            {"{{api}} {{error}}": top(CLUSTER.rate("request_errors_total", "api, error"))},
+        ),
+        graph(
+            "Logins",
+            "SASL exchanges and TLS handshakes. `thalweg audit` names users and addresses.",
+            Unit.PER_SECOND,
+            {"{{mechanism}} {{result}}": CLUSTER.rate("logins_total", "mechanism, result")},
+        ),
+        graph(
+            "Refusals",
+            "Operations and connections that the cluster turned down.",
+            Unit.PER_SECOND,
+            {
+                "ACLs": CLUSTER.rate("requests_denied_total"),
+                "connection limit": CLUSTER.rate("connections_refused_total"),
+                "connection rate": CLUSTER.rate("connections_throttled_total"),
+                "memory": CLUSTER.rate("state_memory_refusals_total"),
+            },
+        ),
+    ],
+    [
+        graph(
+            "Connections by listener",
+            "Open connections on all nodes.",
+            Unit.COUNT,
+            {"{{listener}}": CLUSTER.sum("listener_connections", "listener")},
+        ),
+        graph(
+            "Throttled requests",
+            "Requests over each kind of quota.",
+            Unit.PER_SECOND,
+            {"{{quota}}": CLUSTER.rate("throttled_requests_total", "quota")},
+        ),
+        graph(
+            "Size of Produce requests, mean",
+            "Larger batches cost less CPU for each record.",
+            Unit.BYTES,
+            {"{{instance}}": CLUSTER.where('api="Produce"').mean("request_size_bytes", "instance")},
+        ),
+    ],
+)

@@ -1,0 +1,141 @@
+"""Which drive fills when, and which is slow?"""
+
+from .panels import Unit, any_of, board, graph, number, ranking
+from .promql import CLUSTER, aggregate, top
+
+NODES = CLUSTER.where('instance=~"$nodes"')
+DRIVE = "instance, dir"
+LEGEND = "{{instance}} {{dir}}"
+USED = NODES.series("dir:thalweg_drive_used:ratio")
+WAL_USED = f"{NODES.metric('wal_used_bytes')} / {NODES.metric('wal_limit_bytes')}"
+
+DASHBOARD = board(
+    "Device",
+    [any_of("nodes", CLUSTER.metric("drive_size_bytes"), "instance")],
+    [
+        number("Fullest drive", "Used share of its file system.", Unit.RATIO, f"max({USED})"),
+        number(
+            "Nodes with a full drive",
+            "They accept no records.",
+            Unit.COUNT,
+            f"sum({NODES.max('disk_full', 'instance')})",
+            alarm=True,
+        ),
+        number("Dead drives", "Kafka's offline log directories.", Unit.COUNT, NODES.sum("dead_drives"), alarm=True),
+        number(
+            "Damaged replicas",
+            "Replicas with corrupt or missing files.",
+            Unit.COUNT,
+            NODES.sum("damaged_partitions"),
+            alarm=True,
+        ),
+    ],
+    "Which drive fills when?",
+    [
+        ranking(
+            "Time until full",
+            "At the last hour's growth. Retention may start to delete before then.",
+            Unit.SECONDS,
+            "full in",
+            aggregate("min", NODES.series("dir:thalweg_drive_full_in_seconds:deriv1h"), DRIVE),
+            ascending=True,
+            empty="No drive is filling",
+        ),
+        ranking(
+            "Fastest-growing topics",
+            "Growth in the last 10 minutes, after retention and compaction.",
+            Unit.BYTES_PER_SECOND,
+            "growth",
+            top(NODES.growth("topic_size_bytes", "instance, topic")),
+        ),
+        ranking(
+            "Largest topics",
+            "The topic's replicas on each node.",
+            Unit.BYTES,
+            "size",
+            top(NODES.sum("topic_size_bytes", "instance, topic")),
+        ),
+    ],
+    [
+        graph("Used space", "Share of each data directory's file system.", Unit.RATIO, {LEGEND: USED}),
+        graph(
+            "Free space",
+            "The broker reserves the last 5 %, at most 256 MiB.",
+            Unit.BYTES,
+            {LEGEND: NODES.metric("drive_free_bytes")},
+        ),
+        graph(
+            "Space outside replicas",
+            "Write-ahead logs, the file system's reserve, and files of other programs.",
+            Unit.BYTES,
+            {LEGEND: " - ".join(NODES.metric(f"drive_{part}_bytes") for part in ("size", "free", "log"))},
+        ),
+    ],
+    "Which drive is slow?",
+    [
+        graph(
+            "Durable writes, p99",
+            "Producers wait for these writes.",
+            Unit.SECONDS,
+            {LEGEND: NODES.where('operation="durable_write"').p99("drive_operation_seconds", DRIVE)},
+        ),
+        graph(
+            "Reads, p99",
+            "Lagging consumers wait for these reads.",
+            Unit.SECONDS,
+            {LEGEND: NODES.where('operation="read"').p99("drive_operation_seconds", DRIVE)},
+        ),
+        graph(
+            "Queue depth",
+            "Mean number of operations in flight.",
+            Unit.COUNT,
+            {LEGEND: NODES.rate("drive_operation_seconds_sum", DRIVE)},
+        ),
+    ],
+    [
+        graph(
+            "Operations",
+            "Compare them with the volume's IOPS limit.",
+            Unit.PER_SECOND,
+            {LEGEND: NODES.rate("drive_operation_seconds_count", DRIVE)},
+        ),
+        graph(
+            "Bytes written",
+            "Write-ahead logs, segments and checkpoints.",
+            Unit.BYTES_PER_SECOND,
+            {LEGEND: NODES.rate("drive_written_bytes_total", DRIVE)},
+        ),
+        graph(
+            "Bytes read",
+            "Consumers at the end of a log are served from memory.",
+            Unit.BYTES_PER_SECOND,
+            {LEGEND: NODES.rate("drive_read_bytes_total", DRIVE)},
+        ),
+    ],
+    "What keeps the drives busy?",
+    [
+        graph(
+            "Bytes written per byte produced",
+            "Each replica writes a large batch once and a small one twice, in whole blocks of 4 KiB.",
+            Unit.COUNT,
+            {"cluster": f"{CLUSTER.rate('drive_written_bytes_total')} / ({CLUSTER.rate('produced_bytes_total')} > 0)"},
+        ),
+        graph(
+            "Write-ahead log in use",
+            "The fullest core. A checkpoint empties the log, and at 100 % producers wait for one.",
+            Unit.RATIO,
+            {"{{instance}}": aggregate("max", WAL_USED, "instance")},
+        ),
+        graph(
+            "Background work",
+            "The scrub reads old segments to find corruption.",
+            Unit.BYTES_PER_SECOND,
+            {
+                "compaction reads": NODES.rate("compaction_read_bytes_total"),
+                "compaction writes": NODES.rate("compaction_written_bytes_total"),
+                "retention deletes": NODES.rate("retention_deleted_bytes_total"),
+                "scrub reads": NODES.rate("scrub_read_bytes_total"),
+            },
+        ),
+    ],
+)

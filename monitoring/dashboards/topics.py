@@ -1,0 +1,99 @@
+"""Traffic, size and health by topic and partition."""
+
+from .panels import NEEDS_PARTITIONS, Unit, any_of, board, graph, ranking
+from .promql import CLUSTER, top
+
+TOPICS = CLUSTER.where('topic=~"$topic"')
+PARTITION = "topic, partition"
+
+DASHBOARD = board(
+    "Topics",
+    [any_of("topic", CLUSTER.metric("topic_size_bytes"), "topic")],
+    "Which topics are busy?",
+    [
+        graph(
+            "Bytes in",
+            "Kafka's BytesInPerSec.",
+            Unit.BYTES_PER_SECOND,
+            {"{{topic}}": top(TOPICS.rate("topic_produced_bytes_total", "topic"))},
+        ),
+        graph(
+            "Records in",
+            "Kafka's MessagesInPerSec.",
+            Unit.PER_SECOND,
+            {"{{topic}}": top(TOPICS.rate("topic_produced_records_total", "topic"))},
+        ),
+        graph(
+            "Size", "All replicas together.", Unit.BYTES, {"{{topic}}": top(TOPICS.sum("topic_size_bytes", "topic"))}
+        ),
+    ],
+    [
+        graph(
+            "Bytes out",
+            "Kafka's BytesOutPerSec.",
+            Unit.BYTES_PER_SECOND,
+            {"{{topic}}": top(TOPICS.rate("topic_fetched_bytes_total", "topic"))},
+        ),
+        graph(
+            "Records out",
+            "Records sent to consumers.",
+            Unit.PER_SECOND,
+            {"{{topic}}": top(TOPICS.rate("topic_fetched_records_total", "topic"))},
+        ),
+        graph(
+            "Leaders by node",
+            "Partitions of the selected topics that each node leads.",
+            Unit.COUNT,
+            {"{{instance}}": TOPICS.sum("topic_leaders", "instance")},
+        ),
+    ],
+    "Which topics are at risk?",
+    [
+        graph(
+            "Offline partitions",
+            "They have no leader, and can be neither read nor written.",
+            Unit.COUNT,
+            {"{{topic}}": top(TOPICS.max("topic_leaderless_partitions", "topic"))},
+        ),
+        graph(
+            "Partitions under min ISR",
+            "They refuse records with acks=all.",
+            Unit.COUNT,
+            {"{{topic}}": top(TOPICS.sum("topic_under_min_isr_partitions", "topic"))},
+        ),
+        graph(
+            "Under-replicated partitions",
+            "`thalweg topic describe` shows the replicas that are out of sync.",
+            Unit.COUNT,
+            {"{{topic}}": top(TOPICS.sum("topic_under_replicated_partitions", "topic"))},
+        ),
+    ],
+    "Which partitions stand out?",
+    [
+        ranking(
+            "Busiest partitions",
+            "One partition far above the others suggests a hot key.",
+            Unit.BYTES_PER_SECOND,
+            "bytes in",
+            f"topk(10, {TOPICS.rate('partition_produced_bytes_total', PARTITION)})",
+            empty=NEEDS_PARTITIONS,
+        ),
+        ranking(
+            "Largest partitions",
+            "The size of the largest replica.",
+            Unit.BYTES,
+            "size",
+            top(TOPICS.max("partition_size_bytes", PARTITION)),
+            empty=NEEDS_PARTITIONS,
+        ),
+        ranking(
+            "Fewest in-sync replicas",
+            "The instance is the leader.",
+            Unit.COUNT,
+            "in sync",
+            f"bottomk(10, {TOPICS.max('partition_in_sync_replicas', f'{PARTITION}, instance')})",
+            ascending=True,
+            empty=NEEDS_PARTITIONS,
+        ),
+    ],
+)
