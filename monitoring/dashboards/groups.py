@@ -71,7 +71,7 @@ DASHBOARD = board(
             {"{{group}}": top(GROUPS.rate("group_rebalances_total", "group"))},
         ),
         graph(
-            "Oldest open transaction",
+            "Idle time of open transactions",
             "Consumers with read_committed cannot read past an open transaction.",
             Unit.SECONDS,
             {"{{instance}}": CLUSTER.max("transaction_oldest_open_seconds", "instance")},

@@ -1,0 +1,1 @@
+"""Draws the dashboards without Grafana. `tests/run.sh FOLDER --pictures` starts this."""

@@ -1,0 +1,1 @@
+"""Tests of the alerts and dashboards. `run.sh` starts them."""

@@ -1,0 +1,34 @@
+"""Clients that misbehave."""
+
+import socket
+from contextlib import ExitStack
+
+from ..applications import create_topic, limit_producer, producing
+from ..cluster import top_names
+from ..site import Site
+
+
+def misbehaving_client(site: Site) -> None:
+    """Which client misbehaves? This one keeps sending records that its topic refuses."""
+    create_topic("sensors", [[1, 2, 3]], {"max.message.bytes": "500"})
+    with producing("gateway", "sensors", per_second=40, linger_ms=0):
+        for title in ("Requests", "Failed requests"):
+            site.panel_names("clients", title, client_id="gateway", address="127.0.0.1")
+        top_names("clients --sort errors_per_second", client_id="gateway", address="127.0.0.1")
+
+
+def client_over_quota(site: Site) -> None:
+    create_topic("imports", [[3, 1, 2]])
+    limit_producer(site.nodes[1].port, "importer", bytes_per_second=1000)
+    with producing("importer", "imports", per_second=5):
+        site.panel_names("clients", "Throttled clients", client_id="importer")
+
+
+def connection_leak(site: Site) -> None:
+    node = site.nodes[2]
+    near_limit = site.alert("ConnectionsNearLimit", instance=node.instance)
+    with ExitStack() as leaked:
+        for _ in range(161):
+            leaked.enter_context(socket.create_connection(("127.0.0.1", node.port)))
+        near_limit.fires()
+    near_limit.ends()
