@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// A new connection to a broker that has proved to respond.
-    pub(crate) fn open(&self, address: &str) -> Result<Connection> {
+    pub fn open(&self, address: &str) -> Result<Connection> {
         let mut connection = self.connector.open(address, self.timeout)?;
         connection.versions()?;
         Ok(connection)

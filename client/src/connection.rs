@@ -159,7 +159,7 @@ impl Connection {
     }
 
     /// Whether an idle connection can carry another request. Brokers close connections that stay idle.
-    pub(crate) fn is_usable(&mut self) -> bool {
+    pub fn is_usable(&mut self) -> bool {
         if self.is_broken || self.socket().set_nonblocking(true).is_err() {
             return false;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::commands::{audit, cluster, completion, config, consume, debug, group, log, node, produce, topic, txn};
+use crate::commands::{audit, cluster, completion, config, consume, debug, group, log, node, produce, top, topic, txn};
 use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -79,6 +79,8 @@ pub(crate) enum Command {
     /// Nodes: decommission, forget, maintenance, controller voters
     #[command(subcommand)]
     Node(node::Command),
+    /// Live activity: nodes, requests, topics, groups, clients, drives
+    Top(top::Arguments),
     /// Settings of topics and brokers
     #[command(subcommand)]
     Config(config::Command),

@@ -9,11 +9,13 @@ mod commands;
 mod diagnostics;
 mod encoding;
 mod failure;
+mod metrics;
 mod near;
 mod nodes;
 mod output;
 mod progress;
 mod time;
+mod watch;
 
 use std::process::ExitCode;
 

@@ -39,6 +39,8 @@ mod security;
 mod small_disk;
 #[path = "cli/tls_properties.rs"]
 mod tls_properties;
+#[path = "cli/top.rs"]
+mod top;
 #[path = "cli/topics.rs"]
 mod topics;
 #[path = "cli/transactions.rs"]

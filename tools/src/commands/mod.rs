@@ -10,6 +10,7 @@ pub(crate) mod group;
 pub(crate) mod log;
 pub(crate) mod node;
 pub(crate) mod produce;
+pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
 
@@ -26,6 +27,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Txn(command) => txn::run(&global, command),
         Command::Cluster(command) => cluster::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
+        Command::Top(arguments) => top::run(&global, &arguments),
         Command::Config(command) => config::run(&global, command),
         Command::Audit(arguments) => audit::run(&global, arguments),
         Command::Log(command) => log::run(&global, &command),

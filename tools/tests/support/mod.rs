@@ -12,4 +12,5 @@ pub(crate) use broker::{Broker, PORTS, broker, unique};
 pub(crate) use cluster::Nodes;
 pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
 pub(crate) use failing_drive::FailingDrive;
+pub(crate) use running::Running;
 pub(crate) use secured::Secured;
