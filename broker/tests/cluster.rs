@@ -1,6 +1,6 @@
 //! Several real processes: forming a cluster, replicating, and going on when one is killed.
 
-mod client;
+pub(crate) mod client;
 mod closest;
 mod controller;
 mod dead_letters;

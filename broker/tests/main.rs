@@ -13,6 +13,7 @@ mod clients;
 mod cluster;
 mod durability;
 mod expected;
+mod metrics;
 mod placement;
 mod probe;
 mod quotas;

@@ -137,8 +137,16 @@ fn no_folder_has_more_than_25_handwritten_sources() {
 
 #[test]
 fn the_links_and_source_paths_of_the_docs_exist() {
-    let others =
-        ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "bench/README.md", "bench/RESULTS.md", "ansible/README.md"];
+    let others = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CHANGELOG.md",
+        "bench/README.md",
+        "bench/RESULTS.md",
+        "ansible/README.md",
+        "monitoring/README.md",
+        "monitoring/runbooks.md",
+    ];
     let folders = source_folders();
     let mut missing = Vec::new();
     for (name, text) in files("docs", "md").into_iter().chain(others.map(|name| (name.to_owned(), read(name)))) {

@@ -21,8 +21,7 @@ def places(fields: list[Definition], common: dict[str, list[Definition]]) -> lis
             found.append(name)
         elif inner := places(field.get("fields") or common.get(kind.removeprefix("[]"), []), common):
             assert kind.startswith("[]"), f"{name} has an error code and is no array"
-            nullable = "? " if "nullableVersions" in field else ""
-            found.append(f"{name}[{nullable}{', '.join(inner)}]")
+            found.append(f"{name}[{', '.join(inner)}]")
     return found
 
 

@@ -16,7 +16,7 @@ use thalweg_reactor::yield_now;
 use thalweg_storage::log::{LogRef, read};
 
 use super::per_core::ITEMS_PER_STEP;
-use crate::cluster::{Question, Reply};
+use crate::cluster::question::{Question, Reply};
 use crate::cores::Core;
 
 const POSITIONS_PER_QUESTION: usize = 1024;

@@ -33,6 +33,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     report_state_memory(series, &shared.state_memory);
     report_settings(series, config);
     report_security(series, shared, config);
+    report_logs(series, shared);
     for dir in &shared.config.log_dirs {
         let Ok(space) = rustix::fs::statvfs(dir) else { continue };
         let dir = &[dir.as_path().into()];
@@ -95,5 +96,20 @@ fn report_security(series: &mut Series, shared: &Shared, config: &Config) {
         let sasl = config.sasl.of(listener).into_iter().flat_map(|sasl| &sasl.mechanisms).map(|(it, _)| it.name());
         let tls = shared.tls.is_for(listener).then_some(Recorder::TLS);
         sasl.chain(tls).for_each(|mechanism| report_logins(series, mechanism, 0, 0));
+    }
+}
+
+fn report_logs(series: &mut Series, shared: &Shared) {
+    let log = crate::logging::stats();
+    for (level, count) in log.lines {
+        series.add(Metric::log_lines_total, &[level.to_lowercase().as_str().into()], count);
+    }
+    series.add(Metric::log_lines_suppressed_total, &[], log.suppressed);
+    series.add(Metric::log_lines_lost_total, &[], log.dropped);
+    for audit in shared.audit.stats() {
+        let sink = &[audit.sink.into()];
+        series.add(Metric::audit_events_total, sink, audit.events);
+        series.add(Metric::audit_events_lost_total, sink, audit.lost);
+        series.add(Metric::audit_queued_bytes, sink, audit.queued_bytes);
     }
 }

@@ -89,7 +89,10 @@ fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
     for (core, taken) in (0..).zip(&cores) {
         report_core(&mut series, &[core.into()], taken.as_deref(), asked, detail);
     }
-    report_groups(&mut series, sources, asked.checked_sub(config.monitoring.lag_interval).unwrap_or(asked), detail);
+    // A tool that asks for the lag by name computes rates from it, so it gets a fresh measurement.
+    let names_lag = !query.prefixes.is_empty() && query.wants(Metric::group_lag_records, detail);
+    let lag_since = asked.checked_sub(config.monitoring.lag_interval).filter(|_| !names_lag).unwrap_or(asked);
+    report_groups(&mut series, sources, lag_since, detail);
     shared.metrics.report(&mut series);
     process::report(&mut series, shared, config);
 

@@ -65,7 +65,8 @@ macro_rules! value_from {
 }
 
 value_from!(u64, i64, usize => |number| Self::Number(number as f64));
-value_from!(f64, i32, bool => |number| Self::Number(f64::from(number)));
+value_from!(f64 => |number| Self::Number(number));
+value_from!(i32, bool => |number| Self::Number(f64::from(number)));
 value_from!(Duration => |time| Self::Number(time.as_secs_f64()));
 value_from!(&Histogram => |histogram| Self::Histogram(Box::new(histogram.clone())));
 

@@ -198,6 +198,7 @@ metrics! {
         process_max_fds: Gauge[], "Limit on open file descriptors";
         log_lines_total: Counter[level], "Log lines written: error, warn, info, debug, trace";
         log_lines_suppressed_total: Counter[], "Log lines dropped by the flood limit";
+        log_lines_lost_total: Counter[], "Log lines lost because stderr was blocked or failed";
         traces_exported_total: Counter[], "Traces of requests that the collector accepted";
         traces_dropped_total: Counter[], "Traces dropped because the queue was full or the collector failed";
         metrics_dropped_series: Gauge[], "Series that this scrape omits because of thalweg.metrics.series.max";

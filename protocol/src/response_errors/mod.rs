@@ -8,16 +8,11 @@ pub trait ErrorCodes {
     fn for_each_error(&self, found: &mut dyn FnMut(i16));
 }
 
-/// `name` is an error code, `name[…]` an array of structs, and `name[? …]` a nullable array.
+/// `name` is an error code, and `name[…]` an array of structs.
 macro_rules! visit {
     ($found:ident, $code:expr) => {
         if $code != 0 {
             $found($code);
-        }
-    };
-    ($found:ident, $array:expr, [? $($fields:tt)*]) => {
-        if let Some(array) = &$array {
-            visit!($found, *array, [$($fields)*]);
         }
     };
     ($found:ident, $array:expr, [$($field:ident $([$($inner:tt)*])?),*]) => {

@@ -2,6 +2,7 @@
 
 use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::admin::AdminRequest;
+use thalweg_protocol::diagnostics::DiagnosticsRequest;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
@@ -14,7 +15,7 @@ use crate::audit::clip;
 use crate::dispatch::Context;
 
 /// The event of a request to Thalweg's admin API; `None` if it only reads.
-pub(crate) fn admin_entry(request: &AdminRequest) -> Option<Entry> {
+pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entry> {
     Some(match request {
         AdminRequest::SetNodeState { node, state } => Entry::node("node.set_state", *node).with("state", state.name()),
         AdminRequest::Rebalance => Entry::new("cluster.rebalance", "cluster", ResourceType::CLUSTER_NAME),
@@ -22,14 +23,27 @@ pub(crate) fn admin_entry(request: &AdminRequest) -> Option<Entry> {
             Entry::topic("partition.recover", topic).with("partitions", partition).with("node", node)
         }
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
+        AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Metadata
+        | AdminRequest::Metrics { .. }
         | AdminRequest::Audit(_) => return None,
     })
+}
+
+fn diagnostics_entry(request: &DiagnosticsRequest, node: i32) -> Option<Entry> {
+    let set =
+        |logger: &str, level: &str| Entry::node("node.set_log_level", node).with("logger", logger).with("level", level);
+    match request {
+        DiagnosticsRequest::SetLogLevel { logger, level, .. } => Some(set(logger, level)),
+        DiagnosticsRequest::ResetLogLevel { logger } => Some(set(logger.as_deref().unwrap_or("*"), "default")),
+        DiagnosticsRequest::Collect(part) => Some(Entry::node("node.collect", node).with("part", format!("{part:?}"))),
+        DiagnosticsRequest::Loggers => None,
+    }
 }
 
 impl Audited for AlterPartitionReassignmentsRequest {

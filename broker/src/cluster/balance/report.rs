@@ -64,6 +64,7 @@ impl Core {
             | AdminRequest::Keep { .. }
             | AdminRequest::Metadata
             | AdminRequest::Audit(_)
+            | AdminRequest::Metrics { .. }
             | AdminRequest::KeepMetadata { .. } => None,
         }
     }

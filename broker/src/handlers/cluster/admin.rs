@@ -49,7 +49,9 @@ fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
 
 /// Handles a request, and records it if it is a change.
 async fn audited(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
-    let Some(entry) = audit::requests::admin_entry(&request) else { return handle(context, request).await };
+    let Some(entry) = audit::requests::admin_entry(&request, context.core.shared.config.node_id.0) else {
+        return handle(context, request).await;
+    };
     let change = |context| async move {
         let reply = handle(&context, request).await;
         context.audit(entry.result(reply.as_ref().err().map_or(ErrorCode::None, |refused| refused.code)));
