@@ -17,7 +17,7 @@ def partition_detail(site: Site) -> None:
         site.prometheus.await_series("count_over_time(thalweg_group_partition_lag_records[5s]) > 2")
         for each in site.nodes.values():
             run("promtool", "check", "metrics", stdin=each.get("/metrics?deprecated=false"))
-        with setting(node.id, "thalweg.metrics.series.max", 10):
+        with setting(node.id, "thalweg.metrics.series.max", 2):
             dropped.fires()
     dropped.ends()
 

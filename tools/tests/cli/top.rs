@@ -122,7 +122,7 @@ fn check_traffic(nodes: &Nodes, produce: &impl Fn()) {
 
 fn check_clients(nodes: &Nodes) {
     let plaintext = Security::read(&Properties::parse(String::new(), "").unwrap()).unwrap();
-    let connector = Connector::new(ODD_CLIENT, plaintext);
+    let connector = Connector { client_id: thalweg_client::text(ODD_CLIENT), ..Connector::new("test", plaintext) };
     let reconnect_and_fail = || {
         let mut connection = connector.open(nodes.bootstrap.split(',').next().unwrap(), PATIENCE).unwrap();
         connection.call(&metadata::request(Some(&["missing"]))).unwrap();
