@@ -67,5 +67,5 @@ pub fn run(libs: &Path) {
     let first = grows(0.0);
     grows(first);
     assert!(page.contains("# TYPE thalweg_client_org_apache_kafka_producer_"), "{page}");
-    assert_eq!(found(&page, &["silent-one"]), Vec::<f64>::new());
+    assert_eq!(found(&page, &["thalweg_client_", "silent-one"]), Vec::<f64>::new());
 }
