@@ -18,9 +18,12 @@ mod summary;
 mod topic;
 mod verify;
 
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use anyhow::Context as _;
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 #[derive(Parser)]
 #[command(name = "thalweg-bench", version, about = "Measures a device, a host, and any Kafka-protocol broker")]
@@ -53,6 +56,10 @@ enum Command {
     Stalls(stalls::Args),
     /// Compare Thalweg with Apache Kafka and other brokers on this host, one at a time
     Compare(Box<compare::Args>),
+    /// Print a completion script for a shell
+    Completion { shell: clap_complete::Shell },
+    /// Write the man pages into a directory
+    Manual { dir: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -70,6 +77,8 @@ fn main() -> ExitCode {
         Command::Ready(args) => ready::run(&args),
         Command::Stalls(args) => stalls::run(&args),
         Command::Compare(args) => compare::run(&args),
+        Command::Completion { shell } => print_completion(shell),
+        Command::Manual { dir } => write_manual(&dir),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -103,4 +112,16 @@ mod tests {
         let latency = ["thalweg-bench", "latency", "--bootstrap", "h:1", "--topic", "t", "--acks", "-1"];
         assert!(super::Cli::command().try_get_matches_from(latency).is_ok());
     }
+}
+
+fn print_completion(shell: clap_complete::Shell) -> anyhow::Result<()> {
+    // Into memory first: clap's generator panics when stdout is closed.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "thalweg-bench", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
+}
+
+fn write_manual(dir: &Path) -> anyhow::Result<()> {
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
+    written.with_context(|| format!("cannot write to {}", dir.display()))
 }

@@ -22,6 +22,7 @@ pub mod probe;
 pub mod quota;
 pub mod replicas;
 pub mod security;
+pub mod service_manager;
 pub mod settings;
 pub mod shards;
 pub mod telemetry;

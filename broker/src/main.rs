@@ -14,14 +14,14 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use thalweg_broker::cores::{Listeners, Shared};
 use thalweg_broker::peer::NodeSecrets;
 use thalweg_broker::security::tls;
-use thalweg_broker::{admin, cores, drives, logging, net, preflight, probe};
-use thalweg_model::config::{Config, HostPort, Loaded};
+use thalweg_broker::{admin, cores, drives, logging, net, preflight, probe, service_manager};
+use thalweg_model::config::{Config, HostPort, Loaded, manual};
 
 const USAGE: &str = "\
 usage: thalwegd [--check] [server.properties] [--override key=value]...
 
 Without a file: one node, data in ./thalweg-data, Kafka on 127.0.0.1:9092, admin HTTP on 127.0.0.1:9644.
-The keys are Kafka's; see docs/configuration.md.
+The keys are Kafka's; --manual prints a man page with all of them. `thalweg cluster init` writes a cluster's files.
 --check validates the settings and certificates, then exits. It does not disturb a running broker.";
 
 fn main() -> ExitCode {
@@ -70,7 +70,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         println!("These settings are good.");
         return Ok(());
     }
-    let files = preflight::raise_limits(config.cores)?;
+    let files = preflight::prepare_host(&config)?;
     if config.adopt_file_limit(files) {
         tracing::warn!(
             connections = config.connections_max(),
@@ -99,6 +99,8 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
             .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
     stop_on_signals(&shared)?;
+    service_manager::report_readiness(Arc::clone(&shared))
+        .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     cores::rehome(&shared)?;
     drives::note_mounts(&shared.config);
@@ -199,6 +201,7 @@ impl Arguments {
             match argument.as_str() {
                 "-h" | "--help" => return Ok(Parsed::Say(USAGE.to_owned())),
                 "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", env!("CARGO_PKG_VERSION")))),
+                "--manual" => return Ok(Parsed::Say(manual::page(USAGE))),
                 "--check" => arguments.check = true,
                 "--override" => {
                     let setting = given.next().ok_or("--override must be followed by key=value")?;

@@ -7,6 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use thalweg_host::{CHECKS, Finding, Host, Limits, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
@@ -18,12 +19,6 @@ use crate::drives;
 /// Advice for a reactor that fails to start.
 pub const HINT: &str = "check that the kernel is 5.11 or newer, that io_uring is allowed (kernel.io_uring_disabled) and \
                         that `ulimit -l` is at least 512 KiB per core";
-
-/// Locked memory that each reactor's ring needs.
-const MEMLOCK_PER_CORE_BYTES: u64 = 512 * 1024;
-
-/// The lowest usable limit on open files.
-const FILES_MIN: u64 = 1024;
 
 /// The identity stored in the data directories. Holds their locks until it is dropped.
 pub struct Identity {
@@ -40,44 +35,34 @@ pub struct Identity {
 
 /// Checks that the kernel supports and allows io_uring.
 pub fn check_kernel() -> Result<(), String> {
-    let disabled = fs::read_to_string("/proc/sys/kernel/io_uring_disabled").unwrap_or_default();
-    if disabled.trim() == "2" {
-        return Err("this kernel forbids io_uring; allow it with `sysctl kernel.io_uring_disabled=0`".to_owned());
-    }
-    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    match kernel_version(&release) {
-        Some(version) if version < (5, 11) => Err(format!(
-            "this kernel is {}, but the broker needs 5.11 or newer for io_uring; upgrade the kernel",
-            release.trim()
-        )),
-        _ => Ok(()),
-    }
+    let unlimited = Limits { open_files: u64::MAX, locked_bytes: u64::MAX, owner: "the broker" };
+    check_host(&Host::new(unlimited, 1, &[])).map(drop)
 }
 
-fn kernel_version(release: &str) -> Option<(u32, u32)> {
-    let mut parts = release.split(['.', '-']);
-    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+/// Raises the soft limits to the hard ones, and fails if the host cannot run the broker. Returns the limit on open files.
+pub fn prepare_host(config: &Config) -> Result<usize, String> {
+    let (open_files, locked_bytes) = (raise(Resource::Nofile), raise(Resource::Memlock));
+    let limits = Limits { open_files, locked_bytes, owner: "the broker" };
+    let warnings = check_host(&Host::new(limits, config.cores, &config.log_dirs))?;
+    if !warnings.is_empty() {
+        tracing::info!(checks = warnings.join(","), "this host could suit a broker better: see `thalweg host check`");
+    }
+    Ok(usize::try_from(open_files).unwrap_or(usize::MAX))
 }
 
-/// Raises the soft limits to the hard ones and fails if one is too low. Returns the limit on open files.
-pub fn raise_limits(cores: usize) -> Result<usize, String> {
-    let memlock = raise(Resource::Memlock);
-    let needed = MEMLOCK_PER_CORE_BYTES * cores as u64;
-    if memlock < needed {
-        return Err(format!(
-            "the limit on locked memory is {} KiB, and {cores} core(s) need {}; raise it with `ulimit -l` or LimitMEMLOCK=, \
-             or lower thalweg.cores",
-            memlock / 1024,
-            needed / 1024
-        ));
+/// Returns the names of the checks that warn.
+fn check_host(host: &Host) -> Result<Vec<&'static str>, String> {
+    let mut warnings = Vec::new();
+    for check in CHECKS.iter().filter(|check| !check.needs_processes) {
+        match check.findings(host).into_iter().max_by_key(|finding| finding.status) {
+            Some(Finding { status: Status::Failed, found, how, .. }) => {
+                return Err(format!("{found}; {}", how.unwrap_or_default()));
+            }
+            Some(Finding { status: Status::Warning, .. }) => warnings.push(check.name),
+            _ => {}
+        }
     }
-    let files = raise(Resource::Nofile);
-    if files < FILES_MIN {
-        return Err(format!(
-            "the limit on open files is {files}, and at least {FILES_MIN} are needed; raise it with `ulimit -n` or LimitNOFILE="
-        ));
-    }
-    Ok(usize::try_from(files).unwrap_or(usize::MAX))
+    Ok(warnings)
 }
 
 /// The limit after raising it as far as it goes.
@@ -209,13 +194,6 @@ pub(crate) fn new_id() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn kernel_versions_are_read() {
-        assert_eq!(kernel_version("6.18.44-fc-v657\n"), Some((6, 18)));
-        assert_eq!(kernel_version("5.4.0"), Some((5, 4)));
-        assert_eq!(kernel_version(""), None);
-    }
 
     #[test]
     fn cluster_ids_have_kafkas_form() {

@@ -6,15 +6,11 @@
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{major, minor};
 use serde::Deserialize;
+use thalweg_host::{Device, PROBE_FILE_NAME as FILE_NAME};
 use thalweg_model::config::Config;
-
-/// The default file name in each data directory.
-pub const FILE_NAME: &str = "thalweg-probe.json";
 
 const FORMAT: &str = "thalweg-bench probe 1";
 const FILE_SIZE_MAX_BYTES: u64 = 1 << 20;
@@ -37,13 +33,6 @@ pub struct Advice {
 struct Probe {
     device: Device,
     conclusions: Conclusions,
-}
-
-#[derive(Deserialize, Clone, PartialEq, Eq, Debug)]
-struct Device {
-    number: String,
-    model: Option<String>,
-    size_bytes: Option<u64>,
 }
 
 #[derive(Deserialize, Debug)]
@@ -103,7 +92,7 @@ impl Advice {
             }
         };
         let (fitting, others): (Vec<&PathBuf>, Vec<&PathBuf>) =
-            dirs.iter().partition(|dir| Device::below(dir).is_some_and(|here| probe.device.is_same(&here)));
+            dirs.iter().partition(|dir| Device::of(dir).is_ok_and(|here| probe.device.is_same(&here)));
         if !others.is_empty() {
             self.warnings.push(format!(
                 "{shown} was measured on another device ({}) and is not used for {}; probe that directory",
@@ -172,43 +161,6 @@ fn parse(text: &str) -> Result<Probe, String> {
     }
 }
 
-impl std::fmt::Display for Device {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let text: String = format!("{} {}", self.number, self.model.as_deref().unwrap_or("without a model"))
-            .chars()
-            .filter(|c| !c.is_control())
-            .take(80)
-            .collect();
-        f.write_str(&text)
-    }
-}
-
-impl Device {
-    /// The device that holds a directory.
-    fn below(dir: &Path) -> Option<Self> {
-        let number = dir.metadata().ok()?.dev();
-        let number = format!("{}:{}", major(number), minor(number));
-        let block = Path::new("/sys/dev/block").join(&number).canonicalize().ok();
-        // In sysfs, a partition is a subdirectory of its disk.
-        let disk = block
-            .and_then(|block| block.ancestors().take(2).find(|dir| dir.join("queue").is_dir()).map(Path::to_path_buf));
-        let text = |name: &str| fs::read_to_string(disk.as_ref()?.join(name)).ok().map(|text| text.trim().to_owned());
-        Some(Self {
-            number,
-            model: text("device/model").filter(|model| !model.is_empty()),
-            size_bytes: text("size").and_then(|sectors| sectors.parse::<u64>().ok()).map(|sectors| sectors * 512),
-        })
-    }
-
-    /// Compares model and size if both models are known, because device numbers can change at a reboot.
-    fn is_same(&self, here: &Self) -> bool {
-        match (&self.model, &here.model) {
-            (Some(then), Some(now)) => then == now && self.size_bytes == here.size_bytes,
-            _ => self.number == here.number,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
@@ -221,7 +173,7 @@ mod tests {
     /// The example as if it had been measured on the device that `dir` lies on.
     fn measured_below(dir: &Path) -> String {
         let mut value: serde_json::Value = serde_json::from_str(EXAMPLE).unwrap();
-        let here = Device::below(dir).unwrap();
+        let here = Device::of(dir).unwrap();
         let device = value.get_mut("device").unwrap();
         *device.get_mut("number").unwrap() = here.number.into();
         *device.get_mut("model").unwrap() = here.model.into();
@@ -309,6 +261,7 @@ mod tests {
             number: number.to_owned(),
             model: model.map(str::to_owned),
             size_bytes,
+            ..Device::default()
         };
         let then = device("8:1", Some("A"), Some(5));
         assert!(then.is_same(&device("8:17", Some("A"), Some(5))));

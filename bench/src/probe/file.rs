@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
+pub(crate) use thalweg_host::Device;
 
 use super::verdict::Drive;
 use crate::result::Host;
@@ -34,28 +35,6 @@ pub(crate) struct ProbeFile {
     pub(crate) others_pct: f64,
     pub(crate) cells: Vec<Cell>,
     pub(crate) conclusions: Conclusions,
-}
-
-/// What the kernel says of the device that holds the directory. What it does not say is null.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Device {
-    /// Of the file system, as `stat` gives it: `major:minor`.
-    pub(crate) number: String,
-    /// Of the whole disk, as in `/sys/block`.
-    pub(crate) name: Option<String>,
-    pub(crate) model: Option<String>,
-    pub(crate) size_bytes: Option<u64>,
-    pub(crate) rotational: Option<bool>,
-    /// `write back` or `write through`: what the kernel goes by.
-    pub(crate) write_cache: Option<String>,
-    /// The same as the drive itself reports it, where the kernel keeps the two apart (SCSI, SATA, virtio).
-    pub(crate) drive_cache: Option<String>,
-    /// Whether the drive takes single writes past its cache.
-    pub(crate) fua: Option<bool>,
-    pub(crate) scheduler: Option<String>,
-    pub(crate) nr_requests: Option<u64>,
-    pub(crate) file_system: Option<String>,
-    pub(crate) mount_options: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

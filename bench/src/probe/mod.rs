@@ -86,7 +86,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         return print(args.output, &args.floor(&stop)?.summaries());
     }
     let selection = args.selection();
-    let device = facts::device_of(&args.dir)?;
+    let device = Device::of(&args.dir).with_context(|| format!("cannot inspect {}", args.dir.display()))?;
     if let Some(out) = &args.out {
         writable(out)?;
     }

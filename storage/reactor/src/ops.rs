@@ -184,7 +184,8 @@ impl Message {
         let header = unsafe { std::mem::zeroed::<libc::msghdr>() };
         let mut message = Box::new(Self { header, vectors, _pieces: pieces });
         message.header.msg_iov = message.vectors.as_mut_ptr();
-        message.header.msg_iovlen = message.vectors.len();
+        // The type differs between glibc and musl.
+        message.header.msg_iovlen = message.vectors.len() as _;
         message
     }
 }

@@ -94,7 +94,7 @@ fn synonyms(key: &ConfigKey) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn default(key: &ConfigKey) -> String {
+pub(super) fn default(key: &ConfigKey) -> String {
     match key.default {
         DefaultValue::Is("") => "(empty)".to_owned(),
         DefaultValue::Is(text) => format!("`{text}`"),
@@ -108,7 +108,7 @@ fn default(key: &ConfigKey) -> String {
     }
 }
 
-fn sentence(key: &ConfigKey) -> String {
+pub(super) fn sentence(key: &ConfigKey) -> String {
     let mut sentence = key.doc.to_owned();
     if let DefaultValue::Differs { why, .. } = key.default {
         push(&mut sentence, format_args!(" The default differs from Kafka's: {why}."));

@@ -1,0 +1,71 @@
+//! The table of checks.
+
+use crate::{Finding, Host, drives, interrupts, kernel, limits};
+
+/// One property of a host.
+#[derive(Debug)]
+pub struct Check {
+    pub name: &'static str,
+    /// The reason why it matters.
+    pub why: &'static str,
+    /// Whether its findings can carry changes.
+    pub is_tunable: bool,
+    /// Whether it looks for other processes, which the broker's sandbox hides.
+    pub needs_processes: bool,
+    run: fn(&Host) -> Vec<Finding>,
+}
+
+impl Check {
+    pub fn findings(&self, host: &Host) -> Vec<Finding> {
+        (self.run)(host)
+    }
+}
+
+const fn check(name: &'static str, why: &'static str, run: fn(&Host) -> Vec<Finding>) -> Check {
+    Check { name, why, is_tunable: false, needs_processes: false, run }
+}
+
+const fn tunable(name: &'static str, why: &'static str, run: fn(&Host) -> Vec<Finding>) -> Check {
+    Check { is_tunable: true, ..check(name, why, run) }
+}
+
+/// All checks, in the order of the report.
+pub static CHECKS: [Check; 13] = [
+    check("kernel", "The broker needs the io_uring of Linux 5.11.", |host| vec![kernel::version(host)]),
+    check("io-uring", "All disk and network I/O goes through io_uring.", |host| vec![kernel::io_uring(host)]),
+    check("open-files", "Connections may use half of the limit, and segments a quarter.", |host| {
+        vec![limits::open_files(host)]
+    }),
+    check("locked-memory", "Each core's ring locks 512 KiB.", |host| vec![limits::locked_memory(host)]),
+    Check {
+        needs_processes: true,
+        ..check("clock-sync", "Timestamps, retention, certificates and tokens depend on the time.", |host| {
+            vec![kernel::clock_sync(host)]
+        })
+    },
+    check("clock-source", "The broker reads the clock several times per request.", |host| {
+        vec![kernel::clock_source(host)]
+    }),
+    tunable("cpu-governor", "A CPU that has slowed down delays the first requests of a burst.", |host| {
+        vec![kernel::cpu_governor(host)]
+    }),
+    tunable("huge-pages", "A core stalls while the kernel compacts memory for a huge page.", |host| {
+        vec![kernel::huge_pages(host)]
+    }),
+    tunable("swap", "A core stalls, with all its partitions, while a page returns from swap.", |host| {
+        vec![kernel::swap(host)]
+    }),
+    Check {
+        needs_processes: true,
+        ..tunable("interrupts", "One CPU that takes all network interrupts delays its core.", interrupts::network)
+    },
+    check("mount", "Direct I/O needs ext4 or XFS, durability needs barriers, and discard stalls writes.", |host| {
+        drives::each(host, drives::mount)
+    }),
+    tunable("io-scheduler", "A scheduler queues and reorders writes that flash takes at once.", |host| {
+        drives::each(host, drives::scheduler)
+    }),
+    check("write-cache", "An acknowledged record must survive a power cut.", |host| {
+        drives::each(host, drives::write_cache)
+    }),
+];

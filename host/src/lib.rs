@@ -1,0 +1,156 @@
+//! Checks and tuning of a broker's host, for `thalweg host`, the broker's start and `thalweg-bench probe`.
+//!
+//! A check reads `/proc` and `/sys` and returns [`Finding`]s. A finding that a setting can fix carries its [`Change`]s.
+//!
+//! **Invariant:** only [`Change::apply`] writes anything.
+
+mod checks;
+mod device;
+mod drives;
+mod interrupts;
+mod kernel;
+mod limits;
+#[cfg(test)]
+mod tests;
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+pub use self::checks::{CHECKS, Check};
+pub use self::device::{Device, PROBE_FILE_NAME};
+pub use self::limits::Limits;
+
+/// The host as a broker would see it.
+#[derive(Debug)]
+pub struct Host {
+    /// The parent of `proc` and `sys`.
+    root: PathBuf,
+    limits: Limits,
+    cores: usize,
+    drives: Vec<Drive>,
+}
+
+#[derive(Debug)]
+struct Drive {
+    dir: PathBuf,
+    /// `None` if the directory cannot be inspected.
+    device: Option<Device>,
+}
+
+impl Host {
+    /// A data directory that does not exist yet counts as its nearest parent.
+    pub fn new(limits: Limits, cores: usize, data_dirs: &[PathBuf]) -> Self {
+        let drive = |dir: &PathBuf| {
+            let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
+            Drive { dir: dir.clone(), device: absolute.ancestors().find_map(|parent| Device::of(parent).ok()) }
+        };
+        Self { root: "/".into(), limits, cores, drives: data_dirs.iter().map(drive).collect() }
+    }
+
+    /// Runs all checks.
+    pub fn findings(&self) -> impl Iterator<Item = (&'static Check, Finding)> {
+        CHECKS.iter().flat_map(|check| check.findings(self).into_iter().map(move |finding| (check, finding)))
+    }
+
+    fn read(&self, path: impl AsRef<Path>) -> Option<String> {
+        read(&self.root.join(path))
+    }
+
+    /// The names in a directory, sorted.
+    fn list(&self, path: impl AsRef<Path>) -> Vec<String> {
+        let entries = fs::read_dir(self.root.join(path)).into_iter().flatten().flatten();
+        let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+        names.sort();
+        names
+    }
+
+    fn change(&self, path: impl AsRef<Path>, value: impl ToString) -> Change {
+        Change { path: self.root.join(path), value: value.to_string() }
+    }
+
+    /// The first of these programs that runs.
+    fn running(&self, programs: &[&str]) -> Option<String> {
+        processes(&self.root).map(|(_, name)| name).find(|name| programs.contains(&name.as_str()))
+    }
+}
+
+/// How well the host suits a broker, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    Ok,
+    /// The host does not tell.
+    Unknown,
+    /// The broker runs, but is slower or less safe than it could be.
+    Warning,
+    /// The broker does not start.
+    Failed,
+}
+
+/// The result of a check, for the host or for one of its drives.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    pub status: Status,
+    pub found: String,
+    /// The remedy, by hand.
+    pub how: Option<String>,
+    /// The remedy as kernel settings, if it is safe to automate.
+    pub changes: Vec<Change>,
+}
+
+impl Finding {
+    fn ok(found: impl Into<String>) -> Self {
+        Self { status: Status::Ok, found: found.into(), how: None, changes: Vec::new() }
+    }
+
+    fn unknown(found: impl Into<String>) -> Self {
+        Self { status: Status::Unknown, ..Self::ok(found) }
+    }
+
+    fn warning(found: impl Into<String>, how: impl Into<String>) -> Self {
+        Self { status: Status::Warning, how: Some(how.into()), ..Self::ok(found) }
+    }
+
+    fn failed(found: impl Into<String>, how: impl Into<String>) -> Self {
+        Self { status: Status::Failed, ..Self::warning(found, how) }
+    }
+
+    fn tunable(found: impl Into<String>, changes: Vec<Change>) -> Self {
+        let more = if changes.len() > 1 { format!(", and {} more", changes.len() - 1) } else { String::new() };
+        let how = changes.first().map(|first| format!("echo {} > {}{more}", first.value, first.path.display()));
+        Self { status: Status::Warning, how, changes, ..Self::ok(found) }
+    }
+}
+
+/// A value for a file in `/proc` or `/sys`. It lasts until the next boot.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Change {
+    pub path: PathBuf,
+    pub value: String,
+}
+
+impl Change {
+    pub fn apply(&self) -> io::Result<()> {
+        fs::File::options().write(true).truncate(true).open(&self.path)?.write_all(self.value.as_bytes())
+    }
+}
+
+/// A file's text without surrounding space, unless it is missing or empty.
+fn read(path: &Path) -> Option<String> {
+    let text = fs::read_to_string(path).ok()?;
+    Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+}
+
+/// `none [mq-deadline] kyber` gives `mq-deadline`.
+fn chosen(choices: &str) -> &str {
+    choices.split_once('[').and_then(|(_, rest)| rest.split_once(']')).map_or(choices, |(chosen, _)| chosen)
+}
+
+/// The directory and the name of each visible process.
+fn processes(root: &Path) -> impl Iterator<Item = (PathBuf, String)> {
+    let dirs = fs::read_dir(root.join("proc")).into_iter().flatten().flatten().map(|entry| entry.path());
+    dirs.filter_map(|dir| read(&dir.join("comm")).map(|name| (dir, name)))
+}
