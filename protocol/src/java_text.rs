@@ -23,12 +23,44 @@ pub struct BadEscape {
     pub line: usize,
 }
 
-/// Decodes a file's bytes: UTF-8, or else ISO 8859-1, which is what Java reads and what older files are written in.
-pub fn decode(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.strip_prefix('\u{feff}').unwrap_or(text).to_owned(),
-        Err(_) => bytes.iter().map(|&byte| char::from(byte)).collect(),
+/// The byte order of UTF-16, which PowerShell's `>` and Notepad's "Unicode" write.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Utf16 {
+    /// Windows' order.
+    Little,
+    /// Java's order.
+    Big,
+}
+
+impl Utf16 {
+    /// The number of bytes that [`Utf16::detect`] looks at.
+    pub const HEAD_BYTES: usize = 8;
+
+    /// Recognises a byte-order mark, or else four ASCII characters. Also returns the size of the mark.
+    pub fn detect(bytes: &[u8]) -> Option<(Self, usize)> {
+        let head = bytes.get(..Self::HEAD_BYTES).unwrap_or(bytes);
+        let is_ascii = |unit: &u16| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..0x7f);
+        [Self::Little, Self::Big].into_iter().find_map(|order| match order.units(head).as_slice() {
+            [0xfeff, ..] => Some((order, 2)),
+            units @ [_, _, _, _] if units.iter().all(is_ascii) => Some((order, 0)),
+            _ => None,
+        })
     }
+
+    /// Ignores an odd last byte.
+    pub fn units(self, bytes: &[u8]) -> Vec<u16> {
+        let unit = if self == Self::Little { u16::from_le_bytes } else { u16::from_be_bytes };
+        bytes.as_chunks().0.iter().copied().map(unit).collect()
+    }
+}
+
+/// Decodes a file's bytes: UTF-16, UTF-8, or else ISO 8859-1, which is what Java reads. A byte-order mark is dropped.
+pub fn decode(bytes: &[u8]) -> String {
+    if let Some((order, mark_bytes)) = Utf16::detect(bytes) {
+        return String::from_utf16_lossy(&order.units(bytes.get(mark_bytes..).unwrap_or_default()));
+    }
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    std::str::from_utf8(bytes).map_or_else(|_| bytes.iter().map(|&byte| char::from(byte)).collect(), str::to_owned)
 }
 
 /// All properties in the order of the file, repeated keys included.

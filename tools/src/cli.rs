@@ -3,19 +3,64 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::commands::{audit, cluster, completion, config, consume, debug, group, log, node, produce, top, topic, txn};
+use crate::commands::access::{acl, quota, role, token, user};
+use crate::commands::{
+    audit, cert, cluster, completion, config, consume, debug, elect, group, host, log, manual, node, produce, profile,
+    reassign, top, topic, txn,
+};
 use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
 #[derive(Debug, Parser)]
 #[command(name = "thalweg", version, arg_required_else_help = true, subcommand_required = true)]
+#[command(after_help = "To begin:
+  thalweg topic create greetings      uses the broker on this host
+  thalweg cluster init --help         sets up a cluster with TLS
+  thalweg profile create --help       saves the address of another cluster")]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Cli {
+    /// Parses the process's arguments, or exits. Also returns the command's words, such as `thalweg topic list`.
+    pub(crate) fn read() -> (Self, String) {
+        let matches = Self::command().get_matches();
+        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        let source = |name| match matches.value_source(name) {
+            Some(ValueSource::CommandLine) => Source::Flag,
+            Some(ValueSource::EnvVariable) => Source::Environment,
+            _ => Source::Default,
+        };
+        cli.global.sources = Sources {
+            bootstrap: source("bootstrap"),
+            command_config: source("command_config"),
+            profile: source("profile"),
+        };
+        let words = std::iter::successors(Some(("thalweg", &matches)), |(_, matches)| matches.subcommand());
+        (cli, words.map(|(word, _)| word).collect::<Vec<_>>().join(" "))
+    }
+}
+
+/// The origin of an option's value, in rising precedence.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    #[default]
+    Default,
+    Environment,
+    Flag,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Sources {
+    pub(crate) bootstrap: Source,
+    pub(crate) command_config: Source,
+    pub(crate) profile: Source,
 }
 
 /// Options that all commands accept.
@@ -35,6 +80,11 @@ pub(crate) struct Global {
     /// A client properties file with TLS and SASL settings, as for Kafka's tools
     #[arg(long, global = true, value_name = "FILE", env = "THALWEG_COMMAND_CONFIG")]
     pub(crate) command_config: Option<PathBuf>,
+    /// A saved address and login, from `thalweg profile`
+    #[arg(long, global = true, value_name = "NAME", env = "THALWEG_PROFILE", value_parser = crate::profiles::parse_name)]
+    pub(crate) profile: Option<String>,
+    #[arg(skip)]
+    pub(crate) sources: Sources,
     /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
@@ -73,15 +123,38 @@ pub(crate) enum Command {
     /// Transactions: list, describe, abort, find hanging ones
     #[command(subcommand)]
     Txn(txn::Command),
-    /// Cluster: info, health, members, balance, recovery
+    /// Cluster: set up, info, health, members, balance, recovery
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Nodes: decommission, forget, maintenance, controller voters
     #[command(subcommand)]
     Node(node::Command),
+    /// Move replicas between nodes: plan, start, throttle, cancel
+    #[command(subcommand)]
+    Reassign(reassign::Command),
+    /// Transfer leadership to the preferred replicas, or to a chosen node
+    Elect(elect::Arguments),
+    /// Users and their passwords
+    #[command(subcommand)]
+    User(user::Command),
+    /// Access rules: grant, deny, revoke, list
+    #[command(subcommand)]
+    Acl(acl::Command),
+    /// Roles: named sets of access rules for several users
+    #[command(subcommand)]
+    Role(role::Command),
+    /// Rate limits of users, clients and addresses
+    #[command(subcommand)]
+    Quota(quota::Command),
+    /// Delegation tokens
+    #[command(subcommand)]
+    Token(token::Command),
+    /// TLS certificates: issue, show, check their expiry
+    #[command(subcommand)]
+    Cert(cert::Command),
     /// Live activity: nodes, requests, topics, groups, clients, drives
     Top(top::Arguments),
-    /// Settings of topics and brokers
+    /// Settings of topics, brokers and groups: get, set, compare
     #[command(subcommand)]
     Config(config::Command),
     /// Show the audit log: who changed what, logins and denials
@@ -92,6 +165,24 @@ pub(crate) enum Command {
     /// Collect diagnostics for a bug report
     #[command(subcommand)]
     Debug(debug::Command),
+    /// This machine: check and tune it for a broker
+    #[command(subcommand)]
+    Host(host::Command),
+    /// Saved addresses and logins, for several clusters
+    #[command(subcommand)]
+    Profile(profile::Command),
+    /// Write the man pages into a directory
+    Manual(manual::Arguments),
     /// Print a completion script for a shell
     Completion(completion::Arguments),
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn the_grammar_is_consistent() {
+        super::Cli::command().debug_assert();
+    }
 }

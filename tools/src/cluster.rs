@@ -92,10 +92,8 @@ impl Cluster {
         let AdminReply::Nodes(nodes) = self.admin(&AdminRequest::Nodes)? else {
             return Err(Failure::new("cannot list the nodes"));
         };
-        nodes.iter().find(|duty| duty.node == node).map(|duty| duty.state).ok_or_else(|| {
-            let known: Vec<i32> = nodes.iter().map(|duty| duty.node).collect();
-            Failure::new(format!("no node has the id {node}")).hint(format!("the cluster has {}", commas(&known)))
-        })
+        let unknown = || unknown_node(node, &nodes.iter().map(|duty| duty.node).collect::<Vec<_>>());
+        nodes.iter().find(|duty| duty.node == node).map(|duty| duty.state).ok_or_else(unknown)
     }
 
     /// Every topic, by name.
@@ -127,6 +125,24 @@ impl Cluster {
         Ok(())
     }
 
+    /// The ids of the nodes that are up, in order.
+    pub(crate) fn running_nodes(&mut self) -> Result<Vec<i32>, Failure> {
+        let mut nodes: Vec<_> = self.metadata(Some(&[]))?.brokers.iter().map(|broker| broker.node_id.0).collect();
+        nodes.sort_unstable();
+        Ok(nodes)
+    }
+
+    /// Waits until every running node shows a change, so that a script's next command finds it on any node.
+    /// The change itself is done, so this gives up quietly on a node that fails, and after the timeout.
+    pub(crate) fn await_all(&mut self, has_changed: impl Fn(&mut Connection) -> Result<bool, Failure>) {
+        let deadline = Instant::now() + self.timeout();
+        for node in self.running_nodes().unwrap_or_default() {
+            while Instant::now() < deadline && self.node(node).is_ok_and(|node| has_changed(node) == Ok(false)) {
+                thread::sleep(METADATA_POLL);
+            }
+        }
+    }
+
     /// There is no such topic; which ones are spelt nearly so?
     pub(crate) fn unknown_topic(&mut self, name: &str) -> Failure {
         let topics = self.topics().unwrap_or_default();
@@ -138,6 +154,10 @@ impl Cluster {
         };
         Failure::new(format!("there is no topic `{name}`")).with_code(ErrorCode::UnknownTopicOrPartition).hint(hint)
     }
+}
+
+pub(crate) fn unknown_node(node: i32, known: &[i32]) -> Failure {
+    Failure::new(format!("no node has the id {node}")).hint(format!("the cluster has {}", commas(known)))
 }
 
 /// Fails unless the topic has all these partitions.

@@ -6,10 +6,10 @@ use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, unknown_node};
 use crate::failure::Failure;
 use crate::nodes;
-use crate::output::commas;
+use crate::progress;
 
 pub(crate) struct Target {
     /// `None` for a bootstrap address.
@@ -39,7 +39,9 @@ pub(crate) fn targets(global: &Global, cluster: &mut Cluster, wanted: &[i32]) ->
         Ok((_, brokers)) => brokers,
         // A node that waits for the controller serves only the admin API.
         Err(failure) if wanted.is_empty() => {
-            eprintln!("warning: using only the bootstrap addresses, because the nodes cannot be listed: {failure}");
+            progress::note(format!(
+                "warning: using only the bootstrap addresses, because the nodes cannot be listed: {failure}"
+            ));
             let target = |address: &str| Target { node: None, address: address.trim().to_owned() };
             return Ok(global.bootstrap.split(',').map(target).collect());
         }
@@ -47,9 +49,7 @@ pub(crate) fn targets(global: &Global, cluster: &mut Cluster, wanted: &[i32]) ->
     };
     let known: Vec<i32> = brokers.iter().map(|broker| broker.broker_id.0).collect();
     if let Some(node) = wanted.iter().find(|node| !known.contains(node)) {
-        return Err(
-            Failure::new(format!("no node has the id {node}")).hint(format!("the cluster has {}", commas(&known)))
-        );
+        return Err(unknown_node(*node, &known));
     }
     brokers.retain(|broker| wanted.is_empty() || wanted.contains(&broker.broker_id.0));
     let targets = brokers.iter().map(|broker| {

@@ -13,6 +13,9 @@ const EXIT_FAILURE: u8 = 1;
 /// Exit code of a command line that makes no sense; clap uses the same.
 const EXIT_USAGE: u8 = 2;
 
+const LOGIN_HINT: &str =
+    "check the name, the password and the mechanism; `thalweg user list` shows each user's mechanisms";
+
 /// A command's failure. `Display` is the message alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
@@ -64,6 +67,35 @@ impl Failure {
         Self { code: known, hint: known.and_then(hint_for).map(str::to_owned), ..Self::new(message) }
     }
 
+    /// Turns a response's error code into a result.
+    pub(crate) fn check(what: impl fmt::Display, code: i16, message: Option<&str>) -> Result<(), Self> {
+        if code == 0 { Ok(()) } else { Err(Self::refused(what, code, message)) }
+    }
+
+    /// Puts the operation or the place before the message, and keeps the code and the hint.
+    #[must_use]
+    pub(crate) fn context(self, context: impl fmt::Display) -> Self {
+        Self { message: format!("{context}: {}", self.message), ..self }
+    }
+
+    /// Adds a consequence to the message.
+    #[must_use]
+    pub(crate) fn also(self, consequence: impl fmt::Display) -> Self {
+        Self { message: format!("{}; {consequence}", self.message), ..self }
+    }
+
+    /// Adds a step to the hint.
+    #[must_use]
+    pub(crate) fn and_hint(self, step: &str) -> Self {
+        Self { hint: Some(self.hint.map_or_else(|| step.to_owned(), |hint| format!("{hint}; {step}"))), ..self }
+    }
+
+    /// Sets the hint, unless there is one.
+    #[must_use]
+    pub(crate) fn or_hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: self.hint.or_else(|| Some(hint.into())), ..self }
+    }
+
     #[must_use]
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
@@ -73,6 +105,7 @@ impl Failure {
     #[must_use]
     pub(crate) fn with_code(mut self, code: ErrorCode) -> Self {
         self.code = Some(code);
+        self.hint = self.hint.or_else(|| hint_for(code).map(str::to_owned));
         self
     }
 
@@ -96,7 +129,7 @@ impl Failure {
         ExitCode::from(if self.kind == Kind::Usage { EXIT_USAGE } else { EXIT_FAILURE })
     }
 
-    fn text(&self, json: bool) -> String {
+    pub(crate) fn text(&self, json: bool) -> String {
         if json {
             let error = ReportError {
                 message: &self.message,
@@ -139,6 +172,8 @@ impl From<Error> for Failure {
                 Self::new(plain).hint(format!("the cluster has {}", known.join(", ")))
             }
             Error::NoController => Self::new(plain).hint("try again in a moment"),
+            Error::Scram { .. } => Self::new(plain).hint(LOGIN_HINT),
+            Error::UnknownPartition { .. } => Self::new(plain).hint("`thalweg topic describe` lists the partitions"),
             _ => Self::new(plain),
         }
     }
@@ -154,7 +189,7 @@ fn broken(peer: &str, what: &str, error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => failure.hint("wait longer with --timeout SECONDS"),
         _ => failure.hint(
-            "is that the Kafka listener? TLS and SASL need --command-config FILE; the broker's log may have details",
+            "is that the Kafka listener? TLS and SASL need --profile NAME or --command-config FILE; the broker's log may have details",
         ),
     }
 }
@@ -187,6 +222,35 @@ fn hint_for(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NonEmptyGroup => Some("stop the group's members first: `thalweg group describe` lists them"),
         ErrorCode::UnsupportedVersion => Some("this command needs a newer broker"),
         ErrorCode::TopicDeletionDisabled => Some("the brokers run with delete.topic.enable=false"),
+        ErrorCode::SaslAuthenticationFailed => Some(LOGIN_HINT),
+        ErrorCode::UnsupportedSaslMechanism => Some("choose one of the broker's sasl.enabled.mechanisms"),
+        ErrorCode::TopicAuthorizationFailed => Some(
+            "an administrator can allow it: thalweg acl grant USER --topic TOPIC --produce, --consume or --operation …",
+        ),
+        ErrorCode::GroupAuthorizationFailed => {
+            Some("an administrator can allow it: thalweg acl grant USER --group GROUP --consume")
+        }
+        ErrorCode::TransactionalIdAuthorizationFailed => {
+            Some("an administrator can allow it: thalweg acl grant USER --transactional-id ID --produce")
+        }
+        ErrorCode::ClusterAuthorizationFailed => {
+            Some("use an administrator's --profile, or: thalweg acl grant USER --cluster --operation OPERATION")
+        }
+        ErrorCode::SecurityDisabled => Some(
+            "set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and super.users on all nodes",
+        ),
+        ErrorCode::DelegationTokenAuthDisabled => Some("set the same delegation.token.secret.key on all nodes"),
+        ErrorCode::DelegationTokenRequestNotAllowed => {
+            Some("log in with a password or a certificate, not with a token")
+        }
+        ErrorCode::DelegationTokenOwnerMismatch => Some("only the token's owner and its renewers may do this"),
+        ErrorCode::DelegationTokenExpired => Some("create another with `thalweg token create`"),
+        ErrorCode::DelegationTokenAuthorizationFailed => {
+            Some("an administrator can allow it: thalweg acl grant USER --token-owner OWNER --operation create-tokens")
+        }
+        ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend | ErrorCode::KafkaStorageError => {
+            Some("`thalweg cluster health` shows the failed nodes and drives")
+        }
         _ => None,
     }
 }

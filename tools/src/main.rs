@@ -9,26 +9,33 @@ mod commands;
 mod diagnostics;
 mod encoding;
 mod failure;
+mod files;
 mod metrics;
 mod near;
 mod nodes;
 mod output;
+mod password;
+mod profiles;
 mod progress;
+mod rate;
+mod repeat;
+mod scope;
+mod sizes;
 mod time;
 mod watch;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 fn main() -> ExitCode {
     #[cfg(panic = "abort")]
     exit_on_panic();
-    let cli = cli::Cli::parse();
+    let (cli, command_line) = cli::Cli::read();
     let json = cli.global.json;
-    match commands::run(cli) {
+    let outcome = commands::run(cli);
+    progress::finish();
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(json),
+        Err(failure) => failure.or_hint(format!("`{command_line} --help` describes the command")).report(json),
     }
 }
 

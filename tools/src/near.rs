@@ -1,6 +1,6 @@
 //! "Did you mean …?"
 
-use strsim::levenshtein as distance;
+use strsim::osa_distance as distance;
 
 /// How many suggestions help rather than bury.
 const SUGGESTIONS_MAX: usize = 3;
@@ -12,6 +12,12 @@ pub(crate) fn near<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str
         candidates.into_iter().filter_map(|candidate| Some((score(typed, candidate, limit)?, candidate))).collect();
     found.sort_unstable();
     found.into_iter().take(SUGGESTIONS_MAX).map(|(_, candidate)| candidate).collect()
+}
+
+/// "did you mean `a` or `b`?", unless all candidates are far.
+pub(crate) fn suggestion<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let similar = near(typed, candidates);
+    (!similar.is_empty()).then(|| format!("did you mean {}?", either(&similar)))
 }
 
 /// Fewer is nearer. A candidate that begins with or ends in what was typed is as near as one typing mistake.
@@ -40,7 +46,7 @@ mod tests {
 
     #[test]
     fn distances() {
-        for (a, b, apart) in [("", "", 0), ("", "abc", 3), ("kitten", "sitting", 3), ("orders", "ordres", 2)] {
+        for (a, b, apart) in [("", "", 0), ("", "abc", 3), ("kitten", "sitting", 3), ("orders", "ordres", 1)] {
             assert_eq!(distance(a, b), apart, "{a} {b}");
         }
     }

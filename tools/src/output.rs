@@ -2,9 +2,12 @@
 
 use std::io::{self, Write};
 
+use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::failure::Failure;
+use crate::progress;
+use crate::watch::printable;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
@@ -14,16 +17,26 @@ pub(crate) struct Output {
 impl Output {
     /// One result, as JSON or as the text that `text` makes of it.
     pub(crate) fn emit<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) -> Result<(), Failure> {
-        let text = if self.json {
-            serde_json::to_string_pretty(value).map_err(|error| Failure::new(format!("cannot write JSON: {error}")))?
-        } else {
-            text(value)
-        };
+        let text = if self.json { serde_json::to_string_pretty(value).map_err(unencodable)? } else { text(value) };
         write_stdout(text.trim_end_matches('\n'))
+    }
+
+    /// One of several results: a line of JSON, or the text and an empty line.
+    pub(crate) fn emit_next<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) -> Result<(), Failure> {
+        if self.json {
+            write_stdout(&serde_json::to_string(value).map_err(unencodable)?)
+        } else {
+            write_stdout(&format!("{}\n", text(value).trim_end_matches('\n')))
+        }
     }
 }
 
+fn unencodable(error: serde_json::Error) -> Failure {
+    Failure::new(format!("cannot write JSON: {error}"))
+}
+
 fn write_stdout(text: &str) -> Result<(), Failure> {
+    progress::finish();
     let mut stdout = io::stdout().lock();
     let written =
         if text.is_empty() { Ok(()) } else { stdout.write_all(text.as_bytes()).and_then(|()| stdout.write_all(b"\n")) };
@@ -38,11 +51,16 @@ pub(crate) struct Table {
 
 impl Table {
     pub(crate) fn new<const N: usize>(heading: [&str; N]) -> Self {
-        Self { rows: vec![heading.iter().map(|name| name.to_uppercase()).collect()] }
+        Self::with_headings(heading.map(str::to_uppercase))
     }
 
-    pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.into());
+    pub(crate) fn with_headings(headings: impl IntoIterator<Item = String>) -> Self {
+        Self { rows: vec![headings.into_iter().collect()] }
+    }
+
+    /// Control characters are escaped, because clients choose many of the names.
+    pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+        self.rows.push(cells.into_iter().map(|cell| printable(&cell)).collect());
     }
 
     pub(crate) fn render(&self) -> String {
@@ -65,6 +83,11 @@ impl Table {
 /// A number that may be unknown, for a table.
 pub(crate) fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// A value's name on the command line.
+pub(crate) fn name_of(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 /// `1 topic`, `2 topics`.

@@ -111,6 +111,11 @@ fn days(date: &str) -> Option<i64> {
     (parts.next().is_none() && date >= EPOCH).then(|| date.duration_since(EPOCH).as_hours() / 24)
 }
 
+/// [`parse_duration`] for an option.
+pub(crate) fn duration_of(text: &str) -> Result<i64, String> {
+    parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h, 7d or PT1H30M".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::{format_ms, parse, parse_duration};

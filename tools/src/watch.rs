@@ -39,6 +39,12 @@ pub(crate) struct Size {
     pub(crate) height: usize,
 }
 
+/// The value of `--interval`.
+pub(crate) fn interval(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("expected seconds from 0.1 to 3600")
+}
+
 pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal() && env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
@@ -66,6 +72,7 @@ impl<Q: Send + 'static, T: Send + 'static> Watch<Q, T> {
         interval: Duration,
         mut fetch: impl FnMut(&Q) -> T + Send + 'static,
     ) -> io::Result<Self> {
+        crate::progress::finish();
         let (sender, events) = mpsc::sync_channel(1);
         let (queries, asked) = mpsc::channel();
         forward_signals(sender.clone())?;

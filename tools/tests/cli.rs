@@ -4,6 +4,8 @@
 
 mod support;
 
+#[path = "cli/access.rs"]
+mod access;
 #[path = "cli/audit.rs"]
 mod audit;
 #[path = "../../broker/tests/tls/certificates.rs"]
@@ -17,14 +19,20 @@ mod consume;
 mod debug_bundle;
 #[path = "cli/failures.rs"]
 mod failures;
+#[path = "cli/files.rs"]
+mod files;
 #[path = "cli/groups.rs"]
 mod groups;
+#[path = "cli/host.rs"]
+mod host;
 #[path = "cli/log.rs"]
 mod log;
 #[path = "cli/logging.rs"]
 mod logging;
 #[path = "cli/members.rs"]
 mod members;
+#[path = "cli/moves.rs"]
+mod moves;
 #[path = "cli/nodes.rs"]
 mod nodes;
 #[path = "cli/produce.rs"]

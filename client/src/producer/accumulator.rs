@@ -29,6 +29,7 @@ pub struct Accumulator {
     /// By partition index.
     queues: Vec<Queue>,
     last_pushed: usize,
+    pushed_records: u64,
     producer: Option<(ProducerId, ProducerEpoch)>,
     size_bytes: usize,
     attempts: u64,
@@ -49,6 +50,8 @@ struct Queue {
 
 struct Batch {
     records: Arc<BatchBuilder>,
+    /// The position of its first record among all that were pushed.
+    first_record: u64,
     created: Instant,
     /// The end of its linger time or backoff.
     due: Instant,
@@ -65,6 +68,7 @@ impl Accumulator {
             config,
             queues: Vec::new(),
             last_pushed: 0,
+            pushed_records: 0,
             producer: None,
             size_bytes: 0,
             attempts: 0,
@@ -137,13 +141,16 @@ impl Accumulator {
             let before = open.records.size_bytes();
             append(Arc::make_mut(&mut open.records))?;
             self.size_bytes += open.records.size_bytes() - before;
+            self.pushed_records += 1;
             return Ok(!open.accepts(0, &self.config) || self.is_out_of_memory());
         }
         let mut records = BatchBuilder::new();
         append(&mut records)?;
         self.size_bytes += records.size_bytes();
         let due = now + self.config.linger;
-        queue.batches.push_back(Batch { records: Arc::new(records), created: now, due, sends: 0, in_flight: None });
+        let (records, first_record) = (Arc::new(records), self.pushed_records);
+        queue.batches.push_back(Batch { records, first_record, created: now, due, sends: 0, in_flight: None });
+        self.pushed_records += 1;
         Ok(true)
     }
 
@@ -289,6 +296,8 @@ impl Accumulator {
         self.size_bytes -= batch.records.size_bytes();
         self.deliveries.failed_records += u64::from(batch.records.records_count().unsigned_abs());
         self.deliveries.first_error.get_or_insert(error);
+        let first_failed = self.deliveries.first_failed_record.get_or_insert(batch.first_record);
+        *first_failed = batch.first_record.min(*first_failed);
     }
 }
 

@@ -91,6 +91,14 @@ pub struct Deliveries {
     pub written: BTreeMap<i32, Written>,
     pub failed_records: u64,
     pub first_error: Option<Error>,
+    /// The lowest position of a failed record, counted from 0 in the order of [`Producer::send`].
+    pub first_failed_record: Option<u64>,
+}
+
+impl Deliveries {
+    pub fn written_records(&self) -> u64 {
+        self.written.values().map(|written| written.records).sum()
+    }
 }
 
 /// The records written to one partition. Offsets are unknown with `acks` = 0.

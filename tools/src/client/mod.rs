@@ -9,8 +9,10 @@ use thalweg_client::{Cluster, Connector, text};
 pub(crate) use self::overrides::Overrides;
 use crate::cli::Global;
 use crate::failure::Failure;
+use crate::progress;
 
 pub(crate) fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster, Failure> {
+    progress::show_by_default("waiting for the cluster");
     let mut properties = match &global.command_config {
         Some(file) => Properties::load(file)?,
         None => Properties::parse("-X".to_owned(), "")?,
@@ -18,7 +20,7 @@ pub(crate) fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster,
     overrides.iter().for_each(|(key, value)| properties.set(key, value));
     let mut connector = Connector::new("thalweg", Security::read(&properties)?);
     for warning in connector.security.warnings() {
-        eprintln!("warning: {warning}");
+        progress::note(format!("warning: {warning}"));
     }
     if let Some(client_id) = overrides.get("client.id") {
         connector.client_id = text(client_id);

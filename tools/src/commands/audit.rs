@@ -15,6 +15,7 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::near::{either, near};
 use crate::output::{Table, count};
+use crate::progress;
 use crate::{nodes, time};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
@@ -78,7 +79,7 @@ pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> 
     let found = reader.read(limit)?;
     print(&found.events, global.json, true)?;
     if found.omitted > 0 {
-        eprintln!("{} not shown; --limit 0 shows all", count(found.omitted, "older event"));
+        progress::note(format!("{} not shown; --limit 0 shows all", count(found.omitted, "older event")));
     }
     if follow && found.nodes_read > 0 {
         return reader.follow(global.json, found);
@@ -87,7 +88,7 @@ pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> 
         return Err(failure);
     }
     if found.events.is_empty() && !global.json {
-        eprintln!("no event matches");
+        progress::note("no event matches");
     }
     Ok(())
 }
@@ -169,7 +170,7 @@ impl Reader {
             }
         };
         if lost > 0 {
-            eprintln!("warning: node {node} lost {}", count(lost, "event"));
+            progress::note(format!("warning: node {node} lost {}", count(lost, "event")));
         }
         write_error.map_or(Ok(()), |error| Err(Failure::new(format!("it cannot write its audit files: {error}"))))
     }
@@ -191,7 +192,7 @@ impl Reader {
         let mut reported = BTreeSet::new();
         loop {
             for (node, failure) in found.failures.iter().filter(|(node, _)| !reported.contains(*node)) {
-                eprintln!("warning: node {node}: {failure}; retrying");
+                progress::note(format!("warning: node {node}: {failure}; retrying"));
             }
             reported = found.failures.into_keys().collect();
             thread::sleep(FOLLOW_INTERVAL);
@@ -205,6 +206,7 @@ impl Reader {
 }
 
 fn print(events: &[Event], json: bool, with_heading: bool) -> Result<(), Failure> {
+    progress::finish();
     let mut stdout = io::stdout().lock();
     let written = if json || events.is_empty() {
         events.iter().try_for_each(|event| writeln!(stdout, "{}", serde_json::to_string(event)?))

@@ -1,15 +1,22 @@
 //! One file per command.
 
+pub(crate) mod access;
 pub(crate) mod audit;
+pub(crate) mod cert;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod consume;
 pub(crate) mod debug;
+pub(crate) mod elect;
 pub(crate) mod group;
+pub(crate) mod host;
 pub(crate) mod log;
+pub(crate) mod manual;
 pub(crate) mod node;
 pub(crate) mod produce;
+pub(crate) mod profile;
+pub(crate) mod reassign;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
@@ -18,7 +25,11 @@ use crate::cli::{Cli, Command};
 use crate::failure::Failure;
 
 pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
-    let global = cli.global;
+    let mut global = cli.global;
+    // A missing profile must not block the commands that repair it.
+    if !matches!(cli.command, Command::Profile(_) | Command::Completion(_) | Command::Manual(_) | Command::Host(_)) {
+        crate::profiles::apply(&mut global)?;
+    }
     match cli.command {
         Command::Topic(command) => topic::run(&global, command),
         Command::Produce(arguments) => produce::run(&global, &arguments),
@@ -27,6 +38,17 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Txn(command) => txn::run(&global, command),
         Command::Cluster(command) => cluster::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
+        Command::Reassign(command) => reassign::run(&global, command),
+        Command::Elect(arguments) => elect::run(&global, &arguments),
+        Command::User(command) => access::user::run(&global, &command),
+        Command::Acl(command) => access::acl::run(&global, &command),
+        Command::Role(command) => access::role::run(&global, &command),
+        Command::Quota(command) => access::quota::run(&global, &command),
+        Command::Token(command) => access::token::run(&global, &command),
+        Command::Cert(command) => cert::run(&global, &command),
+        Command::Host(command) => host::run(&global, &command),
+        Command::Profile(command) => profile::run(&global, command),
+        Command::Manual(arguments) => manual::run(&arguments),
         Command::Top(arguments) => top::run(&global, &arguments),
         Command::Config(command) => config::run(&global, command),
         Command::Audit(arguments) => audit::run(&global, arguments),

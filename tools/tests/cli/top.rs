@@ -1,31 +1,17 @@
 //! `thalweg top` on three nodes: each view finds a situation that the test causes.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::thread;
+use std::time::Duration;
 
 use serde_json::Value;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connector, metadata};
 
 use crate::members::await_health;
-use crate::support::{Broker, Nodes, Running, thalweg};
+use crate::support::{Broker, Nodes, Operator, PATIENCE, Terminal, eventually, thalweg};
 
-const PATIENCE: Duration = Duration::from_secs(60);
 /// A client id with the syntax of metrics and of terminals.
 const ODD_CLIENT: &str = "odd\"} 1\u{1b}[2J";
-
-fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(state) => assert!(Instant::now() < deadline, "{state}"),
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-}
 
 /// The output of `top` while `load` repeats.
 fn top(nodes: &Nodes, arguments: &[&str], load: &impl Fn()) -> String {
@@ -138,24 +124,10 @@ fn check_clients(nodes: &Nodes) {
     assert!(!table.contains('\u{1b}'), "{table:?}");
 }
 
-/// `script`, of util-linux, provides the terminal.
 fn check_terminal(nodes: &mut Nodes) {
-    let screen = tempfile::NamedTempFile::new().unwrap();
-    let shell = r#"stty cols 150 rows 30; before=$(stty -g)
-        timeout --foreground 300 "$THALWEG" top --interval 0.2 && [ "$(stty -g)" = "$before" ]"#;
-    let mut script = Command::new("script");
-    script.args(["--flush", "--return", "--command", shell]).arg(screen.path()).stdin(Stdio::piped());
-    script.envs([("SHELL", "/bin/sh"), ("TERM", "xterm"), ("THALWEG", env!("CARGO_BIN_EXE_thalweg"))]);
-    let mut running = Running::start(script.env("THALWEG_BOOTSTRAP", &nodes.bootstrap));
-    let mut keys = running.child.stdin.take().unwrap();
-    let mut seen = 0;
-    let mut press = |key: &str, expected: &str| {
-        keys.write_all(key.as_bytes()).unwrap();
-        seen += eventually(|| {
-            let text = String::from_utf8_lossy(&fs::read(screen.path()).unwrap()[seen..]).into_owned();
-            text.find(expected).ok_or_else(|| format!("no {expected:?} in {text:?}"))
-        });
-    };
+    let operator = Operator::new(Some(&nodes.bootstrap));
+    let mut terminal = Terminal::start(&operator, "top --interval 0.2");
+    let mut press = |keys, expected| terminal.press(keys, expected);
     press("", "rows 1-3 of 3");
     nodes.kill(1);
     press("", "note: node 1 is down");
@@ -167,7 +139,7 @@ fn check_terminal(nodes: &mut Nodes) {
         press(key, expected);
     }
     press("q", "\u{1b}[?25h\u{1b}[?1049l");
-    assert!(running.wait(PATIENCE).status.unwrap().success(), "the command failed, or left the terminal in raw mode");
+    terminal.finish();
 }
 
 #[test]

@@ -26,6 +26,7 @@ pub(crate) struct Broker {
 
 struct Process {
     child: Child,
+    admin: String,
     dir: tempfile::TempDir,
 }
 
@@ -64,8 +65,13 @@ impl Broker {
             "thalweg.cores=2".to_owned(),
         ];
         let settings = [&fixed, more].concat();
-        let child = program::launch(program, dir.path(), &format!("127.0.0.1:{admin}"), &settings, READY_WITHIN);
-        Self { bootstrap, process: Some(Process { child, dir }) }
+        let admin = format!("127.0.0.1:{admin}");
+        let child = program::launch(program, dir.path(), &admin, &settings, READY_WITHIN);
+        Self { bootstrap, process: Some(Process { child, admin, dir }) }
+    }
+
+    pub(crate) fn metrics(&self) -> String {
+        program::get(&self.process.as_ref().unwrap().admin, "/metrics").unwrap_or_default()
     }
 
     /// Where the broker that the test started keeps its data.

@@ -1,7 +1,7 @@
 //! `thalweg cluster balance`
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -11,10 +11,10 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
+use crate::progress;
 
 /// How often it is looked how far it is, and said.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-const SAY_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -68,16 +68,12 @@ fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
 }
 
 fn wait(cluster: &mut Cluster) -> Result<(), Failure> {
-    let mut said = Instant::now();
     loop {
         let report = report(cluster)?;
         if !report.asked && report.moving == 0 {
             return Ok(());
         }
-        if said.elapsed() > SAY_INTERVAL {
-            said = Instant::now();
-            eprintln!("{} moving", count(report.moving as u64, "partition"));
-        }
+        progress::show(format!("{} moving", count(report.moving as u64, "partition")));
         thread::sleep(LOOK_INTERVAL);
     }
 }

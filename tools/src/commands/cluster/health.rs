@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use thalweg_protocol::admin::{NodeDuty, NodeState, RefusingPartition};
-use thalweg_protocol::messages::ListPartitionReassignmentsRequest;
 
 use super::strangers;
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::commands::reassign::moves;
 use crate::failure::Failure;
 use crate::nodes;
 use crate::output::commas;
+use crate::repeat::Repeat;
 
 /// Partitions that the text names; JSON has all of them.
 const NAMED_MAX: usize = 10;
@@ -45,8 +46,12 @@ pub(crate) struct Health {
     nodes_open_to_strangers: Vec<i32>,
 }
 
-pub(super) fn run(global: &Global) -> Result<(), Failure> {
+pub(super) fn run(global: &Global, repeat: Repeat) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
+    if repeat.watch {
+        let text = |it: &Health| format!("{}\n{}", if it.healthy { "healthy" } else { "NOT HEALTHY" }, text_of(it));
+        return repeat.run(global.output(), move || gather(&mut cluster), text);
+    }
     let health = gather(&mut cluster)?;
     global.output().emit(&health, text_of)?;
     if health.healthy {
@@ -68,7 +73,7 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     let those = |wanted| duties.iter().filter(|duty| duty.state == wanted).map(|duty| duty.node).collect();
     let nodes_full: Vec<i32> = duties.iter().filter(|duty| duty.is_full).map(|duty| duty.node).collect();
     let nodes_owed_votes: Vec<i32> = duties.iter().filter(|duty| duty.is_owed_vote).map(|duty| duty.node).collect();
-    let coming = coming(cluster)?;
+    let moving = moves::ongoing(cluster)?;
     let (mut partitions, mut without_leader, mut under_replicated) = (0, Vec::new(), Vec::new());
     for topic in cluster.topics()? {
         for partition in &topic.partitions {
@@ -77,11 +82,10 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
             if partition.leader.is_none() {
                 without_leader.push(name());
             }
-            let is_missing = |replica: &i32| {
-                !partition.in_sync.contains(replica)
-                    && !coming.contains(&(topic.name.clone(), partition.index, *replica))
-            };
-            if partition.replicas.iter().any(is_missing) {
+            // A replica that is being added is not expected to be in sync.
+            let expected =
+                moving.get(&(topic.name.clone(), partition.index)).map_or(&partition.replicas, |it| &it.from);
+            if expected.iter().any(|replica| !partition.in_sync.contains(replica)) {
                 under_replicated.push(name());
             }
         }
@@ -117,23 +121,6 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
         under_replicated,
         refusing_writes,
     })
-}
-
-/// Replicas that partitions are being given, as topic, partition and node: that these are not in sync yet is no fault.
-fn coming(cluster: &mut Cluster) -> Result<BTreeSet<(String, i32, i32)>, Failure> {
-    let answer = cluster.any()?.call(&ListPartitionReassignmentsRequest::default().with_topics(None))?;
-    if answer.error_code != 0 {
-        let what = "cannot list the reassignments in progress";
-        return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
-    }
-    let mut coming = BTreeSet::new();
-    for topic in &answer.topics {
-        for partition in &topic.partitions {
-            let added = partition.adding_replicas.iter();
-            coming.extend(added.map(|node| (topic.name.to_string(), partition.partition_index, node.0)));
-        }
-    }
-    Ok(coming)
 }
 
 fn text_of(health: &Health) -> String {

@@ -3,6 +3,7 @@
 mod balance;
 pub(super) mod health;
 mod info;
+mod init;
 mod join_info;
 pub(super) mod members;
 mod recover;
@@ -13,15 +14,18 @@ use clap::Subcommand;
 
 use crate::cli::Global;
 use crate::failure::Failure;
+use crate::repeat::Repeat;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Write the settings and certificates for a cluster with TLS, logins and ACLs
+    Init(init::Arguments),
     /// Show the cluster's id, brokers and partition counts
     Info(info::Arguments),
     /// Spread replicas and leaders evenly over the nodes
     Balance(balance::Arguments),
     /// Report down nodes, leaderless partitions and under-replicated partitions
-    Health,
+    Health(Repeat),
     /// Show each node's state and its role in the controller
     Members,
     /// Show or recover partitions, or the cluster's metadata, after a lost majority
@@ -34,7 +38,8 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     match command {
         Command::Info(arguments) => info::run(global, arguments),
         Command::Balance(arguments) => balance::run(global, arguments),
-        Command::Health => health::run(global),
+        Command::Health(repeat) => health::run(global, *repeat),
+        Command::Init(arguments) => init::run(global, arguments),
         Command::Members => members::run(global),
         Command::Recover(arguments) => recover::run(global, arguments),
         Command::JoinInfo => join_info::run(global),

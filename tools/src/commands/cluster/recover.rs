@@ -54,14 +54,16 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     if let Some((topic, number)) = &arguments.partition {
         partitions.retain(|one| one.topic == *topic && one.partition == *number);
         if partitions.is_empty() {
-            return Err(Failure::new(format!("{topic}:{number} has a leader, or there is no such partition")));
+            return Err(Failure::new(format!("{topic}:{number} has a leader, or there is no such partition"))
+                .hint("`thalweg cluster recover` lists the leaderless partitions"));
         }
     }
     let mut kept = None;
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
         if known.is_none_or(|replica| replica.end_offset.is_none()) {
-            return Err(Failure::new(format!("node {node} has no live replica of this partition")));
+            return Err(Failure::new(format!("node {node} has no live replica of this partition"))
+                .hint("`thalweg cluster recover` lists the replicas"));
         }
         if arguments.execute {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);

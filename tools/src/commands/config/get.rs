@@ -15,7 +15,7 @@ use super::{Entry, Kind, Resource, describe, keys};
 pub(crate) struct Arguments {
     /// The resource type
     kind: Kind,
-    /// A topic name, a broker id, or `default` for the cluster-wide broker settings
+    /// A topic's or group's name, a broker id, or `default` for the cluster-wide broker settings
     name: String,
     /// Only these settings
     keys: Vec<String>,

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::near::{either, near};
+use crate::near::suggestion;
 
 use super::{Entry, Resource, describe};
 use thalweg_protocol::error::ErrorCode;
@@ -47,12 +47,12 @@ pub(crate) fn with_suggestion_for<'a>(
 
 /// What to say about a key that nobody knows.
 pub(crate) fn hint(key: &str, known: &[Entry], resource: &Resource) -> String {
-    let similar = near(key, known.iter().map(|entry| entry.key.as_str()));
-    if !similar.is_empty() {
-        return format!("did you mean {}?", either(&similar));
+    if let Some(suggestion) = suggestion(key, known.iter().map(|entry| entry.key.as_str())) {
+        return suggestion;
     }
     match resource {
         Resource::Topic(name) => format!("`thalweg config get topic {name} --all` lists all settings"),
+        Resource::Group(name) => format!("`thalweg config get group {name} --all` lists all settings"),
         Resource::Broker(id) => format!("`thalweg config get broker {id} --all` lists all settings"),
         Resource::Brokers => "`thalweg config get broker ID --all` lists all settings".to_owned(),
     }

@@ -1,15 +1,18 @@
-//! `thalweg config …`: settings of topics and brokers.
+//! `thalweg config …`: settings of topics, brokers and groups.
 
+mod diff;
 mod get;
 pub(crate) mod keys;
 mod set;
 mod unset;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use clap::Subcommand;
 use serde::Serialize;
 use thalweg_client::text;
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -27,12 +30,15 @@ pub(crate) enum Command {
     Set(set::Arguments),
     /// Reset settings to their defaults
     Unset(unset::Arguments),
+    /// Compare the settings of brokers, topics, clusters or a file
+    Diff(diff::Arguments),
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
     match command {
         Command::Get(arguments) => get::run(global, &arguments),
         Command::Set(arguments) => set::run(global, &arguments),
+        Command::Diff(arguments) => diff::run(global, &arguments),
         Command::Unset(arguments) => unset::run(global, &arguments),
     }
 }
@@ -42,12 +48,14 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
 pub(crate) enum Kind {
     Topic,
     Broker,
+    Group,
 }
 
 /// What settings belong to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Resource {
     Topic(String),
+    Group(String),
     Broker(i32),
     /// The defaults of all brokers.
     Brokers,
@@ -57,6 +65,7 @@ impl Resource {
     pub(crate) fn parse(kind: Kind, name: &str) -> Result<Self, Failure> {
         match kind {
             Kind::Topic => Ok(Self::Topic(name.to_owned())),
+            Kind::Group => Ok(Self::Group(name.to_owned())),
             Kind::Broker if name == "default" => Ok(Self::Brokers),
             Kind::Broker => i32::from_str(name).map(Self::Broker).map_err(|_| {
                 Failure::usage(format!("`{name}` is not a broker id"))
@@ -69,13 +78,14 @@ impl Resource {
     const fn kafka_type(&self) -> i8 {
         match self {
             Self::Topic(_) => 2,
+            Self::Group(_) => 32,
             Self::Broker(_) | Self::Brokers => 4,
         }
     }
 
     fn kafka_name(&self) -> String {
         match self {
-            Self::Topic(name) => name.clone(),
+            Self::Topic(name) | Self::Group(name) => name.clone(),
             Self::Broker(id) => id.to_string(),
             Self::Brokers => String::new(),
         }
@@ -85,7 +95,7 @@ impl Resource {
     fn node(&self) -> Option<i32> {
         match self {
             Self::Broker(id) => Some(*id),
-            Self::Topic(_) | Self::Brokers => None,
+            Self::Topic(_) | Self::Group(_) | Self::Brokers => None,
         }
     }
 }
@@ -94,6 +104,7 @@ impl std::fmt::Display for Resource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic `{name}`"),
+            Self::Group(name) => write!(f, "group `{name}`"),
             Self::Broker(id) => write!(f, "broker {id}"),
             Self::Brokers => f.write_str("all brokers"),
         }
@@ -118,6 +129,10 @@ pub(crate) struct Entry {
 impl Entry {
     pub(crate) fn is_set_on_topic(&self) -> bool {
         self.source == "DYNAMIC_TOPIC_CONFIG"
+    }
+
+    pub(crate) fn is_set_on_broker(&self) -> bool {
+        self.source == "DYNAMIC_BROKER_CONFIG"
     }
 
     pub(crate) fn is_default(&self) -> bool {
@@ -173,10 +188,7 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
     if let Resource::Topic(name) = resource {
         cluster.topic(name)?;
     }
-    let wanted = DescribeConfigsResource::default()
-        .with_resource_type(resource.kafka_type())
-        .with_resource_name(text(&resource.kafka_name()))
-        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()));
+    let wanted = to_describe(resource, keys);
     let request = DescribeConfigsRequest::default().with_resources(vec![wanted]).with_include_documentation(true);
     let answer = match resource.node() {
         Some(node) => cluster.node(node)?.call(&request)?,
@@ -191,6 +203,30 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
     let mut entries: Vec<Entry> = result.configs.iter().map(Entry::from_answer).collect();
     entries.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(entries)
+}
+
+/// Some settings of many topics, in one request. A topic that was just deleted is left out.
+pub(crate) fn describe_topics(
+    cluster: &mut Cluster,
+    topics: &BTreeSet<String>,
+    keys: &[String],
+) -> Result<BTreeMap<String, Vec<Entry>>, Failure> {
+    let wanted = topics.iter().map(|topic| to_describe(&Resource::Topic(topic.clone()), keys));
+    let results = cluster.any()?.call(&DescribeConfigsRequest::default().with_resources(wanted.collect()))?.results;
+    let existing = results.iter().filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code());
+    let described = existing.map(|result| {
+        let what = format_args!("cannot read the settings of topic `{}`", result.resource_name);
+        Failure::check(what, result.error_code, result.error_message.as_deref())?;
+        Ok((result.resource_name.to_string(), result.configs.iter().map(Entry::from_answer).collect()))
+    });
+    described.collect()
+}
+
+fn to_describe(resource: &Resource, keys: &[String]) -> DescribeConfigsResource {
+    DescribeConfigsResource::default()
+        .with_resource_type(resource.kafka_type())
+        .with_resource_name(text(&resource.kafka_name()))
+        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()))
 }
 
 /// One setting to change; no value takes it back to its default.
@@ -241,7 +277,11 @@ pub(crate) fn alter_and_say(
     validate_only: bool,
 ) -> Result<(), Failure> {
     alter(cluster, resource, changes, validate_only)?;
-    let kind = if matches!(resource, Resource::Topic(_)) { "topic" } else { "broker" };
+    let kind = match resource {
+        Resource::Topic(_) => "topic",
+        Resource::Group(_) => "group",
+        Resource::Broker(_) | Resource::Brokers => "broker",
+    };
     let altered = Altered { resource: AlteredResource { kind, name: resource.kafka_name() }, changes, validate_only };
     global.output().emit(&altered, |altered| {
         let would = if validate_only { "could be " } else { "" };
@@ -253,7 +293,12 @@ pub(crate) fn alter_and_say(
     })
 }
 
-fn alter(cluster: &mut Cluster, resource: &Resource, changes: &[Change], validate_only: bool) -> Result<(), Failure> {
+pub(crate) fn alter(
+    cluster: &mut Cluster,
+    resource: &Resource,
+    changes: &[Change],
+    validate_only: bool,
+) -> Result<(), Failure> {
     if let Resource::Topic(name) = resource {
         cluster.topic(name)?;
     }

@@ -12,7 +12,7 @@ use super::{Change, Kind, Resource, alter_and_say, keys};
 pub(crate) struct Arguments {
     /// The resource type
     kind: Kind,
-    /// A topic name, a broker id, or `default` for all brokers
+    /// A topic's or group's name, a broker id, or `default` for all brokers
     name: String,
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = keys::pair)]
     settings: Vec<(String, String)>,

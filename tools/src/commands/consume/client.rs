@@ -14,7 +14,7 @@ use crate::cli::Global;
 use crate::client::Overrides;
 use crate::cluster::{Cluster, check_partitions};
 use crate::failure::Failure;
-use crate::progress::Progress;
+use crate::progress::{self, Progress};
 
 use super::Arguments;
 use super::show::{Message, Show};
@@ -38,9 +38,7 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
         written: BTreeMap::new(),
     };
     let read = printer.run(&mut consumer);
-    consumer
-        .close()
-        .map_err(|error| Failure::new(format!("cannot commit the group's offsets: {}", Failure::from(error))))?;
+    consumer.close().map_err(|error| Failure::from(error).context("cannot commit the group's offsets"))?;
     read
 }
 
@@ -85,7 +83,7 @@ impl Printer<'_> {
             let was_disconnected = consumer.is_disconnected();
             self.poll(consumer)?;
             if consumer.is_disconnected() && !was_disconnected {
-                eprintln!("warning: no broker answers; still trying (stop with Ctrl-C)");
+                progress::note("warning: no broker answers; still trying (stop with Ctrl-C)");
             }
             progress.at(self.count, self.size_bytes);
         }
@@ -135,6 +133,6 @@ fn read_failure(error: Error, topic: &str) -> Failure {
         Error::NoOffset { .. } => Failure::new(format!("topic `{topic}` has no such offset"))
             .with_code(ErrorCode::OffsetOutOfRange)
             .hint(format!("`thalweg topic describe {topic}` shows where each partition starts and ends")),
-        other => Failure::new(format!("cannot read: {}", Failure::from(other))),
+        other => Failure::from(other).context("cannot read"),
     }
 }

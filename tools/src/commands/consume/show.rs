@@ -69,6 +69,7 @@ impl Show {
             headers: headers
                 .map(|(key, value)| RecordHeader {
                     key: String::from_utf8_lossy(key),
+                    key_base64: std::str::from_utf8(key).is_err().then(|| base64(key)),
                     value: Field { name: "value", bytes: value.as_deref(), encoding: self.encoding },
                 })
                 .collect(),
@@ -96,6 +97,9 @@ struct Record<'a> {
 #[derive(Serialize)]
 struct RecordHeader<'a> {
     key: Cow<'a, str>,
+    /// The exact name, if it is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
     #[serde(flatten)]
     value: Field<'a>,
 }

@@ -137,6 +137,7 @@ fn sample_metrics(node: &mut Cluster, duration: Duration, folder: &mut Folder) {
             Err(failure) => return folder.add(&path, Err(failure)),
         }
         if number < METRICS_SAMPLES {
+            crate::progress::show("sampling metrics and the CPU profile");
             thread::sleep(duration / (METRICS_SAMPLES - 1));
         }
     }

@@ -14,6 +14,7 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
+use crate::repeat::Repeat;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -23,6 +24,8 @@ pub(crate) struct Arguments {
     /// Only these topics
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
+    #[command(flatten)]
+    repeat: Repeat,
 }
 
 #[derive(Serialize)]
@@ -56,9 +59,14 @@ struct PartitionLag {
 /// End offsets by topic; a topic that is gone has none.
 type Ends = BTreeMap<String, HashMap<i32, i64>>;
 
-pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let all = find::all(&mut cluster)?;
+    let text = |lags: &Lags| lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n");
+    arguments.repeat.run(global.output(), move || lags(&mut cluster, &arguments), text)
+}
+
+fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
+    let all = find::all(cluster)?;
     let mut wanted: Vec<&Listed> = Vec::new();
     for name in &arguments.groups {
         wanted.push(find::one(&all, name)?);
@@ -69,9 +77,9 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut ends = Ends::new();
     let mut groups = Vec::new();
     for listed in wanted {
-        groups.push(lag(&mut cluster, listed, &arguments.topics, &mut ends)?);
+        groups.push(lag(cluster, listed, &arguments.topics, &mut ends)?);
     }
-    global.output().emit(&Lags { groups }, |lags| lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
+    Ok(Lags { groups })
 }
 
 fn lag(cluster: &mut Cluster, listed: &Listed, topics: &[String], ends: &mut Ends) -> Result<GroupLag, Failure> {

@@ -11,7 +11,6 @@ mod reset;
 mod reset_commit;
 mod reset_file;
 mod reset_plan;
-mod reset_scope;
 mod share_offsets;
 
 use clap::Subcommand;
@@ -39,7 +38,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
     match command {
         Command::List(arguments) => list::run(global, &arguments),
         Command::Describe(arguments) => describe::run(global, &arguments),
-        Command::Lag(arguments) => lag::run(global, &arguments),
+        Command::Lag(arguments) => lag::run(global, arguments),
         Command::ResetOffsets(arguments) => reset::run(global, &arguments),
         Command::Delete(arguments) => delete::run(global, &arguments),
     }

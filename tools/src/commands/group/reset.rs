@@ -13,11 +13,12 @@ use super::find::{self, Listed};
 use super::reset_commit;
 use super::reset_file::{self, Row};
 use super::reset_plan::{Known, Target, moved};
-use super::reset_scope::{self, Scope};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
+use crate::progress;
+use crate::scope::{self, Scope};
 use crate::time;
 
 #[derive(Debug, Args)]
@@ -27,7 +28,7 @@ pub(crate) struct Arguments {
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
     /// A topic, or the listed partitions of it; may be repeated
-    #[arg(long = "topic", value_name = "TOPIC[:0,1]", value_parser = reset_scope::parse, group = "scope")]
+    #[arg(long = "topic", value_name = "TOPIC[:0,1]", value_parser = scope::parse, group = "scope")]
     topics: Vec<Scope>,
     /// Every partition with a committed offset
     #[arg(long, conflicts_with = "topics", group = "scope")]
@@ -51,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TIME", group = "target", value_parser = time_of)]
     to_datetime: Option<i64>,
     /// Reset to the first record no older than this: 90s, 10m, 2h, 7d, or ISO 8601's PT1H30M
-    #[arg(long, value_name = "DURATION", group = "target", value_parser = duration_of)]
+    #[arg(long, value_name = "DURATION", group = "target", value_parser = time::duration_of)]
     by_duration: Option<i64>,
     /// Reset to the offsets in a file written by `--export`
     #[arg(long, value_name = "FILE", groups = ["target", "scope"])]
@@ -109,7 +110,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let reset = Reset { executed: arguments.execute, offsets };
     if !arguments.execute && !arguments.export && !global.json {
-        eprintln!("nothing was changed: add --execute to commit these offsets");
+        progress::note("nothing was changed: add --execute to commit these offsets");
     }
     let several = arguments.groups.len() > 1;
     global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
@@ -120,14 +121,10 @@ fn time_of(text: &str) -> Result<i64, String> {
     time::parse(text, time::now_ms()).ok_or_else(|| why.to_owned())
 }
 
-fn duration_of(text: &str) -> Result<i64, String> {
-    time::parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h, 7d or PT1H30M".to_owned())
-}
-
-fn read(path: &PathBuf, groups: &[String]) -> Result<Vec<Row>, Failure> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
-    let rows = reset_file::parse(&text).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
+fn read(path: &std::path::Path, groups: &[String]) -> Result<Vec<Row>, Failure> {
+    let text = crate::files::read_text(path)?;
+    let rows = reset_file::parse(&text)
+        .map_err(|why| Failure::new(format!("{}: {why}", path.display())).hint("--export writes such a file"))?;
     if groups.len() > 1 && rows.iter().any(|row| row.group.is_none()) {
         return Err(Failure::usage(format!("{} has no group column", path.display()))
             .hint("name one group, or write GROUP,TOPIC,PARTITION,OFFSET"));
@@ -171,7 +168,7 @@ impl Plan<'_> {
     /// What to move: topics, and which of their partitions unless all.
     fn partitions(&mut self) -> Result<BTreeMap<String, Option<BTreeSet<i32>>>, Failure> {
         if !self.arguments.topics.is_empty() {
-            return Ok(reset_scope::merge(&self.arguments.topics));
+            return Ok(scope::merge(&self.arguments.topics));
         }
         let mine: Vec<(String, i32)> = if self.arguments.all_topics {
             self.committed.keys().cloned().collect()
@@ -231,7 +228,10 @@ impl Plan<'_> {
                 .hint("use --to-offset, --to-earliest or --to-latest")
         })?;
         if let Some(wanted) = moved.wanted {
-            eprintln!("warning: {topic}:{partition} has no offset {wanted}; the nearest is {}", moved.offset);
+            progress::note(format!(
+                "warning: {topic}:{partition} has no offset {wanted}; the nearest is {}",
+                moved.offset
+            ));
         }
         Ok(Change { group: self.group.to_owned(), topic: topic.to_owned(), partition, before, after: moved.offset })
     }

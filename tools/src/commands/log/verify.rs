@@ -74,7 +74,6 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
         done_bytes += file.size_bytes;
     }
-    drop(progress);
     verify_write_ahead(&files, &mut report)?;
     global.output().emit(&report, text_of)?;
     match report.problems.len() {

@@ -16,11 +16,10 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::commas;
+use crate::progress;
 
 /// How often it is looked how far it is.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// How often it is said.
-const SAY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Elections take less: what has no leader for so long gets none by itself.
 const STUCK_AFTER: Duration = Duration::from_secs(15);
@@ -76,7 +75,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn plan(cluster: &mut Cluster, node: i32) -> Result<Vec<PlannedMove>, Failure> {
     let planned = cluster.admin(&AdminRequest::Plan { without: Some(node) }).map_err(|failure| {
         if failure.code() == Some(ErrorCode::InvalidReplicationFactor) {
-            failure.hint("add a node first, or give the topic fewer replicas with kafka-reassign-partitions")
+            failure.hint("add a node first, or: thalweg reassign start --topic TOPIC --replication-factor N")
         } else {
             failure
         }
@@ -103,9 +102,9 @@ fn left_on(cluster: &mut Cluster, node: i32) -> Result<(usize, Vec<String>), Fai
     Ok((count, stuck))
 }
 
-/// Until the node has nothing, or nothing that can move; says now and then how much it still has.
+/// Until the node has nothing, or nothing that can move.
 fn wait(cluster: &mut Cluster, node: i32) -> Result<usize, Failure> {
-    let (mut said, mut moved) = (Instant::now(), Instant::now());
+    let mut moved = Instant::now();
     loop {
         let (left, stuck) = left_on(cluster, node)?;
         if left == 0 {
@@ -118,13 +117,7 @@ fn wait(cluster: &mut Cluster, node: i32) -> Result<usize, Failure> {
             return Err(Failure::new(what)
                 .hint("they have lost their majority; `thalweg cluster recover` shows the remaining replicas"));
         }
-        if said.elapsed() > SAY_INTERVAL {
-            said = Instant::now();
-            eprintln!(
-                "{left} replicas are still on node {node}; `thalweg cluster balance status` shows which nodes \
-                 have space"
-            );
-        }
+        progress::show(format!("{left} replicas are still on node {node}; see `thalweg cluster balance status`"));
         thread::sleep(LOOK_INTERVAL);
     }
 }

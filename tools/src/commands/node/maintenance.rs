@@ -61,6 +61,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             return Err(Failure::new(format!("node {id} still leads {}", count(standing.leads as u64, "partition")))
                 .hint("leadership transfers continue; `thalweg cluster health` shows whether the other replicas are in sync"));
         }
+        crate::progress::show(format!("node {id} still leads {}", count(standing.leads as u64, "partition")));
         thread::sleep(LOOK_INTERVAL);
         standing = self::standing(&mut cluster, id, NodeState::Maintenance)?;
     }

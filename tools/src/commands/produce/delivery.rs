@@ -29,7 +29,7 @@ struct PartitionSummary {
 pub(super) fn check(deliveries: &Deliveries, topic: &str, global: &Global) -> Result<(), Failure> {
     let Some(error) = &deliveries.first_error else { return Ok(()) };
     let records = records_were(deliveries.failed_records);
-    let failure = Failure::new(format!("{records} not written; the first: {}", refusal(topic, error)));
+    let failure = refusal(topic, error).context(format_args!("{records} not written; the first"));
     Err(match (error, error.code()) {
         (Error::DeliveryTimeout { .. }, _) => failure.hint(format!(
             "no acknowledgement within {} s; wait longer with --timeout SECONDS, see `thalweg topic describe {topic}`",
@@ -45,12 +45,32 @@ pub(super) fn check(deliveries: &Deliveries, topic: &str, global: &Global) -> Re
     })
 }
 
+/// Adds how much of the input is in the topic, and how to send the rest.
+pub(super) fn with_way_on(failure: Failure, deliveries: &Deliveries, skipped: u64) -> Failure {
+    let written = deliveries.written_records();
+    let is_unsure = matches!(deliveries.first_error, Some(Error::DeliveryTimeout { .. }));
+    let unsure = if is_unsure { "; unacknowledged records may be in the topic" } else { "" };
+    if written == 0 {
+        return failure.also(format_args!(
+            "{}{unsure}",
+            if is_unsure { "nothing was acknowledged" } else { "nothing was written" }
+        ));
+    }
+    let unbroken = deliveries.first_failed_record.unwrap_or(written);
+    let repeats = match written.saturating_sub(unbroken) {
+        0 => String::new(),
+        later => format!(", which repeats {} written after the first failure", count(later, "record")),
+    };
+    let way_on = format!("then send the same input with --skip {}{repeats}", skipped + unbroken);
+    failure.also(format_args!("{} written{unsure}", records_were(written))).and_hint(&way_on)
+}
+
 fn records_were(number: u64) -> String {
     format!("{} {}", count(number, "record"), if number == 1 { "was" } else { "were" })
 }
 
 pub(super) fn refusal(topic: &str, error: &Error) -> Failure {
-    Failure::new(format!("cannot write to topic `{topic}`: {}", Failure::from(error.clone())))
+    Failure::from(error.clone()).context(format_args!("cannot write to topic `{topic}`"))
 }
 
 impl Summary {
@@ -61,8 +81,7 @@ impl Summary {
             first_offset: written.first_offset,
             last_offset: written.last_offset,
         });
-        let records = deliveries.written.values().map(|written| written.records).sum();
-        Self { topic: topic.to_owned(), records, partitions: partitions.collect() }
+        Self { topic: topic.to_owned(), records: deliveries.written_records(), partitions: partitions.collect() }
     }
 
     pub(super) fn text(&self) -> String {

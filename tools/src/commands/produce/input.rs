@@ -1,98 +1,124 @@
-//! Where records come from: arguments, or the lines of a file or of stdin.
+//! The source of records: arguments, a file or stdin.
 
+use std::cell::Cell;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, IsTerminal, Read};
-use std::path::Path;
+use std::io::{self, IsTerminal, Read, Seek, SeekFrom};
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+use std::rc::Rc;
 
-use crate::failure::Failure;
-
-use super::Arguments;
 use super::record::Record;
+use super::{Arguments, csv, json, lines, text};
+use crate::failure::Failure;
+use crate::files;
 
-/// No broker takes a record this large; a line that has no end must not fill the memory.
+/// No broker takes a record this large. A line or a quote without an end must not fill the memory.
 const RECORD_SIZE_MAX_BYTES: u64 = 1 << 30;
 
-pub(super) struct Input {
-    source: Source,
-    name: String,
-    line: u64,
-    /// The whole input's, where it is a file.
-    pub(super) size_bytes: Option<u64>,
-    pub(super) from_file: bool,
+/// A record or the reason why there is none, with the number of its line, row or argument.
+pub(super) type Numbered = (u64, Result<Record, Failure>);
+
+type Records<'a> = Box<dyn Iterator<Item = Numbered> + 'a>;
+
+pub(super) struct Input<'a> {
+    arguments: &'a Arguments,
+    /// `None` for arguments.
+    file: Option<File>,
+    name: PathBuf,
+    /// The start and the size of a regular file.
+    extent: Option<(u64, u64)>,
 }
 
-enum Source {
-    Values(std::vec::IntoIter<String>),
-    Stream(Box<dyn BufRead>),
-}
-
-pub(super) fn open(arguments: &Arguments) -> Result<Input, Failure> {
-    if !arguments.values.is_empty() {
-        let source = Source::Values(arguments.values.clone().into_iter());
-        return Ok(Input { source, name: "argument".to_owned(), line: 0, size_bytes: None, from_file: false });
+impl<'a> Input<'a> {
+    pub(super) fn open(arguments: &'a Arguments) -> Result<Self, Failure> {
+        if !arguments.values.is_empty() {
+            return Ok(Self { arguments, file: None, name: PathBuf::new(), extent: None });
+        }
+        let (name, file) = match arguments.named_file() {
+            Some(path) => (path.to_owned(), File::open(path)),
+            None => ("stdin".into(), io::stdin().as_fd().try_clone_to_owned().map(File::from)),
+        };
+        let mut file = file.map_err(|error| files::unreadable(&name, &error))?;
+        let size_bytes = file.metadata().ok().filter(|it| it.is_file() && it.len() > 0).map(|it| it.len());
+        let extent = file.stream_position().ok().zip(size_bytes);
+        Ok(Self { arguments, file: Some(file), name, extent })
     }
-    match &arguments.file {
-        Some(path) if path != Path::new("-") => open_file(path),
-        _ => {
-            if io::stdin().is_terminal() && !arguments.quiet {
-                eprintln!("one record per line; Ctrl-D ends");
+
+    pub(super) fn is_terminal(&self) -> bool {
+        self.file.as_ref().is_some_and(File::is_terminal)
+    }
+
+    pub(super) fn size_bytes(&self) -> Option<u64> {
+        self.extent.map(|(_, size_bytes)| size_bytes)
+    }
+
+    /// Whether [`records`](Self::records) may be called twice.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.file.is_none() || self.extent.is_some()
+    }
+
+    /// The records from the start. Each has passed `check`, and a failure names its place.
+    pub(super) fn records(
+        &self,
+        check: impl Fn(&Record) -> Result<(), Failure>,
+    ) -> Result<impl Iterator<Item = Result<Record, Failure>>, Failure> {
+        let unread_bytes = Rc::new(Cell::new(RECORD_SIZE_MAX_BYTES));
+        let (records, place): (Records<'_>, _) = match &self.file {
+            None => {
+                let record = |value: &String| Record::from_text(value.clone().into_bytes(), self.arguments);
+                (Box::new((1..).zip(self.arguments.values.iter().map(record))), "value".to_owned())
             }
-            let source = Source::Stream(Box::new(BufReader::new(io::stdin())));
-            let from_file = !io::stdin().is_terminal();
-            Ok(Input { source, name: "stdin".to_owned(), line: 0, size_bytes: None, from_file })
+            Some(file) => {
+                let records = self.read(Bounded { file, unread_bytes: Rc::clone(&unread_bytes) });
+                let name = self.name.display();
+                let unit = if self.arguments.csv { "row" } else { "line" };
+                (records.map_err(|failure| failure.context(&name))?, format!("{name}: {unit}"))
+            }
+        };
+        Ok(records.map(move |(number, record)| {
+            unread_bytes.set(RECORD_SIZE_MAX_BYTES);
+            let record = record.and_then(|record| check(&record).map(|()| record));
+            record.map_err(|failure| failure.context(format_args!("{place} {number}")))
+        }))
+    }
+
+    fn read<'f>(&'f self, mut input: Bounded<'f>) -> Result<Records<'f>, Failure> {
+        let arguments = self.arguments;
+        if let Some((start, _)) = self.extent {
+            input.file.seek(SeekFrom::Start(start)).map_err(unreadable)?;
         }
+        if arguments.whole {
+            let mut bytes = Vec::new();
+            input.read_to_end(&mut bytes).map_err(unreadable)?;
+            return Ok(Box::new(std::iter::once((1, Record::from_text(bytes, arguments)))));
+        }
+        let text = if arguments.raw { text::buffered(input) } else { text::decode(input).map_err(unreadable)? };
+        Ok(if arguments.csv {
+            Box::new(csv::records(text, arguments)?)
+        } else if arguments.json_lines || arguments.json_values {
+            Box::new(json::records(text, arguments))
+        } else {
+            Box::new(lines::records(text, arguments))
+        })
     }
 }
 
-fn open_file(path: &Path) -> Result<Input, Failure> {
-    let name = path.display().to_string();
-    let unreadable = |error: io::Error| Failure::new(format!("cannot read {name}: {error}"));
-    let file = File::open(path).map_err(unreadable)?;
-    let metadata = file.metadata().map_err(unreadable)?;
-    let size_bytes = metadata.is_file().then_some(metadata.len());
-    let source = Source::Stream(Box::new(BufReader::with_capacity(1 << 16, file)));
-    Ok(Input { source, name, line: 0, size_bytes, from_file: true })
+pub(super) fn unreadable(error: io::Error) -> Failure {
+    let failure = Failure::new(format!("cannot be read: {}", thalweg_client::io_reason(&error)));
+    failure.hint("--whole sends any file as one record, and --raw sends its lines byte for byte")
 }
 
-impl Input {
-    pub(super) fn next(&mut self, arguments: &Arguments) -> Result<Option<Record>, Failure> {
-        let Some(bytes) = self.next_bytes(arguments.whole)? else { return Ok(None) };
-        self.line += 1;
-        let record = if arguments.json_lines {
-            Record::from_json(&bytes, arguments.partition)
-        } else {
-            Record::from_text(bytes, arguments)
-        };
-        record.map(Some).map_err(|reason| Failure::new(format!("{} {}: {reason}", self.place(), self.line)))
-    }
+/// Fails when one record has taken too many bytes.
+struct Bounded<'a> {
+    file: &'a File,
+    unread_bytes: Rc<Cell<u64>>,
+}
 
-    fn place(&self) -> String {
-        if matches!(self.source, Source::Values(_)) { "value".to_owned() } else { format!("{}: line", self.name) }
-    }
-
-    fn next_bytes(&mut self, whole: bool) -> Result<Option<Vec<u8>>, Failure> {
-        let stream = match &mut self.source {
-            Source::Values(values) => return Ok(values.next().map(String::into_bytes)),
-            Source::Stream(stream) => stream,
-        };
-        let mut bytes = Vec::new();
-        let mut limited = stream.take(RECORD_SIZE_MAX_BYTES);
-        let read = if whole {
-            if self.line > 0 { Ok(0) } else { limited.read_to_end(&mut bytes) }
-        } else {
-            limited.read_until(b'\n', &mut bytes)
-        };
-        let read = read.map_err(|error| Failure::new(format!("cannot read {}: {error}", self.name)))?;
-        if read as u64 >= RECORD_SIZE_MAX_BYTES {
-            return Err(Failure::new(format!(
-                "{}: line {} is longer than any record may be",
-                self.name,
-                self.line + 1
-            )));
-        }
-        if !whole && bytes.last() == Some(&b'\n') {
-            bytes.pop();
-        }
-        Ok((read > 0 || (whole && self.line == 0)).then_some(bytes))
+impl Read for Bounded<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let size = self.file.read(buffer)?;
+        let unread = self.unread_bytes.get().checked_sub(size as u64);
+        self.unread_bytes.set(unread.ok_or_else(|| io::Error::other("a record is longer than 1 GiB"))?);
+        Ok(size)
     }
 }

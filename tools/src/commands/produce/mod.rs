@@ -1,12 +1,17 @@
 //! `thalweg produce`
 
+mod csv;
 mod delivery;
 mod input;
+mod json;
+mod lines;
 mod record;
+mod text;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use thalweg_client::metadata::Topic;
 use thalweg_client::producer::{Config, NewRecord, Producer};
 use thalweg_protocol::{TimestampMs, records};
 
@@ -15,13 +20,24 @@ use crate::client::{Overrides, property};
 use crate::cluster::{Cluster, check_partitions};
 use crate::encoding::Encoding;
 use crate::failure::Failure;
-use crate::progress::Progress;
+use crate::output::count;
+use crate::progress::{self, Progress};
+use crate::time;
 
 use delivery::Summary;
+use input::Input;
 use record::Record;
 
 /// Each VALUE is one record. Without VALUEs, each line of stdin or of --file is one record.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("objects").conflicts_with_all([
+    "values", "whole", "json_lines", "key_separator", "bytes", "empty_is_null", "raw"
+]))]
+#[command(after_help = "Examples:
+  thalweg produce orders first second
+  thalweg produce orders -f orders.txt -K :
+  thalweg produce orders -f spreadsheet.csv --csv --key-field id
+  thalweg consume orders -e --json | thalweg produce copy --json-lines")]
 pub(crate) struct Arguments {
     topic: String,
     /// Values, one record each
@@ -36,6 +52,30 @@ pub(crate) struct Arguments {
     /// Each line is a record as `thalweg consume --json` writes it: key, value, headers, partition, timestamp
     #[arg(long, conflicts_with_all = ["key", "key_separator", "header", "bytes", "empty_is_null"])]
     json_lines: bool,
+    /// With --json-lines: drop fields that are no part of a record
+    #[arg(long, requires = "json_lines")]
+    ignore_unknown_fields: bool,
+    /// Each JSON object, alone or in an array, is a record's value
+    #[arg(long, group = "objects")]
+    json_values: bool,
+    /// The input is a spreadsheet's CSV file: each row after the headings becomes a JSON object
+    #[arg(long, group = "objects")]
+    csv: bool,
+    /// With --csv: the character between cells, if not a comma, a semicolon or a tab
+    #[arg(long, value_name = "CHARACTER", requires = "csv", value_parser = delimiter)]
+    delimiter: Option<u8>,
+    /// With --csv or --json-values: the column or field that is the key
+    #[arg(long, value_name = "NAME", requires = "objects", conflicts_with = "key")]
+    key_field: Option<String>,
+    /// Keep every byte of a line: carriage returns, a byte-order mark, UTF-16 and empty last lines
+    #[arg(long, conflicts_with = "json_lines")]
+    raw: bool,
+    /// Leave out the first N records, to continue after a failure
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    skip: u64,
+    /// The timestamp of every record, such as 2026-11-20T07:00:00Z or Unix milliseconds
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = timestamp)]
+    timestamp: Option<i64>,
     /// The key of every record
     #[arg(short, long)]
     key: Option<String>,
@@ -68,6 +108,12 @@ pub(crate) struct Arguments {
     property: Vec<(String, String)>,
 }
 
+impl Arguments {
+    fn named_file(&self) -> Option<&Path> {
+        self.file.as_deref().filter(|path| *path != "-")
+    }
+}
+
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Compression {
     None,
@@ -94,23 +140,67 @@ fn separator(text: &str) -> Result<String, String> {
     if text.is_empty() { Err("a separator has at least one character".to_owned()) } else { Ok(text) }
 }
 
+fn delimiter(text: &str) -> Result<u8, String> {
+    let [byte] = separator(text)?.into_bytes().try_into().map_err(|_| "expected one ASCII character")?;
+    Ok(byte)
+}
+
+fn timestamp(text: &str) -> Result<i64, &'static str> {
+    time::parse(text, time::now_ms()).filter(|ms| *ms >= 0).ok_or("expected a time such as 2026-11-20T07:00:00Z")
+}
+
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let overrides = Overrides::parse(&arguments.property)?;
     let mut cluster = Cluster::connect_with(global, &overrides)?;
     let topic = cluster.topic(&arguments.topic)?;
     check_partitions(&topic, arguments.partition.as_slice())?;
-    let input = input::open(arguments)?;
+    let input = Input::open(arguments)?;
+    if input.is_terminal() && !arguments.quiet {
+        progress::note("one record per line; Ctrl-D ends");
+    }
+    let records_max = check_all(&input, &topic, arguments).map_err(|failure| failure.also("nothing was written"))?;
     let mut producer = Producer::start(cluster.into_client(), &topic, overrides.producer(&config(global, arguments))?);
-    let mut progress = Progress::new("records", input.size_bytes, !arguments.quiet && input.from_file);
-    let sent = send_all(&mut producer, arguments, input, &mut progress);
+    let sent = send_all(&mut producer, &input, arguments, records_max);
     let deliveries = producer.finish();
-    drop(progress);
-    let outcome = sent.and(delivery::check(&deliveries, &arguments.topic, global));
+    // A refused batch comes before a mistake that was read after it.
+    let outcome = delivery::check(&deliveries, &arguments.topic, global).and(sent);
     let summary = Summary::new(&deliveries, &arguments.topic);
     if !arguments.quiet && (summary.records > 0 || outcome.is_ok()) {
         global.output().emit(&summary, Summary::text)?;
     }
-    outcome
+    outcome.map_err(|failure| delivery::with_way_on(failure, &deliveries, arguments.skip))
+}
+
+/// Reads a file once without sending, so that a mistake in it writes nothing. Returns the number of records to send.
+fn check_all(input: &Input<'_>, topic: &Topic, arguments: &Arguments) -> Result<u64, Failure> {
+    if !input.is_repeatable() || arguments.whole {
+        return Ok(u64::MAX);
+    }
+    let mut progress = Progress::new("records checked", input.size_bytes(), !arguments.quiet);
+    let (mut all, mut until_last_value, mut size_bytes) = (0, 0, 0);
+    for record in input.records(|record| check_partition(topic, record))? {
+        let record = record?;
+        all += 1;
+        size_bytes += record.size_bytes();
+        if record.value.is_none_or(|value| !value.is_empty()) {
+            until_last_value = all;
+        }
+        progress.at(all, size_bytes);
+    }
+    let keeps_empty_lines =
+        arguments.named_file().is_none() || arguments.raw || arguments.json_lines || arguments.key_separator.is_some();
+    if keeps_empty_lines || [0, all].contains(&until_last_value) {
+        return Ok(all);
+    }
+    if !arguments.quiet {
+        progress::note(format!("ignoring {} at the end; --raw sends all", count(all - until_last_value, "empty line")));
+    }
+    Ok(until_last_value)
+}
+
+fn check_partition(topic: &Topic, record: &Record) -> Result<(), Failure> {
+    let is_beyond = |index: &i32| usize::try_from(*index).is_ok_and(|index| index >= topic.partitions.len());
+    check_partitions(topic, record.partition.filter(is_beyond).as_slice())
 }
 
 fn config(global: &Global, arguments: &Arguments) -> Config {
@@ -137,31 +227,34 @@ fn config(global: &Global, arguments: &Arguments) -> Config {
 
 fn send_all(
     producer: &mut Producer,
+    input: &Input<'_>,
     arguments: &Arguments,
-    mut input: input::Input,
-    progress: &mut Progress,
+    records_max: u64,
 ) -> Result<(), Failure> {
-    let (mut count, mut size_bytes) = (0_u64, 0_u64);
-    while let Some(record) = input.next(arguments)? {
+    let mut progress = Progress::new("records", input.size_bytes(), !arguments.quiet && !input.is_terminal());
+    let mut size_bytes = 0;
+    // A pipe may run long enough for its topic to grow, so the producer checks the partitions.
+    for (number, record) in (1..=records_max).zip(input.records(|_| Ok(()))?) {
+        let record = record?;
         size_bytes += record.size_bytes();
-        count += 1;
-        send(producer, &record).map_err(|error| delivery::refusal(&arguments.topic, &error))?;
+        if number > arguments.skip {
+            send(producer, &record).map_err(|error| delivery::refusal(&arguments.topic, &error))?;
+        }
         if producer.has_failed() {
             break;
         }
-        progress.at(count, size_bytes);
+        progress.at(number, size_bytes);
     }
     Ok(())
 }
 
 fn send(producer: &mut Producer, record: &Record) -> thalweg_client::Result<()> {
-    let headers: Vec<_> = record.headers.iter().map(|(key, value)| (key.as_bytes(), value.as_deref())).collect();
+    let headers: Vec<_> = record.headers.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     producer.send(&NewRecord {
         key: record.key.as_deref(),
         value: record.value.as_deref(),
         headers: &headers,
         partition: record.partition,
-        // 0 means the current time, as in librdkafka.
-        timestamp: record.timestamp.filter(|ms| *ms != 0).map(TimestampMs),
+        timestamp: record.timestamp.map(TimestampMs),
     })
 }

@@ -21,7 +21,7 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::metrics::Sampler;
-use crate::watch;
+use crate::{progress, watch};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     once: bool,
     /// Time between samples, which rates and latencies cover
-    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = interval)]
+    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = watch::interval)]
     interval: Duration,
     /// Sort by this heading or JSON field; figures descend
     #[arg(long, value_name = "COLUMN")]
@@ -71,11 +71,6 @@ impl View {
     }
 }
 
-fn interval(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or("expected seconds from 0.1 to 3600")
-}
-
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let view = arguments.view.definition();
     let sort = arguments.sort.as_deref().map(|name| view.column(name)).transpose()?;
@@ -84,6 +79,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     if !arguments.once && !global.json && watch::is_interactive() {
         return live::run(arguments, sort, sampler, first).map_err(|error| Failure::output(&error));
     }
+    progress::show("measuring");
     thread::sleep(arguments.interval);
     let report = Report::new(view, &sampler.sample(view.query)?, arguments, sort);
     global.output().emit(&report, |report| report.text(view))

@@ -1,20 +1,16 @@
 //! `thalweg topic describe`
 
-use std::collections::HashMap;
-
 use clap::Args;
 use serde::Serialize;
-use thalweg_client::metadata::{Partition, Topic, known};
+use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
-use thalweg_client::topic_name;
-use thalweg_protocol::messages::DescribeLogDirsRequest;
-use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::commands::config::{Entry, Resource, describe};
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
+use crate::sizes::Sizes;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -49,7 +45,7 @@ struct DescribedPartition {
     start_offset: Option<i64>,
     end_offset: Option<i64>,
     /// On the leader's disk.
-    size_bytes: Option<i64>,
+    size_bytes: Option<u64>,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -67,7 +63,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
     let topic = cluster.topic(name)?;
     let starts = cluster.offsets(&topic, Moment::Earliest)?;
     let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
-    let sizes = sizes(cluster, &topic)?;
+    let sizes = Sizes::of_leaders(cluster, topic.partitions.iter().map(|partition| (name, partition)))?;
     let config = describe(cluster, &Resource::Topic(name.to_owned()), &[])?;
     let partition = |partition: &Partition| DescribedPartition {
         partition: partition.index,
@@ -78,7 +74,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         offline: partition.offline.clone(),
         start_offset: starts.get(&partition.index).copied(),
         end_offset: ends.get(&partition.index).copied(),
-        size_bytes: sizes.get(&partition.index).copied(),
+        size_bytes: sizes.on_leader(name, partition),
     };
     Ok(DescribedTopic {
         replication_factor: topic.replication_factor(),
@@ -88,23 +84,6 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         name: topic.name,
         internal: topic.internal,
     })
-}
-
-fn sizes(cluster: &mut Cluster, topic: &Topic) -> Result<HashMap<i32, i64>, Failure> {
-    let mut found = HashMap::new();
-    for (leader, partitions) in topic.by_leader() {
-        let wanted =
-            DescribableLogDirTopic::default().with_topic(topic_name(&topic.name)).with_partitions(partitions.clone());
-        let request = DescribeLogDirsRequest::default().with_topics(Some(vec![wanted]));
-        let answer = cluster.node(leader)?.call(&request)?;
-        let answered = answer.results.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
-        found.extend(
-            answered
-                .filter(|partition| !partition.is_future_key)
-                .filter_map(|partition| Some((partition.partition_index, known(partition.partition_size)?))),
-        );
-    }
-    Ok(found)
 }
 
 fn text_of(topic: &DescribedTopic) -> String {
@@ -131,7 +110,7 @@ fn text_of(topic: &DescribedTopic) -> String {
             or_dash((!partition.offline.is_empty()).then(|| commas(&partition.offline))),
             or_dash(partition.start_offset),
             or_dash(partition.end_offset),
-            or_dash(partition.size_bytes.and_then(|size| u64::try_from(size).ok()).map(bytes)),
+            or_dash(partition.size_bytes.map(bytes)),
         ]);
     }
     text + &table.render()

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 pub(crate) enum Command {
     /// Create topics
     Create(create::Arguments),
-    /// List topics
+    /// List topics; with --long, their sizes and rates
     #[command(visible_alias = "ls")]
     List(list::Arguments),
     /// Show topics with their partitions, offsets, sizes and settings

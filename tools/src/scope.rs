@@ -1,6 +1,11 @@
-//! The partitions to reset, as named on the command line.
+//! Partitions as named on the command line.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use thalweg_client::metadata::{Partition, Topic};
+
+use crate::cluster::{Cluster, check_partitions};
+use crate::failure::Failure;
 
 /// `TOPIC`, or `TOPIC:0,2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -8,6 +13,28 @@ pub(crate) struct Scope {
     topic: String,
     /// `None`: all.
     partitions: Option<BTreeSet<i32>>,
+}
+
+impl Scope {
+    pub(crate) fn one(topic: &str, partition: i32) -> Self {
+        Self { topic: topic.to_owned(), partitions: Some(BTreeSet::from([partition])) }
+    }
+}
+
+/// The named partitions in the order of `topics`, or all without `scopes`. Fails if one does not exist.
+pub(crate) fn select<'a>(
+    cluster: &mut Cluster,
+    topics: &'a [Topic],
+    scopes: &[Scope],
+) -> Result<Vec<(&'a str, &'a Partition)>, Failure> {
+    let (mut wanted, mut selected) = (merge(scopes), Vec::new());
+    for topic in topics {
+        let Some(listed) = (if scopes.is_empty() { Some(None) } else { wanted.remove(&topic.name) }) else { continue };
+        check_partitions(topic, &listed.iter().flatten().copied().collect::<Vec<_>>())?;
+        let partitions = topic.partitions.iter().filter(|it| listed.as_ref().is_none_or(|all| all.contains(&it.index)));
+        selected.extend(partitions.map(|partition| (topic.name.as_str(), partition)));
+    }
+    wanted.keys().next().map_or(Ok(selected), |missing| Err(cluster.unknown_topic(missing)))
 }
 
 pub(crate) fn parse(text: &str) -> Result<Scope, String> {

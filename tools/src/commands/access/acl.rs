@@ -1,0 +1,141 @@
+//! `thalweg acl …`
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use super::principal;
+use super::rights::{Resources, Rights};
+use super::roles::{self, Roles};
+use super::rules::{self, Change, Permission, Rule, Rules};
+use crate::cli::Global;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::output::{Table, or_dash};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Allow operations to users
+    #[command(after_help = "Examples:
+  thalweg acl grant alice --topic orders --produce
+  thalweg acl grant bob --topic 'sales.*' --group reports --consume
+  thalweg acl grant monitor --cluster --topic '*' --group '*' --operation describe,describe-configs")]
+    Grant(Create),
+    /// Forbid operations to users, whatever other rules allow
+    Deny(Create),
+    /// Delete rules
+    Revoke(Revoke),
+    /// List rules; with a user or a resource, those that apply to it
+    #[command(visible_alias = "ls")]
+    List(List),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// A user's name, a certificate's subject, or `*` for everyone
+    #[arg(required = true, value_name = "USER", value_parser = principal)]
+    users: Vec<String>,
+    #[command(flatten)]
+    rights: Rights,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Revoke {
+    /// Users, as `thalweg acl list` shows them
+    #[arg(required = true, value_name = "USER")]
+    users: Vec<String>,
+    /// The rules for any resource
+    #[arg(long)]
+    all: bool,
+    /// Delete rules that deny, instead of rules that allow
+    #[arg(long)]
+    denials: bool,
+    #[command(flatten)]
+    rights: Rights,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    #[arg(value_name = "USER", value_parser = principal)]
+    users: Vec<String>,
+    #[command(flatten)]
+    resources: Resources,
+}
+
+#[derive(Serialize)]
+struct Listing<'a> {
+    rules: Vec<Listed<'a>>,
+}
+
+#[derive(Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    rule: &'a Rule,
+    roles: Vec<&'a str>,
+}
+
+pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Grant(arguments) => create(global, arguments, Permission::Allow),
+        Command::Deny(arguments) => create(global, arguments, Permission::Deny),
+        Command::Revoke(arguments) => revoke(global, arguments),
+        Command::List(arguments) => list(global, arguments),
+    }
+}
+
+fn create(global: &Global, Create { users, rights }: &Create, permission: Permission) -> Result<(), Failure> {
+    let mut wanted = Rules::new();
+    for user in users {
+        wanted.extend(rights.rules(user, permission)?);
+    }
+    let mut cluster = Cluster::connect(global)?;
+    let created = wanted.difference(&rules::list(cluster.any()?)?).cloned().collect();
+    let change = Change { created, dry_run: rights.dry_run, ..Change::default() };
+    change.apply(&mut cluster)?;
+    global.output().emit(&change, Change::text)
+}
+
+fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> Result<(), Failure> {
+    if *all == rights.names_resources() {
+        return Err(Failure::usage("name either resources or --all").hint("for example: --topic orders --produce"));
+    }
+    let mut cluster = Cluster::connect(global)?;
+    let existing = rules::list(cluster.any()?)?;
+    let is_selected = rights.selection();
+    let deleted = existing.iter().filter(|rule| {
+        let names = [rule.principal.as_str(), rule.principal.strip_prefix("User:").unwrap_or(&rule.principal)];
+        users.iter().any(|user| names.contains(&user.as_str()))
+            && (rule.permission == Permission::Deny) == *denials
+            && is_selected(rule)
+    });
+    let change = Change { deleted: deleted.cloned().collect(), dry_run: rights.dry_run, ..Change::default() };
+    if change.deleted.is_empty() {
+        return Err(Failure::new("no rule matches, so nothing was revoked")
+            .hint("name the user and the resource as `thalweg acl list` shows them; rules that deny need --denials"));
+    }
+    let roles = Roles::of(&existing);
+    if let Some((rule, role)) = change.deleted.iter().find_map(|rule| Some((rule, roles.sources(rule).next()?))) {
+        let user = &rule.principal;
+        return Err(Failure::new(format!("the rule of {user} for {} comes from role `{role}`", rule.resource.text()))
+            .hint(format!("thalweg role unassign {role} {user}")));
+    }
+    change.apply(&mut cluster)?;
+    global.output().emit(&change, Change::text)
+}
+
+fn list(global: &Global, List { users, resources }: &List) -> Result<(), Failure> {
+    let existing = rules::list(Cluster::connect(global)?.any()?)?;
+    let (roles, resources) = (Roles::of(&existing), resources.list());
+    let shown = existing.iter().filter(|rule| {
+        !roles::is_record(rule)
+            && (users.is_empty() || users.contains(&rule.principal) || rule.principal == "User:*")
+            && (resources.is_empty() || resources.iter().any(|resource| rule.resource.covers(resource)))
+    });
+    let listing = Listing { rules: shown.map(|rule| Listed { rule, roles: roles.sources(rule).collect() }).collect() };
+    global.output().emit(&listing, |listing| {
+        let mut table = Table::new(["principal", "permission", "operation", "resource", "host", "roles"]);
+        for Listed { rule, roles } in &listing.rules {
+            table.row(rule.cells().into_iter().chain([or_dash((!roles.is_empty()).then(|| roles.join(",")))]));
+        }
+        table.render()
+    })
+}

@@ -1,0 +1,221 @@
+//! `thalweg quota …` (KIP-546)
+
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand, ValueEnum};
+use serde::Serialize;
+use thalweg_client::{Connection, text};
+use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+
+use crate::cli::Global;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::output::{Table, bytes};
+use crate::rate;
+
+/// The name that stands for every user, client id or address without a quota of its own.
+const DEFAULT: &str = "*";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Set limits; each broker enforces them separately
+    #[command(after_help = "Examples:
+  thalweg quota set --user alice --produce 1MiB --consume 10MiB
+  thalweg quota set --user '*' --request-percent 50")]
+    Set {
+        #[command(flatten)]
+        clients: Clients,
+        #[command(flatten)]
+        limits: Limits,
+    },
+    /// List quotas
+    #[command(visible_alias = "ls")]
+    List(Clients),
+    /// Remove limits
+    #[command(visible_alias = "rm")]
+    Delete {
+        /// The limits to remove. Default: all
+        #[arg(value_enum, value_name = "LIMIT")]
+        kinds: Vec<Kind>,
+        #[command(flatten)]
+        clients: Clients,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Clients {
+    /// A user; `*` is each user without a quota of their own
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// A client id, alone or with --user; `*` is the default
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// An IP address, for --connections; `*` is the default
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["user", "client_id"])]
+    ip: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub(crate) struct Limits {
+    /// Bytes written per second, such as 500kB or 10MiB
+    #[arg(long, value_name = "RATE", value_parser = rate::parse)]
+    produce: Option<u64>,
+    /// Bytes read per second
+    #[arg(long, value_name = "RATE", value_parser = rate::parse)]
+    consume: Option<u64>,
+    /// Time spent on requests, in percent of one core
+    #[arg(long, value_name = "PERCENT")]
+    request_percent: Option<f64>,
+    /// Partitions created or deleted per second
+    #[arg(long, value_name = "N")]
+    mutations: Option<f64>,
+    /// Connections opened per second, with --ip
+    #[arg(long, value_name = "N", requires = "ip")]
+    connections: Option<u32>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Kind {
+    Produce,
+    Consume,
+    RequestPercent,
+    Mutations,
+    Connections,
+}
+
+impl Kind {
+    const fn key(self) -> &'static str {
+        match self {
+            Self::Produce => "producer_byte_rate",
+            Self::Consume => "consumer_byte_rate",
+            Self::RequestPercent => "request_percentage",
+            Self::Mutations => "controller_mutation_rate",
+            Self::Connections => "connection_creation_rate",
+        }
+    }
+
+    fn text(self, limit: f64) -> String {
+        match self {
+            Self::Produce | Self::Consume => format!("{}/s", bytes(limit as u64)),
+            Self::RequestPercent => format!("{limit} %"),
+            Self::Mutations | Self::Connections => format!("{limit}/s"),
+        }
+    }
+}
+
+/// Names by Kafka's entity type. `None` is the default.
+type Entity = BTreeMap<String, Option<String>>;
+
+#[derive(Serialize)]
+struct Quota {
+    entity: Entity,
+    /// By Kafka's keys.
+    limits: BTreeMap<String, f64>,
+}
+
+#[derive(Serialize)]
+struct List {
+    quotas: Vec<Quota>,
+}
+
+const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
+
+impl Clients {
+    fn entity(&self) -> Entity {
+        let user = self.user.as_deref().map(|user| user.strip_prefix("User:").unwrap_or(user));
+        let names = ENTITY_TYPES.into_iter().zip([user, self.client_id.as_deref(), self.ip.as_deref()]);
+        let part = |kind: &str, name: &str| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()));
+        names.filter_map(|(kind, name)| Some(part(kind, name?))).collect()
+    }
+}
+
+impl Limits {
+    fn given(&self) -> impl Iterator<Item = (&'static str, Option<f64>)> {
+        let all = [
+            (Kind::Produce, self.produce.map(|rate| rate as f64)),
+            (Kind::Consume, self.consume.map(|rate| rate as f64)),
+            (Kind::RequestPercent, self.request_percent),
+            (Kind::Mutations, self.mutations),
+            (Kind::Connections, self.connections.map(f64::from)),
+        ];
+        all.into_iter().filter(|(_, limit)| limit.is_some()).map(|(kind, limit)| (kind.key(), limit))
+    }
+}
+
+pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
+    let (Command::Set { clients, .. } | Command::List(clients) | Command::Delete { clients, .. }) = command;
+    let entity = clients.entity();
+    if entity.is_empty() && !matches!(command, Command::List(_)) {
+        return Err(Failure::usage("a quota belongs to a user, a client id or an address")
+            .hint("add --user NAME, --client-id ID or --ip ADDRESS; `*` is the default for each"));
+    }
+    let mut cluster = Cluster::connect(global)?;
+    match command {
+        Command::Set { limits, .. } => alter(&mut cluster, &entity, &limits.given().collect::<Vec<_>>())?,
+        Command::Delete { kinds, .. } => {
+            let has = limits_of(cluster.any()?, &entity)?;
+            let keys = has.keys().filter(|key| kinds.is_empty() || kinds.iter().any(|kind| kind.key() == *key));
+            let removals: Vec<_> = keys.map(|key| (key.as_str(), None)).collect();
+            if removals.is_empty() {
+                return Err(Failure::new("there is no such quota").hint("`thalweg quota list` shows all quotas"));
+            }
+            alter(&mut cluster, &entity, &removals)?;
+        }
+        Command::List(_) => {}
+    }
+    let mut quotas = list(cluster.any()?)?;
+    quotas.retain(|quota| entity.iter().all(|(kind, name)| quota.entity.get(kind) == Some(name)));
+    global.output().emit(&List { quotas }, text_of)
+}
+
+/// A change without a limit removes it.
+fn alter(cluster: &mut Cluster, entity: &Entity, changes: &[(&str, Option<f64>)]) -> Result<(), Failure> {
+    let parts = entity.iter().map(|(kind, name)| {
+        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
+    });
+    let operations = changes.iter().map(|(key, limit)| {
+        OpData::default().with_key(text(key)).with_value(limit.unwrap_or_default()).with_remove(limit.is_none())
+    });
+    let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations.collect());
+    for result in cluster.any()?.call(&AlterClientQuotasRequest::default().with_entries(vec![entry]))?.entries {
+        Failure::check("cannot change the quota", result.error_code, result.error_message.as_deref())?;
+    }
+    cluster.await_all(|node| {
+        let has = limits_of(node, entity)?;
+        Ok(changes.iter().all(|(key, limit)| has.get(*key).copied() == *limit))
+    });
+    Ok(())
+}
+
+fn limits_of(connection: &mut Connection, entity: &Entity) -> Result<BTreeMap<String, f64>, Failure> {
+    Ok(list(connection)?.into_iter().find(|quota| quota.entity == *entity).map(|it| it.limits).unwrap_or_default())
+}
+
+fn list(connection: &mut Connection) -> Result<Vec<Quota>, Failure> {
+    let response = connection.call(&DescribeClientQuotasRequest::default())?;
+    Failure::check("cannot list the quotas", response.error_code, response.error_message.as_deref())?;
+    let quotas = response.entries.into_iter().flatten().map(|entry| {
+        let parts =
+            entry.entity.iter().map(|it| (it.entity_type.to_string(), it.entity_name.as_deref().map(Into::into)));
+        Quota {
+            entity: parts.collect(),
+            limits: entry.values.iter().map(|it| (it.key.to_string(), it.value)).collect(),
+        }
+    });
+    let mut quotas: Vec<_> = quotas.collect();
+    quotas.sort_by(|a, b| a.entity.iter().rev().cmp(b.entity.iter().rev()));
+    Ok(quotas)
+}
+
+fn text_of(list: &List) -> String {
+    let mut table = Table::new(["user", "client", "ip", "produce", "consume", "requests", "mutations", "connections"]);
+    for quota in &list.quotas {
+        let names =
+            ENTITY_TYPES.map(|kind| Some(quota.entity.get(kind)?.clone().unwrap_or_else(|| DEFAULT.to_owned())));
+        let limits = Kind::value_variants().iter().map(|kind| Some(kind.text(*quota.limits.get(kind.key())?)));
+        table.row(names.into_iter().chain(limits).map(crate::output::or_dash));
+    }
+    table.render()
+}

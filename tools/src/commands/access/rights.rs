@@ -1,0 +1,140 @@
+//! The options that name resources and operations, for `thalweg acl` and `thalweg role`.
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser as NonEmpty;
+
+use super::rules::{Operation, Permission, Resource, ResourceType, Rule, Rules};
+use crate::failure::Failure;
+use crate::output::name_of;
+
+const CLUSTER_NAME: &str = "kafka-cluster";
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Resources (`*` is all, and `NAME*` a prefix; each may be repeated)")]
+pub(super) struct Resources {
+    /// A topic
+    #[arg(long, value_name = "NAME", value_parser = NonEmpty::new())]
+    topic: Vec<String>,
+    /// A group
+    #[arg(long, value_name = "NAME", value_parser = NonEmpty::new())]
+    group: Vec<String>,
+    /// A transactional id
+    #[arg(long, value_name = "ID", value_parser = NonEmpty::new())]
+    transactional_id: Vec<String>,
+    /// The cluster: its nodes, settings, users and ACLs
+    #[arg(long)]
+    cluster: bool,
+    /// A delegation token
+    #[arg(long, value_name = "ID", value_parser = NonEmpty::new())]
+    token: Vec<String>,
+    /// The delegation tokens of this user
+    #[arg(long, value_name = "USER", value_parser = token_owner)]
+    token_owner: Vec<String>,
+}
+
+fn token_owner(text: &str) -> Result<String, &'static str> {
+    if text == "*" { Ok(text.to_owned()) } else { super::principal(text) }
+}
+
+impl Resources {
+    pub(super) fn list(&self) -> Vec<Resource> {
+        let named = [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+            (ResourceType::Token, &self.token),
+            (ResourceType::TokenOwner, &self.token_owner),
+        ];
+        let named = named.into_iter().flat_map(|(kind, names)| names.iter().map(move |it| Resource::parse(kind, it)));
+        named.chain(self.cluster.then(|| Resource::parse(ResourceType::Cluster, CLUSTER_NAME))).collect()
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Rights {
+    /// Write to the topics and with the transactional ids
+    #[arg(long)]
+    produce: bool,
+    /// Read the topics and join the groups
+    #[arg(long)]
+    consume: bool,
+    /// Operations, separated by commas. Each applies to the resources that have it
+    #[arg(long, value_enum, value_delimiter = ',', ignore_case = true)]
+    operation: Vec<Operation>,
+    /// Only from this IP address; may be repeated
+    #[arg(long, value_name = "ADDRESS", value_parser = host)]
+    host: Vec<String>,
+    /// Show the change without applying it
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[command(flatten)]
+    resources: Resources,
+}
+
+/// Brokers compare the text with a client's address in Java's spelling, so a host name would never match.
+fn host(text: &str) -> Result<String, &'static str> {
+    match text.parse::<std::net::IpAddr>().map(|address| address.to_canonical()) {
+        Ok(std::net::IpAddr::V6(address)) => Ok(address.segments().map(|part| format!("{part:x}")).join(":")),
+        Ok(address) => Ok(address.to_string()),
+        Err(_) if text == "*" => Ok(text.to_owned()),
+        Err(_) => Err("expected an IP address or `*`"),
+    }
+}
+
+impl Rights {
+    /// Read and write imply describe, so producers and consumers need no rule for it.
+    fn operations(&self) -> Vec<Operation> {
+        let shortcuts = [self.produce.then_some(Operation::Write), self.consume.then_some(Operation::Read)];
+        self.operation.iter().copied().chain(shortcuts.into_iter().flatten()).collect()
+    }
+
+    /// Fails if an operation fits no resource or a resource gets no operation, because either is a mistake.
+    pub(super) fn rules(&self, principal: &str, permission: Permission) -> Result<Rules, Failure> {
+        let (resources, operations) = (self.resources.list(), self.operations());
+        if resources.is_empty() || operations.is_empty() {
+            return Err(Failure::usage("a rule needs a resource and an operation")
+                .hint("for example: --topic orders --produce, or --topic orders --group billing --consume"));
+        }
+        let fits = |it: &Resource, operation: &Operation| {
+            *operation == Operation::All || it.kind.operations().contains(operation)
+        };
+        if let Some(idle) = resources.iter().find(|it| !operations.iter().any(|operation| fits(it, operation))) {
+            let known: Vec<_> = idle.kind.operations().iter().map(name_of).collect();
+            return Err(Failure::usage(format!("none of the operations applies to {}", idle.text()))
+                .hint(format!("its operations are all, {}", known.join(", "))));
+        }
+        if let Some(idle) = operations.iter().find(|operation| !resources.iter().any(|it| fits(it, operation))) {
+            return Err(Failure::usage(format!("`{}` applies to none of the resources", name_of(idle)))
+                .hint("add its resource, such as --topic NAME or --cluster"));
+        }
+        let any_host = ["*".to_owned()];
+        let mut rules = Rules::new();
+        for host in if self.host.is_empty() { &any_host[..] } else { &self.host } {
+            for resource in &resources {
+                rules.extend(operations.iter().filter(|operation| fits(resource, operation)).map(|&operation| {
+                    let (principal, resource, host) = (principal.to_owned(), resource.clone(), host.clone());
+                    Rule { principal, resource, permission, operation, host }
+                }));
+            }
+        }
+        Ok(rules)
+    }
+
+    pub(super) fn names_resources(&self) -> bool {
+        !self.resources.list().is_empty()
+    }
+
+    /// A filter of existing rules. An omitted option matches any rule.
+    pub(super) fn selection(&self) -> impl Fn(&Rule) -> bool {
+        fn admits<T: PartialEq>(wanted: &[T], value: &T) -> bool {
+            wanted.is_empty() || wanted.contains(value)
+        }
+        let resources: Vec<_> = self.resources.list().iter().map(Resource::text).collect();
+        let operations = self.operations();
+        move |rule| {
+            admits(&resources, &rule.resource.text())
+                && admits(&operations, &rule.operation)
+                && admits(&self.host, &rule.host)
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Roles, stored as ordinary ACLs (docs/tools-access.md, "Roles"). Sans-IO.
+//!
+//! A role's rules belong to a principal that no client can have, and a marker records each member. Members get copies
+//! of the rules, so brokers need to know nothing about roles.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::rules::{Change, Operation, Pattern, Permission, Resource, ResourceType, Rule, Rules};
+
+const ROLE: &str = "Role:";
+const MEMBER: &str = "RoleMember:";
+/// Markers are rules for a group of this name.
+const MARKER_GROUP: &str = "__role.";
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Role {
+    pub(super) rules: Rules,
+    /// Principals.
+    pub(super) members: BTreeSet<String>,
+}
+
+impl Role {
+    fn copies(&self) -> impl Iterator<Item = Rule> {
+        self.members.iter().flat_map(|member| self.rules.iter().map(|rule| rule.of(member)))
+    }
+
+    fn records(&self, name: &str) -> Rules {
+        let marker = |member: &String| Rule {
+            principal: format!("{MEMBER}{member}"),
+            resource: Resource {
+                kind: ResourceType::Group,
+                name: format!("{MARKER_GROUP}{name}"),
+                pattern: Pattern::Literal,
+            },
+            permission: Permission::Allow,
+            operation: Operation::Describe,
+            host: "*".to_owned(),
+        };
+        self.rules.iter().cloned().chain(self.members.iter().map(marker)).collect()
+    }
+}
+
+/// The principal of a role's own rules.
+pub(super) fn principal(role: &str) -> String {
+    format!("{ROLE}{role}")
+}
+
+/// Whether a rule only records a role or a membership.
+pub(super) fn is_record(rule: &Rule) -> bool {
+    [ROLE, MEMBER].iter().any(|prefix| rule.principal.starts_with(prefix))
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Roles(pub(super) BTreeMap<String, Role>);
+
+impl Roles {
+    pub(super) fn of(rules: &Rules) -> Self {
+        let mut roles = Self::default();
+        for rule in rules {
+            if let Some(name) = rule.principal.strip_prefix(ROLE) {
+                roles.0.entry(name.to_owned()).or_default().rules.insert(rule.clone());
+            } else if let Some(member) = rule.principal.strip_prefix(MEMBER)
+                && let Some(name) = rule.resource.name.strip_prefix(MARKER_GROUP)
+            {
+                roles.0.entry(name.to_owned()).or_default().members.insert(member.to_owned());
+            }
+        }
+        roles
+    }
+
+    /// The roles that give this rule to its principal.
+    pub(super) fn sources(&self, rule: &Rule) -> impl Iterator<Item = &str> {
+        let gives = |(name, role): &(&String, &Role)| {
+            role.members.contains(&rule.principal) && role.rules.contains(&rule.of(&principal(name)))
+        };
+        self.0.iter().filter(gives).map(|(name, _)| name.as_str())
+    }
+
+    /// The ACLs to create and delete so that the role `name` becomes `wanted`.
+    ///
+    /// Records are created before their copies and deleted after them. An interrupted command thus leaves no copy
+    /// that its repetition would miss.
+    pub(super) fn change(&self, existing: &Rules, name: &str, wanted: &Role) -> Change {
+        let before = self.0.get(name).cloned().unwrap_or_default();
+        let (records, copies): (_, Rules) = (wanted.records(name), wanted.copies().collect());
+        let is_unwanted = |copy: &Rule| !copies.contains(copy) && self.sources(copy).all(|source| source == name);
+        let old_records = before.records(name).into_iter().filter(|record| !records.contains(record));
+        let deleted = before.copies().filter(is_unwanted).chain(old_records);
+        Change {
+            deleted: deleted.filter(|rule| existing.contains(rule)).collect(),
+            created: records.iter().chain(&copies).filter(|rule| !existing.contains(rule)).cloned().collect(),
+            dry_run: false,
+        }
+    }
+}

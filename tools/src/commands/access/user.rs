@@ -1,0 +1,199 @@
+//! `thalweg user …`: SCRAM users (KIP-554). Only a salted hash of the password leaves this process.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use thalweg_client::{Connection, text};
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use thalweg_protocol::scram::Mechanism;
+
+use super::rules;
+use crate::cli::Global;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::near::suggestion;
+use crate::output::{Table, count};
+use crate::{password, progress};
+
+/// With their numbers in Kafka's protocol.
+const MECHANISMS: [(Mechanism, i8); 2] = [(Mechanism::Sha256, 1), (Mechanism::Sha512, 2)];
+const ITERATIONS: u32 = 8192;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create a user who logs in with a password
+    #[command(after_help = "Rights come from `thalweg acl grant` or `thalweg role assign`, and limits from \
+                            `thalweg quota set`.\n`thalweg profile create NAME --from PROFILE --user USER` saves the login.")]
+    Create {
+        #[command(flatten)]
+        credential: Credential,
+        /// Leave an existing user unchanged
+        #[arg(long)]
+        if_not_exists: bool,
+    },
+    /// Change a user's password
+    Password(Credential),
+    /// List users
+    #[command(visible_alias = "ls")]
+    List,
+    /// Delete a user's password; open connections continue
+    #[command(visible_alias = "rm")]
+    Delete { name: String },
+}
+
+/// The password comes from a prompt, from stdin, or from one of the options.
+#[derive(Debug, Args)]
+pub(crate) struct Credential {
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// A file whose only line is the password. Without it, the password comes from a prompt or from stdin
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// Generate a password and print it
+    #[arg(long, conflicts_with = "password_file")]
+    generate: bool,
+    /// Mechanisms, separated by commas. Default: those that the user has, or SCRAM-SHA-512
+    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = mechanism())]
+    mechanism: Vec<Mechanism>,
+}
+
+fn mechanism() -> impl TypedValueParser<Value = Mechanism> {
+    let names = PossibleValuesParser::new(MECHANISMS.map(|(mechanism, _)| mechanism.name()));
+    names.try_map(|name| Mechanism::parse(&name.to_ascii_uppercase()).ok_or("unknown mechanism"))
+}
+
+type Users = BTreeMap<String, Vec<Mechanism>>;
+
+#[derive(Serialize)]
+struct User<'a> {
+    name: &'a str,
+    mechanisms: Vec<&'static str>,
+}
+
+impl<'a> User<'a> {
+    fn new(name: &'a str, mechanisms: &[Mechanism]) -> Self {
+        Self { name, mechanisms: mechanisms.iter().map(|mechanism| mechanism.name()).collect() }
+    }
+}
+
+#[derive(Serialize)]
+struct Changed<'a> {
+    #[serde(flatten)]
+    user: User<'a>,
+    changed: bool,
+    generated_password: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct List<'a> {
+    users: Vec<User<'a>>,
+}
+
+pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
+    let mut cluster = Cluster::connect(global)?;
+    let users = list(cluster.any()?)?;
+    match command {
+        Command::Create { credential, if_not_exists } => match (&credential.name, users.get(&credential.name)) {
+            (_, None) => set_password(global, &mut cluster, credential, &[]),
+            (name, Some(has)) if *if_not_exists => {
+                let kept = Changed { user: User::new(name, has), changed: false, generated_password: None };
+                global.output().emit(&kept, |_| format!("user {name} exists already"))
+            }
+            (name, Some(_)) => Err(Failure::new(format!("user `{name}` exists already"))
+                .hint(format!("`thalweg user password {name}` changes the password; --if-not-exists keeps it"))),
+        },
+        Command::Password(credential) => {
+            set_password(global, &mut cluster, credential, find(&users, &credential.name)?)
+        }
+        Command::Delete { name } => delete(global, &mut cluster, name, find(&users, name)?),
+        Command::List => {
+            let list = List { users: users.iter().map(|(name, has)| User::new(name, has)).collect() };
+            global.output().emit(&list, |list| {
+                let mut table = Table::new(["name", "mechanisms"]);
+                list.users.iter().for_each(|user| table.row([user.name.to_owned(), user.mechanisms.join(",")]));
+                table.render()
+            })
+        }
+    }
+}
+
+fn find<'a>(users: &'a Users, name: &str) -> Result<&'a [Mechanism], Failure> {
+    users.get(name).map(Vec::as_slice).ok_or_else(|| {
+        let hint = suggestion(name, users.keys().map(String::as_str)).unwrap_or_else(|| {
+            "`thalweg user list` shows all SCRAM users; PLAIN users are in the brokers' settings".to_owned()
+        });
+        Failure::new(format!("there is no user `{name}`")).with_code(ErrorCode::ResourceNotFound).hint(hint)
+    })
+}
+
+fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has: &[Mechanism]) -> Result<(), Failure> {
+    let name = &given.name;
+    progress::finish();
+    let password =
+        if given.generate { password::generate() } else { password::read(given.password_file.as_deref(), name, true)? };
+    let wanted = [&given.mechanism[..], has].into_iter().find(|list| !list.is_empty()).unwrap_or(&[Mechanism::Sha512]);
+    // A request may change only one credential of a user.
+    for (mechanism, number) in MECHANISMS.into_iter().filter(|(mechanism, _)| wanted.contains(mechanism)) {
+        let salt = password::generate();
+        let upsertion = ScramCredentialUpsertion::default()
+            .with_name(text(name))
+            .with_mechanism(number)
+            .with_iterations(ITERATIONS.cast_signed())
+            .with_salted_password(mechanism.salted_password(password.as_bytes(), salt.as_bytes(), ITERATIONS).into())
+            .with_salt(salt.into());
+        alter(cluster, name, &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]))?;
+    }
+    // The old password must not stay valid with another mechanism.
+    remove(cluster, name, |mechanism| has.contains(mechanism) && !wanted.contains(mechanism))?;
+    cluster.await_all(|node| Ok(list(node)?.get(name).is_some_and(|has| wanted.iter().all(|it| has.contains(it)))));
+    let generated_password = given.generate.then_some(password.as_str());
+    global.output().emit(&Changed { user: User::new(name, wanted), changed: true, generated_password }, |done| {
+        let verb = if has.is_empty() { "created" } else { "changed the password of" };
+        let shown = generated_password.map(|password| format!("password: {password}")).unwrap_or_default();
+        format!("{verb} user {name} ({})\n{shown}", done.user.mechanisms.join(", "))
+    })
+}
+
+fn delete(global: &Global, cluster: &mut Cluster, name: &str, has: &[Mechanism]) -> Result<(), Failure> {
+    remove(cluster, name, |mechanism| has.contains(mechanism))?;
+    cluster.await_all(|node| Ok(!list(node)?.contains_key(name)));
+    let principal = format!("User:{name}");
+    let left = rules::list(cluster.any()?).unwrap_or_default().iter().filter(|it| it.principal == principal).count();
+    if left > 0 {
+        let rules = count(left as u64, "rule");
+        progress::note(format!("note: a later user of this name would inherit {rules}: thalweg acl list {name}"));
+    }
+    let deleted = Changed { user: User::new(name, &[]), changed: true, generated_password: None };
+    global.output().emit(&deleted, |_| format!("deleted user {name}"))
+}
+
+fn remove(cluster: &mut Cluster, name: &str, is_removed: impl Fn(&Mechanism) -> bool) -> Result<(), Failure> {
+    MECHANISMS.iter().filter(|(mechanism, _)| is_removed(mechanism)).try_for_each(|(_, number)| {
+        let deletion = ScramCredentialDeletion::default().with_name(text(name)).with_mechanism(*number);
+        alter(cluster, name, &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]))
+    })
+}
+
+fn alter(cluster: &mut Cluster, name: &str, request: &AlterUserScramCredentialsRequest) -> Result<(), Failure> {
+    let what = format!("cannot change user `{name}`");
+    let results = cluster.call_controller(request)?.results;
+    results.iter().try_for_each(|result| Failure::check(&what, result.error_code, result.error_message.as_deref()))
+}
+
+fn list(connection: &mut Connection) -> Result<Users, Failure> {
+    let response = connection.call(&DescribeUserScramCredentialsRequest::default().with_users(None))?;
+    Failure::check("cannot list the users", response.error_code, response.error_message.as_deref())?;
+    let users = response.results.iter().map(|user| {
+        let has =
+            MECHANISMS.iter().filter(|(_, number)| user.credential_infos.iter().any(|it| it.mechanism == *number));
+        (user.user.to_string(), has.map(|(mechanism, _)| *mechanism).collect())
+    });
+    Ok(users.collect())
+}

@@ -1,0 +1,222 @@
+//! One record for each JSON object. Objects may follow each other or be in an array, and may span lines.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::io::BufRead;
+
+use serde::de::{DeserializeOwned, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use super::Arguments;
+use super::input::{Numbered, unreadable};
+use super::record::Record;
+use crate::encoding::{from_base64, from_hex};
+use crate::failure::Failure;
+use crate::near::suggestion;
+
+const BYTES_FIELDS: [&str; 6] = ["key", "key_base64", "key_hex", "value", "value_base64", "value_hex"];
+/// `topic` and `offset` tell where `thalweg consume --json` read the record.
+const OTHER_FIELDS: [&str; 5] = ["headers", "partition", "timestamp", "topic", "offset"];
+
+pub(super) fn records(text: impl BufRead, arguments: &Arguments) -> impl Iterator<Item = Numbered> {
+    let mut objects = Objects { text, line: 1, place: Place::Outside };
+    std::iter::from_fn(move || {
+        let object = objects.next().transpose()?;
+        let line = objects.line;
+        let record = object.and_then(|object| {
+            objects.line += object.get().bytes().filter(|byte| *byte == b'\n').count() as u64;
+            if arguments.json_values { from_value(&object, arguments) } else { from_envelope(&object, arguments) }
+        });
+        Some((line, record))
+    })
+}
+
+struct Objects<R> {
+    text: R,
+    line: u64,
+    place: Place,
+}
+
+#[derive(Clone, Copy)]
+enum Place {
+    Outside,
+    BeforeElement,
+    AfterElement,
+}
+
+impl<R: BufRead> Objects<R> {
+    /// Leaves `line` at the start of the object, or at the mistake.
+    fn next(&mut self) -> Result<Option<Box<RawValue>>, Failure> {
+        loop {
+            let next = self.text.fill_buf().map_err(unreadable)?.first().copied();
+            match (self.place, next) {
+                (Place::Outside, None) => return Ok(None),
+                (_, None) => return Err(invalid("the input ends inside an array")),
+                (_, Some(b'\n')) => self.line += 1,
+                (_, Some(b' ' | b'\t' | b'\r')) => {}
+                (Place::Outside, Some(b'[')) | (Place::AfterElement, Some(b',')) => self.place = Place::BeforeElement,
+                (Place::BeforeElement | Place::AfterElement, Some(b']')) => self.place = Place::Outside,
+                (Place::Outside, Some(b'{')) => return self.object().map(Some),
+                (Place::BeforeElement, Some(b'{')) => {
+                    self.place = Place::AfterElement;
+                    return self.object().map(Some);
+                }
+                (Place::AfterElement, _) => return Err(invalid("expected `,` or `]`")),
+                (_, Some(other)) => return Err(invalid(format!("expected an object, not `{}`", other.escape_ascii()))),
+            }
+            self.text.consume(1);
+        }
+    }
+
+    fn object(&mut self) -> Result<Box<RawValue>, Failure> {
+        // Parsing from memory is several times faster, and most objects are whole in the buffer.
+        let mut buffered = serde_json::Deserializer::from_slice(self.text.fill_buf().map_err(unreadable)?);
+        if let Ok(object) = Box::<RawValue>::deserialize(&mut buffered) {
+            self.text.consume(object.get().len());
+            return Ok(object);
+        }
+        Box::deserialize(&mut serde_json::Deserializer::from_reader(&mut self.text))
+            .map_err(|error| if error.is_io() { unreadable(error.into()) } else { invalid(reason(&error)) })
+    }
+}
+
+fn invalid(reason: impl fmt::Display) -> Failure {
+    Failure::new(format!("invalid JSON record: {reason}"))
+        .hint("expected objects such as {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an array")
+}
+
+/// Without the position, which counts from the start of the object.
+fn reason(error: &serde_json::Error) -> String {
+    error.to_string().rsplit_once(" at line ").map_or_else(|| error.to_string(), |(reason, _)| reason.to_owned())
+}
+
+fn from_value(object: &RawValue, arguments: &Arguments) -> Result<Record, Failure> {
+    let fields = Fields::of(object)?;
+    let keys = fields.0.iter().filter(|_| arguments.key_field.is_some());
+    let keys = keys.map(|(name, value)| Ok((name.as_ref(), bytes_of(value)?))).collect::<Result<Vec<_>, Failure>>()?;
+    Record::from_object(object.get().to_owned(), keys.into_iter(), arguments)
+}
+
+/// The shape that `thalweg consume --json` writes.
+fn from_envelope(object: &RawValue, arguments: &Arguments) -> Result<Record, Failure> {
+    let fields = Fields::of(object)?;
+    fields.check_names(&[&BYTES_FIELDS, &OTHER_FIELDS], arguments)?;
+    let partition = arguments.partition.or(fields.parse("partition")?);
+    if partition.is_some_and(|partition| partition < 0) {
+        return Err(invalid("a partition is not negative"));
+    }
+    let timestamp = match fields.parse::<i64>("timestamp")? {
+        // A record that was read keeps its timestamp, even none. In others, 0 means now, as in librdkafka.
+        given if fields.get("offset").is_some() && fields.has("timestamp") => given.or(Some(-1)),
+        given => given.filter(|ms| *ms != 0),
+    };
+    Ok(Record {
+        key: fields.bytes("key")?,
+        value: fields.bytes("value")?,
+        headers: fields.get("headers").map_or(Ok(Vec::new()), |headers| headers_of(headers, arguments))?,
+        partition,
+        timestamp: arguments.timestamp.or(timestamp),
+    })
+}
+
+/// From an object of names and values, or from a list of objects with `key` and `value`.
+fn headers_of(headers: &RawValue, arguments: &Arguments) -> Result<Vec<super::record::Header>, Failure> {
+    let Ok(list) = serde_json::from_str::<Vec<&RawValue>>(headers.get()) else {
+        let Fields(fields) = Fields::of(headers).map_err(|_| invalid("`headers` is an object or a list"))?;
+        return fields.into_iter().map(|(name, value)| Ok((name.as_bytes().to_vec(), bytes_of(value)?))).collect();
+    };
+    let header = |header| {
+        let mut fields = Fields::of(header)?;
+        fields.check_names(&[&BYTES_FIELDS], arguments)?;
+        // A name that is not UTF-8 comes in both spellings.
+        if fields.has("key_base64") {
+            fields.0.retain(|(name, _)| name != "key");
+        }
+        Ok((fields.bytes("key")?.ok_or_else(|| invalid("a header has no `key`"))?, fields.bytes("value")?))
+    };
+    list.into_iter().map(header).collect()
+}
+
+/// A string's text, nothing for null, and the JSON itself for other types.
+fn bytes_of(value: &RawValue) -> Result<Option<Vec<u8>>, Failure> {
+    Ok(match value.get() {
+        "null" => None,
+        json if json.starts_with('"') => {
+            Some(serde_json::from_str::<String>(json).map_err(|error| invalid(reason(&error)))?.into_bytes())
+        }
+        json => Some(json.as_bytes().to_vec()),
+    })
+}
+
+/// The members of an object, in order and with repeated names.
+struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
+
+impl<'a> Fields<'a> {
+    fn of(object: &'a RawValue) -> Result<Self, Failure> {
+        let fields = serde_json::Deserializer::from_str(object.get()).deserialize_map(Self(Vec::new()));
+        fields.map_err(|error| invalid(reason(&error)))
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|(other, _)| other == name)
+    }
+
+    /// Null counts as absent.
+    fn get(&self, name: &str) -> Option<&'a RawValue> {
+        self.0.iter().find(|(other, value)| other == name && value.get() != "null").map(|(_, value)| *value)
+    }
+
+    fn parse<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
+        let parsed = self.get(name).map(|value| serde_json::from_str(value.get())).transpose();
+        parsed.map_err(|error| invalid(format!("`{name}`: {}", reason(&error))))
+    }
+
+    /// `name`, `name_base64` or `name_hex`.
+    fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+        let spellings = self.0.iter().filter(|(_, value)| value.get() != "null");
+        let mut spellings = spellings.filter_map(|(other, value)| {
+            Some((other.strip_prefix(name).filter(|suffix| ["", "_base64", "_hex"].contains(suffix))?, *value))
+        });
+        let Some((suffix, value)) = spellings.next() else { return Ok(None) };
+        if spellings.next().is_some() {
+            return Err(invalid(format!("there is more than one of {name}, {name}_base64 and {name}_hex")));
+        }
+        let text = bytes_of(value)?.unwrap_or_default();
+        match suffix {
+            "_base64" => from_base64(&text).ok_or_else(|| invalid(format!("{name}_base64 is not base64"))),
+            "_hex" => from_hex(&text).ok_or_else(|| invalid(format!("{name}_hex is not hexadecimal"))),
+            _ => Ok(text),
+        }
+        .map(Some)
+    }
+
+    fn check_names(&self, known: &[&[&'static str]], arguments: &Arguments) -> Result<(), Failure> {
+        let known = || known.iter().copied().flatten().copied();
+        let unknown = self.0.iter().find(|(name, _)| known().all(|known| known != name));
+        let Some((name, _)) = unknown.filter(|_| !arguments.ignore_unknown_fields) else { return Ok(()) };
+        let guess = suggestion(name, known()).map(|guess| guess + " ").unwrap_or_default();
+        Err(invalid(format!("unknown field `{name}`")).hint(format!(
+            "{guess}--json-values sends each object as a record's value, and --ignore-unknown-fields drops such fields"
+        )))
+    }
+}
+
+impl<'a> Visitor<'a> for Fields<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'a>>(mut self, mut map: M) -> Result<Self, M::Error> {
+        /// A plain `Cow` would always copy.
+        #[derive(Deserialize)]
+        struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
+
+        while let Some((Name(name), value)) = map.next_entry()? {
+            self.0.push((name, value));
+        }
+        Ok(self)
+    }
+}

@@ -1,0 +1,74 @@
+//! Kafka's replication throttle (KIP-73): a rate on each broker, and the throttled replicas on each topic.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::moves::{self, Move};
+use crate::cluster::Cluster;
+use crate::commands::config::{Change, Entry, Resource, alter, describe, describe_topics};
+use crate::failure::Failure;
+
+const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const LISTS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// An operator's permanent throttle for a whole topic, which stays.
+const ALL_REPLICAS: &str = "*";
+
+/// Limits each node's traffic for these moves, in each direction.
+pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) -> Result<(), Failure> {
+    let existing = lists(cluster, &moves.iter().map(|it| it.topic.clone()).collect())?;
+    for (topic, entries) in existing {
+        let of_topic = || moves.iter().filter(|it| it.topic == topic);
+        let senders = of_topic().flat_map(|it| it.from.iter().map(|node| format!("{}:{node}", it.partition)));
+        let receivers = of_topic().flat_map(|it| it.added().map(|node| format!("{}:{node}", it.partition)));
+        let lists = LISTS.into_iter().zip([senders.collect::<BTreeSet<_>>(), receivers.collect()]);
+        let changes = lists.filter_map(|(key, mut replicas)| {
+            let old = entries.iter().find(|entry| entry.key == key).and_then(|entry| entry.value.as_deref());
+            replicas.extend(old.into_iter().flat_map(|old| old.split(',')).map(str::to_owned));
+            (old != Some(ALL_REPLICAS)).then(|| Change::set(key, &Vec::from_iter(replicas).join(",")))
+        });
+        alter(cluster, &Resource::Topic(topic.clone()), &changes.collect::<Vec<_>>(), false)?;
+    }
+    let rates = RATES.map(|key| Change::set(key, &bytes_per_second.to_string()));
+    cluster.running_nodes()?.into_iter().try_for_each(|node| alter(cluster, &Resource::Broker(node), &rates, false))
+}
+
+/// Removes the throttles of topics without a move in progress, or with `even_moving` of all topics. The rates go when
+/// no topic is throttled. Returns whether anything was removed.
+pub(super) fn clear(cluster: &mut Cluster, even_moving: bool) -> Result<bool, Failure> {
+    let moving: BTreeSet<String> = moves::ongoing(cluster)?.into_keys().map(|(topic, _)| topic).collect();
+    let topics = cluster.topics()?.into_iter().map(|topic| topic.name).collect();
+    let (mut has_removed, mut is_needed) = (false, false);
+    for (topic, entries) in lists(cluster, &topics)? {
+        let stays = |it: &&Entry| it.value.as_deref() == Some(ALL_REPLICAS) || !even_moving && moving.contains(&topic);
+        let (kept, removed): (Vec<_>, Vec<_>) = entries.iter().partition(stays);
+        is_needed |= !kept.is_empty();
+        has_removed |= unset(cluster, &Resource::Topic(topic.clone()), removed.into_iter())?;
+    }
+    for node in if is_needed { Vec::new() } else { cluster.running_nodes()? } {
+        let rates = describe(cluster, &Resource::Broker(node), &RATES.map(str::to_owned))?;
+        has_removed |= unset(cluster, &Resource::Broker(node), rates.iter().filter(|it| it.is_set_on_broker()))?;
+    }
+    Ok(has_removed)
+}
+
+/// The lowest rate of any running node.
+pub(super) fn current(cluster: &mut Cluster) -> Result<Option<u64>, Failure> {
+    let mut rates = Vec::new();
+    for node in cluster.running_nodes()? {
+        let entries = describe(cluster, &Resource::Broker(node), &RATES.map(str::to_owned))?;
+        rates.extend(entries.into_iter().filter(|it| !it.is_default()).filter_map(|it| it.value?.parse::<u64>().ok()));
+    }
+    Ok(rates.into_iter().min())
+}
+
+fn unset<'a>(cluster: &mut Cluster, of: &Resource, entries: impl Iterator<Item = &'a Entry>) -> Result<bool, Failure> {
+    let changes: Vec<_> = entries.map(|entry| Change::unset(&entry.key)).collect();
+    if changes.is_empty() { Ok(false) } else { alter(cluster, of, &changes, false).map(|()| true) }
+}
+
+/// The lists that each topic has.
+fn lists(cluster: &mut Cluster, topics: &BTreeSet<String>) -> Result<BTreeMap<String, Vec<Entry>>, Failure> {
+    let mut lists = describe_topics(cluster, topics, &LISTS.map(str::to_owned))?;
+    let is_set = |entry: &Entry| entry.is_set_on_topic() && entry.value.as_deref().is_some_and(|it| !it.is_empty());
+    lists.values_mut().for_each(|entries| entries.retain(is_set));
+    Ok(lists)
+}
