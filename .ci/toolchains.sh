@@ -17,6 +17,10 @@ want ip iproute2
 want nft nftables
 # Drive failure tests (tools/tests/support/failing_drive.rs).
 want mkfs.ext4 e2fsprogs
+# The packages (packaging/tests).
+want musl-gcc musl-tools
+want buildah buildah
+want shellcheck shellcheck
 # The client suites.
 want kcat kcat
 want mvn maven

@@ -1,5 +1,23 @@
-# Hosts 1 to 4 at one bridge. Sourced by steps.sh, in namespaces of its own.
+# Hosts 1 to 4 at one bridge. The steps of a suite source this, in namespaces of their own.
+# Their arguments are the programs, Debian's files, a folder to work in, and control groups for the hosts.
 # shellcheck shell=bash
+
+binaries=$1 debian=$2 work=$3
+shift 3
+cgroups=("$@")
+passed=0
+
+step() { printf '\n== %s (%d s)\n' "$*" "$SECONDS"; }
+pass() { passed=$((passed + 1)); }
+fail() {
+  printf '\nFAILED: %s\n' "$*" >&2
+  echo "${suite:?}: $passed passed, 1 failed"
+  exit 1
+}
+summary() { printf '\n%s: %d passed, 0 failed\n' "$suite" "$passed"; }
+
+# Fast, for packages that live for minutes.
+export DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1
 
 address() { echo "10.20.0.1$1"; }
 
@@ -29,7 +47,7 @@ make_host() {
   echo "127.0.1.1 broker-$host" >> "$root/root/etc/hosts"
   rm -f "$root/root/etc/machine-id"
   touch "$root/root/etc/machine-id"
-  cp "$here/sitecustomize.py" "$root"/root/etc/python3.*/
+  cp "$(dirname "${BASH_SOURCE[0]}")/sitecustomize.py" "$root"/root/etc/python3.*/
   chroot "$root/root" useradd --create-home deploy
   install -D --mode 0644 "$work/key.pub" "$root/root/home/deploy/.ssh/authorized_keys"
   echo 'deploy ALL=(ALL) NOPASSWD: ALL' > "$root/root/etc/sudoers.d/deploy"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The role on four real hosts: containers in which systemd is process 1, each with a network of its own, reached by ssh.
 #
-#   ansible/tests/run.sh FOLDER     with thalwegd, thalweg and thalweg-bench in it
+#   ansible/tests/run.sh FOLDER [STEPS]    FOLDER has thalwegd, thalweg and thalweg-bench; STEPS replaces steps.sh
 #
 # Needs root and Debian's and PyPI's packages; installs what is missing. What takes long to fetch stays in target/ansible. The hosts live
 # in namespaces of their own, so that nothing of them is seen outside, and all of it goes when this ends, however it ends.
@@ -88,6 +88,6 @@ trap 'exit 130' INT TERM HUP
 mkdir "${cgroups[@]}"
 
 PATH=$kept/venv/bin:$PATH setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-child --mount-proc \
-  timeout --kill-after=10 "${THALWEG_ANSIBLE_SECONDS:-1800}" bash "$here/steps.sh" "$binaries" "$kept/debian" "$work" "${cgroups[@]}" &
+  timeout --kill-after=10 "${THALWEG_ANSIBLE_SECONDS:-1800}" bash "${2:-$here/steps.sh}" "$binaries" "$kept/debian" "$work" "${cgroups[@]}" &
 inside=$!
 wait "$inside"

@@ -1,19 +1,8 @@
 #!/usr/bin/env bash
-# What run.sh runs where the hosts are. Arguments: the binaries, Debian's files, a folder to work in, and control groups for the hosts.
+# What run.sh runs where the hosts are.
 set -euo pipefail
 here=$(dirname "$0")
-binaries=$1 debian=$2 work=$3
-shift 3
-cgroups=("$@")
-passed=0
-
-step() { printf '\n== %s (%d s)\n' "$*" "$SECONDS"; }
-pass() { passed=$((passed + 1)); }
-fail() {
-  printf '\nFAILED: %s\n' "$*" >&2
-  echo "ansible: $passed passed, 1 failed"
-  exit 1
-}
+suite=ansible
 . "$here/hosts.sh"
 
 export ANSIBLE_CONFIG=$here/../ansible.cfg ANSIBLE_HOME=$work/ansible ANSIBLE_SSH_CONTROL_PATH_DIR=/run/ansible ANSIBLE_NOCOLOR=1 \
@@ -94,13 +83,17 @@ for host in 1 2 3 4; do make_host "$host"; done
 mkdir "$work/release"
 for name in thalwegd thalweg thalweg-bench; do strip -o "$work/release/$name" "$binaries/$name"; done
 tar --directory "$work/release" --create --use-compress-program='gzip -1' --file "$work/first.tar.gz" thalwegd thalweg thalweg-bench
-# The same programs, and yet another release.
-tar --directory "$work/release" --create --use-compress-program='gzip -1' --file "$work/second.tar.gz" thalweg-bench thalweg thalwegd
+# The same programs as two packages.
+first=$("$here/../../packaging/build.sh" deb "$work/release" "$work")
+second=$(PACKAGE_REVISION=2 "$here/../../packaging/build.sh" deb "$work/release" "$work")
 for host in 1 2 3 4; do await_host "$host"; done
 # Of the kernel's settings that all hosts share, a host has a file of its own to write to: one of them forbids io_uring.
 for name in io_uring_disabled io_uring_group; do
   on 1 sh -c "echo 2 > /root/$name && mount --bind /root/$name /proc/sys/kernel/$name"
 done
+defrag=/sys/kernel/mm/transparent_hugepage/defrag
+on 1 sh -c "echo '[always]' | tee /root/enabled > /root/defrag && mount --bind /root/defrag $defrag &&
+  mount --bind /root/enabled ${defrag%/*}/enabled"
 cat > "$work/hosts.yml" <<EOF
 all:
   vars:
@@ -113,11 +106,13 @@ monitoring:
 thalweg:
   hosts:
     # One drive is measured: all of them at once would only measure each other.
-    broker-1: {thalweg_probe: quick}
+    broker-1: {thalweg_probe: quick, thalweg_tune: [huge-pages]}
     # The unit hides home directories.
     broker-2: {thalweg_data_dirs: [/home/drive]}
+    # The change of release takes this host from an archive to the package.
+    broker-3: {thalweg_release: $work/first.tar.gz}
   vars:
-    thalweg_release: $work/first.tar.gz
+    thalweg_release: $first
     thalweg_probe: none
     # All hosts share these CPUs.
     thalweg_cpu_pin: false
@@ -144,7 +139,7 @@ step mistakes
 refused misspelt 'Unknown role variables: thalweg_rak' site.yml --limit broker-1 --extra-vars thalweg_rak=a
 refused wrong-type 'thalweg_ready_timeout' site.yml --limit broker-1 --extra-vars thalweg_ready_timeout=soon
 refused twins 'all have thalweg_node_id 1' site.yml --extra-vars '{"thalweg_node_id": 1}'
-refused no-checksum 'thalweg_release_checksum must be set' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.tar.gz
+refused no-checksum 'thalweg_release_checksum must be set' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.deb
 echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.11}}}' > "$work/fourth.yml"
 refused no-number 'missing required arguments: thalweg_node_id' site.yml --inventory "$work/fourth.yml"
 play dry site.yml --check --limit broker-1
@@ -160,6 +155,10 @@ on 2 thalweg topic create orders --partitions 6 --replication-factor 3
 on 3 thalweg produce orders one two three
 [ "$(on 1 thalweg consume orders --until-end | sort | xargs)" = 'one three two' ] || fail 'the records are not there'
 [ "$(on 1 cat /proc/sys/kernel/io_uring_disabled)" = 1 ] || fail 'io_uring is not allowed on host 1'
+[ "$(on 1 cat $defrag)" = defer ] || fail 'host 1 was not tuned'
+grep --quiet 'why: Timestamps' "$work/first.log" || fail 'the run did not report that the hosts have no time daemon'
+on 2 dpkg --verify thalweg > /dev/null || fail 'host 2 has no package'
+on 1 test ! -e /var/lib/thalweg/standalone || fail 'the package started a broker of its own'
 on 1 test -s /var/lib/thalweg/thalweg-probe.json || fail 'the drive of host 1 was not measured'
 pass
 
@@ -189,7 +188,7 @@ play restart rolling-restart.yml
 stopped_since "$began" 1 2 3
 sed -i '/first release left them/,+1 d' "$work/hosts.yml"
 began=$(now)
-play change site.yml --extra-vars "thalweg_release=$work/second.tar.gz thalweg_rack=z"
+play change site.yml --extra-vars "thalweg_release=$second thalweg_rack=z"
 stopped_since "$began" 1 2 3
 [ "$(on 1 thalweg cluster members | awk '$3 == "z"' | wc -l)" -eq 3 ] || fail 'the changed setting is not in force'
 [[ $(on 1 thalweg cluster health) != *strangers* ]] || fail 'strangers can still join'
@@ -198,7 +197,9 @@ nodes_secret=$(on 1 cat /etc/thalweg/nodes.secret)
 for host in 1 2 3; do
   [ "$(on "$host" stat --format='%a %U %G' /etc/thalweg/nodes.secret)" = '640 root thalweg' ] || fail "others can read the secret on host $host"
   [ "$(on "$host" cat /etc/thalweg/nodes.secret)" = "$nodes_secret" ] || fail "host $host has another secret"
-  [ "$(on "$host" ls /opt/thalweg)" = "$(sha256sum "$work/second.tar.gz" | cut --characters=1-16)" ] || fail "host $host has another release"
+  [ "$(on "$host" ls /opt/thalweg)" = "$(sha256sum "$second" | cut --characters=1-16)" ] || fail "host $host has another release"
+  [[ $(on "$host" dpkg-query --show thalweg) == *-2 ]] || fail "host $host has another package"
+  [ "$(on "$host" sh -c 'readlink /proc/$(pidof thalwegd)/exe')" = /usr/bin/thalwegd ] || fail "host $host does not run the package's broker"
 done
 kill -TERM "$verify"
 wait "$verify" || { tail -40 "$work/verify.log"; fail 'records were lost, or worse'; }
@@ -247,5 +248,4 @@ pass
 ! grep --files-with-matches --fixed-strings --regexp="$secret" --regexp="$nodes_secret" "$work"/*.log \
   || fail 'a password or the secret is in what Ansible says'
 
-echo
-echo "ansible: $passed passed, 0 failed"
+summary

@@ -144,6 +144,7 @@ fn the_links_and_source_paths_of_the_docs_exist() {
         "bench/README.md",
         "bench/RESULTS.md",
         "ansible/README.md",
+        "packaging/README.md",
         "monitoring/README.md",
         "monitoring/runbooks.md",
     ];

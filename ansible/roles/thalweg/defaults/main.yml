@@ -10,6 +10,7 @@ thalweg_properties: {}
 thalweg_secret_properties: {}
 thalweg_files: {}
 thalweg_client_properties: {}
+thalweg_tune: []
 thalweg_probe: default
 thalweg_ready_timeout: 600
 thalweg_whole_timeout: 1800

@@ -16,7 +16,7 @@ argument_specs:
       thalweg_release:
         type: str
         required: true
-        description: Archive with thalwegd, thalweg and thalweg-bench, a file where Ansible runs or an URL
+        description: The .deb, or a .tar.gz with the three programs. A file where Ansible runs, or a URL
       thalweg_release_checksum:
         type: str
         description: "SHA-256 of the archive, as sha256:DIGITS; needed for an URL"
@@ -57,6 +57,11 @@ argument_specs:
         type: dict
         no_log: true
         description: What the command line on this host needs to reach a broker with TLS or SASL
+      thalweg_tune:
+        type: list
+        elements: str
+        choices: [cpu-governor, huge-pages, swap, interrupts, io-scheduler]
+        description: The checks of `thalweg host tune` to apply at each boot.
       thalweg_probe:
         type: str
         choices: [quick, default, full, none]

@@ -1,6 +1,14 @@
 ---
 # What a broker reads when it starts, so this comes right before its start, and for one that runs only in its turn.
 
+- name: Install the package
+  ansible.builtin.import_tasks: package.yml
+  when: __thalweg_is_package
+
+- name: Tune the host
+  ansible.builtin.include_tasks: tune.yml
+  when: thalweg_tune | length > 0
+
 - name: Write server.properties
   ansible.builtin.copy:
     dest: /etc/thalweg/server.properties

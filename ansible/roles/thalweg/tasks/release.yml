@@ -24,13 +24,30 @@
       ansible.builtin.get_url:
         url: "{{ thalweg_release }}"
         checksum: "{{ thalweg_release_checksum }}"
-        dest: "{{ __thalweg_new }}.tar.gz"
+        dest: "{{ __thalweg_new ~ ('/thalweg.deb' if __thalweg_is_package else '.tar.gz') }}"
         owner: root
         group: root
         mode: "0644"
       when: __thalweg_release_is_url
 
-    - name: Unpack it
+    - name: Copy the package
+      ansible.builtin.copy:
+        src: "{{ thalweg_release }}"
+        dest: "{{ __thalweg_new }}/thalweg.deb"
+        owner: root
+        group: root
+        mode: "0644"
+      when: __thalweg_is_package and not __thalweg_release_is_url
+
+    - name: Unpack the package's programs  # noqa: command-instead-of-module
+      ansible.builtin.shell:
+        cmd: set -o pipefail; dpkg-deb --fsys-tarfile thalweg.deb | tar --extract --strip-components=3 ./usr/bin
+        chdir: "{{ __thalweg_new }}"
+        executable: /bin/bash
+      changed_when: true
+      when: __thalweg_is_package
+
+    - name: Unpack the archive
       ansible.builtin.unarchive:
         src: "{{ __thalweg_new ~ '.tar.gz' if __thalweg_release_is_url else thalweg_release }}"
         remote_src: "{{ __thalweg_release_is_url }}"
@@ -38,11 +55,13 @@
         owner: root
         group: root
         mode: "0755"
+      when: not __thalweg_is_package
 
     - name: Remove the archive
       ansible.builtin.file:
         path: "{{ __thalweg_new }}.tar.gz"
         state: absent
+      when: __thalweg_release_is_url
 
     - name: Try it
       ansible.builtin.command: "{{ __thalweg_new }}/{{ item }} --version"

@@ -4,6 +4,9 @@
 __thalweg_release_is_url: "{{ thalweg_release is match('https?://') }}"
 # Each release has a directory of its own: what runs stays as it is until its turn comes.
 __thalweg_release_dir: /opt/thalweg/{{ __thalweg_release_sha256[:16] }}
+# A package is unpacked there too, to check the settings and the host. It is installed in the broker's turn.
+__thalweg_is_package: "{{ thalweg_release is search('[.]deb([?].*)?$') }}"
+__thalweg_programs: "{{ '/usr/bin' if __thalweg_is_package else __thalweg_release_dir }}"
 
 __thalweg_founders: >-
   {%- set servers = [] -%}

@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# Builds Thalweg's packages into target/packages.
+#
+#   packaging/build.sh deb        needs dpkg-dev; the package runs on this release of Debian or Ubuntu, and later ones
+#   packaging/build.sh archive    needs musl-tools; static programs for any Linux, and for the Containerfile
+#
+# Two more arguments pack programs that are already built: packaging/build.sh KIND PROGRAMS OUT
+# PACKAGE_REVISION is the Debian revision, 1 by default.
+set -euo pipefail
+
+die() { echo "$*" >&2; exit 1; }
+need() { command -v "$1" > /dev/null || die "$1 is missing: apt install $2"; }
+
+kind=${1:-}
+[[ $kind =~ ^(deb|archive)$ && ($# -eq 1 || $# -eq 3) ]] || die "usage: $0 deb|archive [PROGRAMS OUT]"
+here=$(realpath "$(dirname "$0")")
+target=${CARGO_TARGET_DIR:-$here/../target}
+programs=${2:-} out=${3:-$target/packages}
+names=(thalwegd thalweg thalweg-bench)
+need strip binutils
+[ "$kind" != deb ] || need dpkg-shlibdeps dpkg-dev
+
+build() {
+  local options=(--manifest-path "$here/../Cargo.toml" --target-dir "$target" --locked --profile dist) triple=
+  if [ "$kind" = archive ]; then
+    # A static glibc loads the host's own name-service modules, and can crash in them.
+    need musl-gcc musl-tools
+    triple=$(uname -m)-unknown-linux-musl
+    rustup target add "$triple"
+    options+=(--target "$triple")
+  fi
+  cargo build "${options[@]}"
+  programs=$target/$triple/dist
+}
+
+# install_programs DIR. Symbols stay, for backtraces and the CPU profile of a debug bundle.
+install_programs() {
+  mkdir -p "$1"
+  for name in "${names[@]}"; do strip --strip-debug -o "$1/$name" "$programs/$name"; done
+}
+
+# install_shared DIR: the man pages and completion, which the programs generate from their own tables.
+install_shared() {
+  mkdir -p "$1"/{man/man8,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d,doc/thalweg}
+  "$programs/thalwegd" --manual > "$1/man/man8/thalwegd.8"
+  for name in thalweg thalweg-bench; do
+    "$programs/$name" manual "$1/man/man1"
+    "$programs/$name" completion bash > "$1/bash-completion/completions/$name"
+    "$programs/$name" completion zsh > "$1/zsh/vendor-completions/_$name"
+    "$programs/$name" completion fish > "$1/fish/vendor_completions.d/$name.fish"
+  done
+  cp "$here/debian/copyright" "$1/doc/thalweg/"
+  cp "$here/../CHANGELOG.md" "$1/doc/thalweg/changelog"
+  gzip -9 --no-name --recursive "$1/man" "$1/doc/thalweg/changelog"
+}
+
+pack_deb() {
+  local architecture depends full_version=$version-${PACKAGE_REVISION:-1}
+  architecture=$(dpkg --print-architecture)
+  install_programs "$root/usr/bin"
+  install_shared "$root/usr/share"
+  install -D --mode 0644 --target-directory "$root/lib/systemd/system" "$here"/*.service
+  install -D --mode 0644 --target-directory "$root/etc/thalweg" "$here/server.properties"
+  install -D --mode 0755 --target-directory "$root/DEBIAN" "$here"/debian/{postinst,prerm,postrm}
+  echo /etc/thalweg/server.properties > "$root/DEBIAN/conffiles"
+  # dpkg-shlibdeps insists on the folder of a source package.
+  install -D /dev/null "$work/debian/control"
+  depends=$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/*)
+  sed -e "s/@VERSION@/$full_version/; s/@ARCHITECTURE@/$architecture/; s/@LIBRARIES@/${depends#*=}/" \
+    -e "s/@SIZE@/$(du --summarize --apparent-size -k "$root" | cut -f1)/" "$here/debian/control" > "$root/DEBIAN/control"
+  (cd "$root" && find lib usr -type f -exec md5sum {} + | sort --key=2) > "$root/DEBIAN/md5sums"
+  package=$out/thalweg_${full_version}_$architecture.deb
+  dpkg-deb --root-owner-group --build "$root" "$package" > /dev/null
+}
+
+# The programs are at the top, where the Ansible role expects them.
+pack_archive() {
+  for name in "${names[@]}"; do
+    [[ $(readelf --program-headers "$programs/$name") != *INTERP* ]] || die "$programs/$name is not static"
+  done
+  install_programs "$root"
+  install_shared "$root/share"
+  cp "$here/../LICENSE" "$root/share/doc/thalweg/"
+  install -D --mode 0644 --target-directory "$root/etc/systemd/system" "$here"/*.service
+  install -D --mode 0644 --target-directory "$root/etc/thalweg" "$here"/*.properties
+  package=$out/thalweg-$version-$(uname -m)-linux.tar.gz
+  tar --directory "$root" --sort=name --owner=0 --group=0 --numeric-owner --create --gzip --file "$package" "${names[@]}" etc share
+}
+
+[ -n "$programs" ] || build
+version=$("$programs/thalwegd" --version | cut --delimiter=' ' --fields=2)
+umask 022
+work=$(mktemp --directory)
+trap 'rm -rf "$work"' EXIT
+root=$work/root
+mkdir -p "$out"
+"pack_$kind"
+realpath "$package"
