@@ -49,9 +49,8 @@ install_shared() {
     "$programs/$name" completion zsh > "$1/zsh/vendor-completions/_$name"
     "$programs/$name" completion fish > "$1/fish/vendor_completions.d/$name.fish"
   done
-  cp "$here/debian/copyright" "$1/doc/thalweg/"
-  cp "$here/../CHANGELOG.md" "$1/doc/thalweg/changelog"
-  gzip -9 --no-name --recursive "$1/man" "$1/doc/thalweg/changelog"
+  cp "$here/debian/copyright" "$here/../CHANGELOG.md" "$1/doc/thalweg/"
+  gzip -9 --no-name --recursive "$1/man" "$1/doc/thalweg/CHANGELOG.md"
 }
 
 pack_deb() {

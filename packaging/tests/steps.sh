@@ -7,7 +7,7 @@ suite=packages
 . "$packaging/../ansible/tests/hosts.sh"
 
 # as HOST LINE: a shell command of the user deploy, in that user's home.
-as() { on "$1" runuser --login deploy --command "$2"; }
+as() { on "$1" runuser --login deploy --shell /bin/bash --command "set -e; $2"; }
 # says TEXT COMMAND…: it succeeds, and prints the text.
 says() {
   local output
@@ -53,7 +53,7 @@ step 'a cluster with TLS, by the printed instructions'
 instructions=$(as 1 "thalweg cluster init prod $(address 1) $(address 2) $(address 3)")
 for host in 1 2 3; do
   as 1 "tar --create --directory prod $(address "$host")" | as "$host" 'tar --extract'
-  as "$host" "set -e; cd $(address "$host"); $(grep '^  sudo ' <<< "$instructions")"
+  as "$host" "cd $(address "$host"); $(grep '^  sudo ' <<< "$instructions")"
 done
 await says '3 (all up)' as 1 'thalweg cluster health'
 says rpc as 1 'thalweg cert check'
@@ -98,10 +98,11 @@ pass
 
 step 'the static archive from cargo install, by the docs'
 give 4 "$ARCHIVE" "$(basename "$ARCHIVE")"
-as 4 "set -e; $(sed -n '/^mkdir thalweg/,/^```/p' "$packaging/README.md" | grep --invert-match '```')"
+as 4 "$(sed -n '/^mkdir thalweg/,/^```/p' "$packaging/README.md" | grep --invert-match '```')"
 says hello as 4 'thalweg topic create greetings && thalweg produce greetings hello && thalweg consume greetings -e'
 says 'records/s' as 4 'thalweg-bench run --rate 100 --warmup 0 --duration 1'
 on 4 systemctl stop thalweg
+refuses 'limit on open files is 512' as 4 'ulimit -n 512; thalweg host check /var/lib'
 pass
 
 step 'the container image'
@@ -109,7 +110,7 @@ export BUILDAH_ISOLATION=chroot
 buildah() { command buildah --root "$work/images" --runroot /run/images --storage-driver vfs "$@"; }
 install -D --target-directory "$work/context" "$ARCHIVE"
 buildah build --quiet --pull-never --file "$packaging/Containerfile" --tag thalweg "$work/context"
-container=$(buildah from --pull-never thalweg)
+container=$(buildah from --pull-never --security-opt seccomp=unconfined thalweg)
 read -r -a entrypoint <<< "$(buildah inspect --format '{{range .OCIv1.Config.Entrypoint}}{{.}} {{end}}' "$container")"
 buildah run "$container" -- "${entrypoint[@]}" > "$work/container.log" 2>&1 &
 in_image() { buildah run "$container" -- thalweg "$@"; }
