@@ -17,8 +17,8 @@ use crate::cluster::{ClusterIdentity, Founder};
 use crate::drives;
 
 /// Advice for a reactor that fails to start.
-pub const HINT: &str = "check that the kernel is 5.11 or newer, that io_uring is allowed (kernel.io_uring_disabled) and \
-                        that `ulimit -l` is at least 512 KiB per core";
+pub const HINT: &str = "check that the kernel is 5.11 or newer, that io_uring is allowed (kernel.io_uring_disabled, \
+                        a container's seccomp profile) and that `ulimit -l` is at least 512 KiB per core";
 
 /// The identity stored in the data directories. Holds their locks until it is dropped.
 pub struct Identity {

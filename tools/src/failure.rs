@@ -241,7 +241,7 @@ fn hint_for(code: ErrorCode) -> Option<&'static str> {
         ),
         ErrorCode::DelegationTokenAuthDisabled => Some("set the same delegation.token.secret.key on all nodes"),
         ErrorCode::DelegationTokenRequestNotAllowed => {
-            Some("log in with a password or a certificate, not with a token")
+            Some("tokens need a login with a password or a certificate, not with a token")
         }
         ErrorCode::DelegationTokenOwnerMismatch => Some("only the token's owner and its renewers may do this"),
         ErrorCode::DelegationTokenExpired => Some("create another with `thalweg token create`"),

@@ -21,7 +21,11 @@ pub(crate) type Pairs = Vec<(String, String)>;
 pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let mut read = |from: &mut dyn Read| from.take(SIZE_MAX_BYTES + 1).read_to_end(&mut bytes);
-    let size = if path == "-" { read(&mut io::stdin()) } else { File::open(path).and_then(|mut file| read(&mut file)) };
+    let size = if path.as_os_str() == "-" {
+        read(&mut io::stdin())
+    } else {
+        File::open(path).and_then(|mut file| read(&mut file))
+    };
     if size.map_err(|error| unreadable(path, &error))? as u64 > SIZE_MAX_BYTES {
         return Err(Failure::new(format!("{} is larger than 256 MiB", path.display())).hint("is this the right file?"));
     }

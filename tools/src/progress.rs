@@ -107,10 +107,13 @@ pub(crate) struct Progress {
 impl Progress {
     /// `total_bytes` is the size of the whole work, if it is known.
     pub(crate) fn new(noun: &'static str, total_bytes: Option<u64>, wanted: bool) -> Self {
-        if !wanted {
-            finish();
+        let progress = Self { noun, total_bytes, started: Instant::now(), shown: Instant::now() };
+        if wanted {
+            show(progress.line(0, 0))
+        } else {
+            finish()
         }
-        Self { noun, total_bytes, started: Instant::now(), shown: Instant::now() }
+        progress
     }
 
     /// Cheap enough to call for each thing.

@@ -62,7 +62,9 @@ impl Properties {
             return Ok(Some((name, value.as_bytes().to_vec())));
         }
         let read = std::fs::read(value).map_err(|error| self.invalid(&format!("{name}={value}: {error}")))?;
-        Ok(Some((name, read)))
+        // PEM may have been saved as UTF-16, or with a byte-order mark. PKCS12 must keep its bytes.
+        let pem = Some(java_text::decode(&read)).filter(|text| text.contains("-----BEGIN"));
+        Ok(Some((name, pem.map_or(read, String::into_bytes))))
     }
 
     /// Whether TLS verifies the broker's certificate. A file cannot turn that off.

@@ -206,9 +206,16 @@ fn a_certificate_is_renewed_on_a_running_node() {
     {
         assert_eq!(operator.path(secret).metadata().unwrap().permissions().mode() & 0o077, 0, "{secret}");
     }
+    let resave = |name: &str| operator.save(name, utf16(&fs::read_to_string(operator.path(name)).unwrap()));
+    resave("new.pem");
     fs::rename(operator.path("new.pem"), operator.path("site/127.0.0.1/node.pem")).unwrap();
     eventually(|| Some(run("cert check")).filter(|it| it.stderr.contains("within 30 days")).ok_or("no warning".into()));
-    run("cert check --days 5").ok();
+    resave("site/authority.pem");
+    let admin = fs::read_to_string(operator.path(".config/thalweg/profiles/site.properties")).unwrap();
+    operator
+        .save("admin.properties", admin + "ssl.truststore.certificates=\nssl.truststore.location=site/authority.pem\n");
+    run("profile create by-file --command-config admin.properties").ok();
+    run("cert check --days 5 --profile by-file").ok();
 
     run("cert authority other").ok();
     run("profile create wary --from site --tls-ca other/authority.pem").ok();

@@ -44,6 +44,8 @@ fn line_ends_marks_and_encodings_make_no_difference() {
             }
         }
         assert_eq!(load(operator, topic, "--raw", "\u{feff}a\r\n\n"), "NULL=\u{feff}a\r[];NULL=[];");
+        assert_eq!(load(operator, topic, "", "a\rb\r"), "NULL=a\rb\r[];");
+        assert!(operator.run(&format!("produce {topic} -f input")).stderr.contains("carriage return alone"));
         assert_eq!(load(operator, topic, "--whole", "\u{feff}a\r\n"), "NULL=\u{feff}a\r\n[];");
         assert_eq!(load(operator, topic, "-k k --empty-is-null", "a\n\n"), "k=a[];k=NULL[];");
         let long = "x".repeat(200_000);
@@ -56,7 +58,7 @@ fn line_ends_marks_and_encodings_make_no_difference() {
 
 #[test]
 fn a_mistake_in_a_file_is_named_and_writes_nothing() {
-    let cases: [(_, &[u8], _); 13] = [
+    let cases: [(_, &[u8], _); 12] = [
         ("-K :", b"a:1\r\n\r\nb\r\n", "input: line 3: there is no key separator"),
         ("--json-lines", b"{\"value\":\"a\"}\n{\"vaule\":\"b\"}\n", "did you mean `value`"),
         ("--json-lines", b"{\n\"value\":\"a\"}\n{\"partition\":1}", "line 3: topic"),
@@ -69,7 +71,6 @@ fn a_mistake_in_a_file_is_named_and_writes_nothing() {
         ("--csv", b"a\nM\xfcller\n", "CSV UTF-8"),
         ("--csv --key-field id", b"a,b\n1,2\n", "it has: a, b"),
         ("--csv", b"PK\x03\x04\x14\0\x06\0", "save it as CSV"),
-        ("-q", b"a\rb\r", "carriage return alone"),
     ];
     with_topic(|operator, topic| {
         for (flags, file, cause) in cases {

@@ -137,6 +137,7 @@ fn watching_continues_while_nodes_fail() {
         terminal.finish();
     }
 
+    await_health(&nodes.bootstrap, |report| report["nodes_down"] == json!([1]));
     let script = r#"timeout 60 "$THALWEG" cluster health --watch --interval 0.1 --json | head -n 2"#;
     let piped = operator.command("bash").args(["-o", "pipefail", "-c", script]).output().unwrap();
     let lines = String::from_utf8_lossy(&piped.stdout);

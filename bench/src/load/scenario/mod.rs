@@ -134,7 +134,8 @@ impl Default for Consume {
 impl Scenario {
     /// Reads a file; it is not checked before the flags are in.
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let text = thalweg_protocol::java_text::decode(&bytes);
         let mut scenario = Self::parse(&text).with_context(|| format!("{} is not a valid scenario", path.display()))?;
         if scenario.name.is_empty() {
             scenario.name = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());

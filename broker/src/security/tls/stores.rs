@@ -74,7 +74,10 @@ pub(crate) fn read_file(path: &Path, size_max_bytes: u64) -> Result<Vec<u8>, Str
 }
 
 fn read_text(path: &Path) -> Result<String, String> {
-    String::from_utf8(read_file(path, STORE_MAX_BYTES)?).map_err(|_| "it is not PEM; is its type PKCS12?".to_owned())
+    let bytes = read_file(path, STORE_MAX_BYTES)?;
+    let text = thalweg_protocol::java_text::decode(&bytes);
+    let is_text = text.contains("-----BEGIN") || str::from_utf8(&bytes).is_ok();
+    is_text.then_some(text).ok_or_else(|| "it is not PEM; is its type PKCS12?".to_owned())
 }
 
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {

@@ -1,18 +1,19 @@
 //! One record for each line.
 
 use std::io::BufRead;
+use std::sync::Once;
 
 use super::Arguments;
 use super::input::{Numbered, unreadable};
 use super::record::Record;
-use crate::failure::Failure;
+use crate::progress;
 
 pub(super) fn records(mut text: impl BufRead, arguments: &Arguments) -> impl Iterator<Item = Numbered> {
     let lines = (1..).map_while(move |number| {
         let mut line = Vec::new();
         match text.read_until(b'\n', &mut line) {
             Ok(0) => None,
-            Ok(_) => Some((number, without_end(line, number, arguments.raw))),
+            Ok(_) => Some((number, Ok(without_end(line, number, arguments.raw)))),
             Err(error) => Some((number, Err(unreadable(error)))),
         }
     });
@@ -21,15 +22,19 @@ pub(super) fn records(mut text: impl BufRead, arguments: &Arguments) -> impl Ite
     lines.map(|(number, line)| (number, line.and_then(|line| Record::from_text(line, arguments))))
 }
 
-fn without_end(mut line: Vec<u8>, number: u64, is_raw: bool) -> Result<Vec<u8>, Failure> {
+fn without_end(mut line: Vec<u8>, number: u64, is_raw: bool) -> Vec<u8> {
+    // A file is read twice.
+    static WARNING: Once = Once::new();
     let has_line_feed = line.pop_if(|last| *last == b'\n').is_some();
-    if is_raw {
-        return Ok(line);
+    if !is_raw && has_line_feed {
+        line.pop_if(|last| *last == b'\r');
+    } else if !is_raw && number == 1 && line.contains(&b'\r') {
+        // This is no error, because formats such as HL7 have carriage returns inside one record.
+        WARNING.call_once(|| {
+            progress::note(
+                "warning: a carriage return alone ends no line, so the input is one record; see `tr '\\r' '\\n'`",
+            );
+        });
     }
-    line.pop_if(|last| *last == b'\r');
-    if number == 1 && !has_line_feed && line.contains(&b'\r') {
-        return Err(Failure::new("the lines end with a carriage return alone, as on classic Mac OS")
-            .hint("convert them with `tr '\\r' '\\n'`, or keep all bytes with --raw"));
-    }
-    Ok(line)
+    line
 }

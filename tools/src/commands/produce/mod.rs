@@ -110,7 +110,7 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     fn named_file(&self) -> Option<&Path> {
-        self.file.as_deref().filter(|path| *path != "-")
+        self.file.as_deref().filter(|path| path.as_os_str() != "-")
     }
 }
 

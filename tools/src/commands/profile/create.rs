@@ -55,8 +55,9 @@ pub(super) fn run(global: &Global, profiles: &Profiles, arguments: &Arguments) -
     }
     let mut pairs = match (&arguments.from, &global.command_config) {
         (Some(from), _) => profiles.read(from)?,
-        (None, Some(file)) => files::read_properties(file)?,
-        (None, None) => Pairs::new(),
+        // The variable may hold the login of another cluster.
+        (None, Some(file)) if global.sources.command_config == Source::Flag => files::read_properties(file)?,
+        (None, _) => Pairs::new(),
     };
     let has_bootstrap = value_of(&pairs, BOOTSTRAP).is_some();
     match global.sources.bootstrap {

@@ -1,6 +1,6 @@
 //! A plan of moves, from a goal on the command line or from a file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
@@ -65,14 +65,15 @@ impl Goal {
         let entries = self.file.as_deref().map(read).transpose()?;
         let of_file = entries.iter().flatten().map(|entry| Scope::one(&entry.topic, entry.partition));
         let scopes: Vec<_> = self.topics.iter().cloned().chain(of_file).collect();
+        let listed: BTreeMap<_, _> =
+            entries.iter().flatten().map(|it| ((&*it.topic, it.partition), &it.replicas)).collect();
         let all = cluster.topics()?;
         let (mut planner, ongoing) = (self.planner(cluster, &all)?, moves::ongoing(cluster)?);
         let mut planned = Vec::new();
         for (topic, partition) in scope::select(cluster, &all, &scopes)? {
             let key = (topic.to_owned(), partition.index);
             let from = ongoing.get(&key).map_or(&partition.replicas, |ongoing| &ongoing.to).clone();
-            let entry = entries.iter().flatten().find(|entry| entry.topic == topic && entry.partition == key.1);
-            let to = match entry.map(|entry| &entry.replicas).or(Some(&self.replicas).filter(|it| !it.is_empty())) {
+            let to = match listed.get(&(topic, key.1)).copied().or(Some(&self.replicas).filter(|it| !it.is_empty())) {
                 Some(replicas) => check_replicas(replicas, &planner).map(|()| replicas.clone()),
                 None => self.place(&mut planner, &from),
             };
