@@ -73,8 +73,7 @@ fn mesh_hop(criterion: &mut Criterion) {
         "thalweg.wal.file.bytes=4194304".to_owned(),
     ];
     let config = Config::load(None, &overrides).unwrap().config;
-    preflight::check_kernel().unwrap();
-    preflight::raise_limits(config.cores).unwrap();
+    preflight::prepare_host(&config).unwrap();
     let identity = preflight::claim_directories(&config).unwrap();
     let shared = Arc::new(Shared::new(config, &identity));
     let (asking, mut asked) = questions::unbounded::<Question>();
