@@ -99,6 +99,18 @@ fn exit_on_panic() {
     }));
 }
 
+fn print_completion(shell: clap_complete::Shell) -> anyhow::Result<()> {
+    // Into memory first: clap's generator panics when stdout is closed.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "thalweg-bench", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
+}
+
+fn write_manual(dir: &Path) -> anyhow::Result<()> {
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
+    written.with_context(|| format!("cannot write to {}", dir.display()))
+}
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
@@ -112,16 +124,4 @@ mod tests {
         let latency = ["thalweg-bench", "latency", "--bootstrap", "h:1", "--topic", "t", "--acks", "-1"];
         assert!(super::Cli::command().try_get_matches_from(latency).is_ok());
     }
-}
-
-fn print_completion(shell: clap_complete::Shell) -> anyhow::Result<()> {
-    // Into memory first: clap's generator panics when stdout is closed.
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "thalweg-bench", &mut script);
-    Ok(std::io::stdout().write_all(&script)?)
-}
-
-fn write_manual(dir: &Path) -> anyhow::Result<()> {
-    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
-    written.with_context(|| format!("cannot write to {}", dir.display()))
 }
