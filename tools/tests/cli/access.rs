@@ -81,6 +81,7 @@ fn rules_allow_what_they_name_and_nothing_else() {
     assert_eq!(writable(), [false, false]);
     run("acl grant alice --topic ord* --produce").ok();
     assert_eq!(writable(), [true, false]);
+    assert_eq!(run("topic describe orders --profile alice --json").json()["topics"][0]["config"], json!(null));
     assert!(run("consume orders -e --profile alice").failed().contains("--consume"));
     run("acl grant User:alice --topic orders --group billing --consume").ok();
     assert_eq!(run("consume orders -e --group billing --profile alice").ok(), "x\n");
@@ -167,6 +168,7 @@ fn a_quota_throttles_its_user() {
         json!([{"entity": {"user": null}, "limits": {"request_percentage": 500.0}}])
     );
     assert!(run("quota delete --user alice").failed().contains("thalweg quota list"));
+    assert!(run("quota set --ip 127.0.0.1 --produce 1MB").refused().contains("cannot be used with"));
     assert!(run("quota set --produce 1MB").refused().contains("--user NAME"));
     assert!(run("quota set --user alice --produce fast").refused().contains("10MB"));
 }

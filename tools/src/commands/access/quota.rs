@@ -60,16 +60,16 @@ pub(crate) struct Clients {
 #[group(required = true, multiple = true)]
 pub(crate) struct Limits {
     /// Bytes written per second, such as 500kB or 10MiB
-    #[arg(long, value_name = "RATE", value_parser = rate::parse)]
+    #[arg(long, value_name = "RATE", value_parser = rate::parse, conflicts_with = "ip")]
     produce: Option<u64>,
     /// Bytes read per second
-    #[arg(long, value_name = "RATE", value_parser = rate::parse)]
+    #[arg(long, value_name = "RATE", value_parser = rate::parse, conflicts_with = "ip")]
     consume: Option<u64>,
     /// Time spent on requests, in percent of one core
-    #[arg(long, value_name = "PERCENT")]
+    #[arg(long, value_name = "PERCENT", conflicts_with = "ip")]
     request_percent: Option<f64>,
     /// Partitions created or deleted per second
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with = "ip")]
     mutations: Option<f64>,
     /// Connections opened per second, with --ip
     #[arg(long, value_name = "N", requires = "ip")]

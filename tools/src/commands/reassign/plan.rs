@@ -110,10 +110,9 @@ impl Goal {
         planner.place(current, wanted).ok_or_else(|| {
             let usable = planner.0.iter().filter(|(id, it)| it.receives || it.keeps && current.contains(id)).count();
             let (replicas, nodes) = (count(wanted as u64, "replica"), count(usable as u64, "node"));
-            Failure::new(format!("it needs {replicas}, and only {nodes} can hold one")).hint(format!(
-                "add a node, select other topics with --topic, or accept fewer copies with --replication-factor {}",
-                usable.max(1)
-            ))
+            let failure = Failure::new(format!("it needs {replicas}, and only {nodes} can hold one"));
+            let fewer = (usable > 0).then(|| format!(", or accept fewer copies with --replication-factor {usable}"));
+            failure.hint(format!("add a node, select other topics with --topic{}", fewer.unwrap_or_default()))
         })
     }
 }

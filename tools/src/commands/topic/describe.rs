@@ -4,12 +4,14 @@ use clap::Args;
 use serde::Serialize;
 use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
+use thalweg_protocol::ErrorCode;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::commands::config::{Entry, Resource, describe};
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
+use crate::progress;
 use crate::sizes::Sizes;
 
 #[derive(Debug, Args)]
@@ -30,8 +32,8 @@ struct DescribedTopic {
     internal: bool,
     replication_factor: usize,
     partitions: Vec<DescribedPartition>,
-    /// The settings that differ from the brokers' defaults.
-    config: Vec<Entry>,
+    /// The settings that differ from the brokers' defaults, if the user may see them.
+    config: Option<Vec<Entry>>,
 }
 
 #[derive(Serialize)]
@@ -64,7 +66,13 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
     let starts = cluster.offsets(&topic, Moment::Earliest)?;
     let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
     let sizes = Sizes::of_leaders(cluster, topic.partitions.iter().map(|partition| (name, partition)))?;
-    let config = describe(cluster, &Resource::Topic(name.to_owned()), &[])?;
+    let config = match describe(cluster, &Resource::Topic(name.to_owned()), &[]) {
+        Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            progress::note(format!("note: the settings of `{name}` need the operation describe-configs"));
+            None
+        }
+        described => Some(described?.into_iter().filter(Entry::is_set_on_topic).collect()),
+    };
     let partition = |partition: &Partition| DescribedPartition {
         partition: partition.index,
         leader: partition.leader,
@@ -79,7 +87,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
     Ok(DescribedTopic {
         replication_factor: topic.replication_factor(),
         partitions: topic.partitions.iter().map(partition).collect(),
-        config: config.into_iter().filter(Entry::is_set_on_topic).collect(),
+        config,
         id: topic.id_text(),
         name: topic.name,
         internal: topic.internal,
@@ -95,7 +103,7 @@ fn text_of(topic: &DescribedTopic) -> String {
         count(topic.partitions.len() as u64, "partition"),
         count(topic.replication_factor as u64, "replica"),
     );
-    for entry in &topic.config {
+    for entry in topic.config.iter().flatten() {
         text.push_str(&format!("config {}={}\n", entry.key, entry.value.as_deref().unwrap_or("(hidden)")));
     }
     let mut table =
