@@ -14,7 +14,7 @@ use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
 use crate::cli::Global;
 use crate::client::{self, Overrides};
 use crate::failure::Failure;
-use crate::near::{either, near};
+use crate::near::suggestion;
 use crate::output::commas;
 
 /// How often to look whether a change has arrived.
@@ -146,11 +146,9 @@ impl Cluster {
     /// There is no such topic; which ones are spelt nearly so?
     pub(crate) fn unknown_topic(&mut self, name: &str) -> Failure {
         let topics = self.topics().unwrap_or_default();
-        let similar = near(name, topics.iter().map(|topic| topic.name.as_str()));
-        let hint = if similar.is_empty() {
-            format!("`thalweg topic list` shows all topics; create it with: thalweg topic create {name}")
-        } else {
-            format!("did you mean {}? Create it with: thalweg topic create {name}", either(&similar))
+        let hint = match suggestion(name, topics.iter().map(|topic| topic.name.as_str())) {
+            Some(guess) => format!("{guess} Create it with: thalweg topic create {name}"),
+            None => format!("`thalweg topic list` shows all topics; create it with: thalweg topic create {name}"),
         };
         Failure::new(format!("there is no topic `{name}`")).with_code(ErrorCode::UnknownTopicOrPartition).hint(hint)
     }

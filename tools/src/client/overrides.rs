@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::failure::Failure;
-use crate::near::{either, near};
+use crate::near::suggestion;
 
 const TABLE: &str = include_str!("properties.txt");
 
@@ -78,8 +78,8 @@ fn normalize(rule: &str, value: &str) -> Option<String> {
 /// The message leaves out the value, which may be a password.
 fn unknown(key: &str) -> Failure {
     let failure = Failure::usage(format!("`{key}` is no setting of the client"));
-    match near(key, rows().map(|row| row.name)).as_slice() {
-        [] => failure.hint("docs/tools.md lists the properties of -X"),
-        similar => failure.hint(format!("did you mean {}?", either(similar))),
-    }
+    failure.hint(
+        suggestion(key, rows().map(|row| row.name))
+            .unwrap_or_else(|| "docs/tools.md lists the properties of -X".to_owned()),
+    )
 }

@@ -13,7 +13,7 @@ use thalweg_protocol::error::ErrorCode;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::near::{either, near};
+use crate::near::suggestion;
 use crate::output::{Table, count};
 use crate::progress;
 use crate::{nodes, time};
@@ -59,10 +59,7 @@ fn parse_action(text: &str) -> Result<String, String> {
     if ACTIONS.iter().any(|action| matches_action(text, action)) {
         return Ok(text.to_owned());
     }
-    match near(text, ACTIONS.iter().copied()).as_slice() {
-        [] => Err(format!("expected one of {}", ACTIONS.join(", "))),
-        similar => Err(format!("did you mean {}?", either(similar))),
-    }
+    Err(suggestion(text, ACTIONS.iter().copied()).unwrap_or_else(|| format!("expected one of {}", ACTIONS.join(", "))))
 }
 
 fn parse_time(text: &str) -> Result<i64, String> {

@@ -6,7 +6,7 @@ use thalweg_protocol::messages::ListGroupsRequest;
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::near::{either, near};
+use crate::near::suggestion;
 
 /// What a broker that knows no types of groups has.
 const CLASSIC: &str = "Classic";
@@ -62,12 +62,8 @@ pub(crate) fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Fa
 
 /// There is no such group; which ones are spelt nearly so?
 pub(crate) fn unknown(groups: &[Listed], name: &str) -> Failure {
-    let similar = near(name, groups.iter().map(|listed| listed.group.as_str()));
-    let hint = if similar.is_empty() {
-        "`thalweg group list` shows all groups".to_owned()
-    } else {
-        format!("did you mean {}?", either(&similar))
-    };
+    let hint = suggestion(name, groups.iter().map(|listed| listed.group.as_str()))
+        .unwrap_or_else(|| "`thalweg group list` shows all groups".to_owned());
     Failure::new(format!("there is no group `{name}`")).with_code(ErrorCode::GroupIdNotFound).hint(hint)
 }
 

@@ -39,10 +39,11 @@ impl<'a> Input<'a> {
             None => ("stdin".into(), io::stdin().as_fd().try_clone_to_owned().map(File::from)),
         };
         let mut file = file.map_err(|error| files::unreadable(&name, &error))?;
-        if file.metadata().is_ok_and(|it| it.is_dir()) {
+        let metadata = file.metadata().ok();
+        if metadata.as_ref().is_some_and(|it| it.is_dir()) {
             return Err(files::unreadable(&name, &io::ErrorKind::IsADirectory.into()));
         }
-        let size_bytes = file.metadata().ok().filter(|it| it.is_file() && it.len() > 0).map(|it| it.len());
+        let size_bytes = metadata.filter(|it| it.is_file() && it.len() > 0).map(|it| it.len());
         let extent = file.stream_position().ok().zip(size_bytes);
         Ok(Self { arguments, file: Some(file), name, extent })
     }

@@ -186,7 +186,7 @@ fn change_throttle(cluster: &mut Cluster, rate: Option<u64>) -> Result<Report, F
             return Err(Failure::new("no partition is moving").hint("`thalweg reassign start` takes --throttle RATE"));
         }
         Some(rate) => throttle::set(cluster, &moves, rate)?,
-        None => _ = throttle::clear(cluster, true)?,
+        None => throttle::clear(cluster, true)?,
     }
     Ok(Report::new("moving", moves, rate))
 }

@@ -32,22 +32,25 @@ pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) 
 }
 
 /// Removes the throttles of topics without a move in progress, or with `even_moving` of all topics. The rates go when
-/// no topic is throttled. Returns whether anything was removed.
-pub(super) fn clear(cluster: &mut Cluster, even_moving: bool) -> Result<bool, Failure> {
+/// no topic is throttled.
+pub(super) fn clear(cluster: &mut Cluster, even_moving: bool) -> Result<(), Failure> {
     let moving: BTreeSet<String> = moves::ongoing(cluster)?.into_keys().map(|(topic, _)| topic).collect();
     let topics = cluster.topics()?.into_iter().map(|topic| topic.name).collect();
-    let (mut has_removed, mut is_needed) = (false, false);
+    let mut is_needed = false;
     for (topic, entries) in lists(cluster, &topics)? {
         let stays = |it: &&Entry| it.value.as_deref() == Some(ALL_REPLICAS) || !even_moving && moving.contains(&topic);
         let (kept, removed): (Vec<_>, Vec<_>) = entries.iter().partition(stays);
         is_needed |= !kept.is_empty();
-        has_removed |= unset(cluster, &Resource::Topic(topic.clone()), removed.into_iter())?;
+        unset(cluster, &Resource::Topic(topic.clone()), removed.into_iter())?;
     }
-    for node in if is_needed { Vec::new() } else { cluster.running_nodes()? } {
+    if is_needed {
+        return Ok(());
+    }
+    for node in cluster.running_nodes()? {
         let rates = describe(cluster, &Resource::Broker(node), &RATES.map(str::to_owned))?;
-        has_removed |= unset(cluster, &Resource::Broker(node), rates.iter().filter(|it| it.is_set_on_broker()))?;
+        unset(cluster, &Resource::Broker(node), rates.iter().filter(|it| it.is_set_on_broker()))?;
     }
-    Ok(has_removed)
+    Ok(())
 }
 
 /// The lowest rate of any running node.
@@ -60,9 +63,9 @@ pub(super) fn current(cluster: &mut Cluster) -> Result<Option<u64>, Failure> {
     Ok(rates.into_iter().min())
 }
 
-fn unset<'a>(cluster: &mut Cluster, of: &Resource, entries: impl Iterator<Item = &'a Entry>) -> Result<bool, Failure> {
+fn unset<'a>(cluster: &mut Cluster, of: &Resource, entries: impl Iterator<Item = &'a Entry>) -> Result<(), Failure> {
     let changes: Vec<_> = entries.map(|entry| Change::unset(&entry.key)).collect();
-    if changes.is_empty() { Ok(false) } else { alter(cluster, of, &changes, false).map(|()| true) }
+    if changes.is_empty() { Ok(()) } else { alter(cluster, of, &changes, false) }
 }
 
 /// The lists that each topic has.
