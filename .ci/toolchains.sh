@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the tools that a fresh Debian host needs to build Thalweg and run all client suites in broker/tests/clients.
+# Installs the tools that a fresh Debian host needs to build Thalweg and run all its suites.
 # Installed tools are kept at any version, except Go older than 1.21.
 set -euo pipefail
 
@@ -15,12 +15,20 @@ want c++ build-essential
 # Hosts in network namespaces (broker/tests/netns.rs).
 want ip iproute2
 want nft nftables
-# Drive failure tests (tools/tests/support/failing_drive.rs).
+# Drive failure tests (testkit/src/failing_drive.rs).
 want mkfs.ext4 e2fsprogs
 # The packages (packaging/tests).
 want musl-gcc musl-tools
 want buildah buildah
 want shellcheck shellcheck
+[ -d /usr/share/ca-certificates/mozilla ] || packages+=(ca-certificates)
+# Debian hosts in containers (ansible/tests, .ci/minimal.sh). Suites that run side by side then need no apt of their own.
+want systemd-nspawn systemd-container
+want mmdebstrap mmdebstrap
+want ssh openssh-client
+want dpkg-scanpackages dpkg-dev
+want openssl openssl
+/usr/bin/python3 -c 'import venv, ensurepip' > /dev/null 2>&1 || packages+=(python3-venv)
 # The client suites.
 want kcat kcat
 want mvn maven
@@ -50,11 +58,13 @@ fi
 # Go before 1.21 cannot download the toolchain that go.mod requires. Debian 12 has a later Go in its backports.
 go_version=$(go env GOVERSION | sed 's/^go//')
 if [ "$(printf '%s\n1.21\n' "$go_version" | sort -V | head -1)" != 1.21 ]; then
+  # shellcheck source=/dev/null
   . /etc/os-release
   backports=$VERSION_CODENAME-backports
   echo "Go $go_version is older than 1.21; installing the one of $backports"
   if ! apt-cache policy | grep -q "n=$backports"; then
     # Use the mirror that the host already uses for its other packages.
+    # shellcheck disable=SC2016 # apt-get expands it.
     mirror=$(apt-get indextargets --format '$(REPO_URI)' "Created-By: Packages" "Codename: $VERSION_CODENAME" | head -1)
     [ -n "$mirror" ] || { echo "no source of $VERSION_CODENAME's packages is set up: install Go 1.21 or newer" >&2; exit 1; }
     echo "adding $backports of $mirror to /etc/apt/sources.list.d/$backports.list"

@@ -5,7 +5,7 @@
 #   packaging/build.sh archive    needs musl-tools; static programs for any Linux, and for the Containerfile
 #
 # Two more arguments pack programs that are already built: packaging/build.sh KIND PROGRAMS OUT
-# PACKAGE_REVISION is the Debian revision, 1 by default.
+# PACKAGE_REVISION is the Debian revision, 1 by default. CA_BUNDLE names other root certificates for the archive.
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
@@ -49,8 +49,28 @@ install_shared() {
     "$programs/$name" completion zsh > "$1/zsh/vendor-completions/_$name"
     "$programs/$name" completion fish > "$1/fish/vendor_completions.d/$name.fish"
   done
-  cp "$here/debian/copyright" "$here/../CHANGELOG.md" "$1/doc/thalweg/"
-  gzip -9 --no-name --recursive "$1/man" "$1/doc/thalweg/CHANGELOG.md"
+  gzip -9 --no-name --recursive "$1/man"
+  install_docs "$1/doc/thalweg"
+}
+
+# install_docs DIR. Pages keep their paths, because messages, alerts and other pages name them.
+install_docs() {
+  (cd "$here/.." && cp --recursive --parents --no-preserve=mode {README,ARCHITECTURE,CHANGELOG}.md LICENSE docs \
+    {ansible,bench,packaging}/*.md monitoring/{*.md,grafana,prometheus,pictures/*.png} "$1")
+  cp "$here/debian/copyright" "$1"
+  "$here/licenses.sh" > "$1/THIRD-PARTY-LICENSES.txt"
+}
+
+# install_authorities DIR: Mozilla's root certificates, for the image. The host's bundle may have private ones too.
+install_authorities() {
+  if [ -n "${CA_BUNDLE:-}" ]; then
+    cp "$CA_BUNDLE" "$1/ca-certificates.crt"
+    return
+  fi
+  [ -d /usr/share/ca-certificates/mozilla ] || die "root certificates are missing: apt install ca-certificates, or name a file in CA_BUNDLE"
+  awk 1 /usr/share/ca-certificates/mozilla/*.crt > "$1/ca-certificates.crt"
+  printf '\nca-certificates.crt: the root certificates of Mozilla, from the package ca-certificates: MPL-2.0\n' \
+    >> "$1/doc/thalweg/THIRD-PARTY-LICENSES.txt"
 }
 
 pack_deb() {
@@ -79,7 +99,7 @@ pack_archive() {
   done
   install_programs "$root"
   install_shared "$root/share"
-  cp "$here/../LICENSE" "$root/share/doc/thalweg/"
+  install_authorities "$root/share"
   install -D --mode 0644 --target-directory "$root/etc/systemd/system" "$here"/*.service
   install -D --mode 0644 --target-directory "$root/etc/thalweg" "$here"/*.properties
   package=$out/thalweg-$version-$(uname -m)-linux.tar.gz

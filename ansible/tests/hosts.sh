@@ -15,6 +15,7 @@ fail() {
   exit 1
 }
 summary() { printf '\n%s: %d passed, 0 failed\n' "$suite" "$passed"; }
+end_of_short_form() { [ -z "$SHORT" ] || { summary; exit; }; }
 
 # Fast, for packages that live for minutes.
 export DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1

@@ -1,22 +1,30 @@
 #!/usr/bin/env bash
 # The role on four real hosts: containers in which systemd is process 1, each with a network of its own, reached by ssh.
 #
-#   ansible/tests/run.sh FOLDER [STEPS]    FOLDER has thalwegd, thalweg and thalweg-bench; STEPS replaces steps.sh
+#   ansible/tests/run.sh [--short] FOLDER [STEPS]    FOLDER has thalwegd, thalweg and thalweg-bench; STEPS replaces steps.sh
+#   ansible/tests/run.sh --prepare                   only fills the cache
 #
-# Needs root and Debian's and PyPI's packages; installs what is missing. What takes long to fetch stays in target/ansible. The hosts live
+# --short ends after the first installation.
+# Needs root and Debian's and PyPI's packages; installs what is missing. Downloads stay in the cache (.ci/cache.sh). The hosts live
 # in namespaces of their own, so that nothing of them is seen outside, and all of it goes when this ends, however it ends.
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
 
-binaries=$(realpath "${1:?usage: $0 FOLDER, with thalwegd, thalweg and thalweg-bench in it}")
-for name in thalwegd thalweg thalweg-bench; do
-  [ -x "$binaries/$name" ] || die "there is no $name in $binaries"
-done
+export SHORT=
+[ "${1:-}" != --short ] || { SHORT=yes; shift; }
+if [ "${1:-}" != --prepare ]; then
+  binaries=$(realpath "${1:?usage: $0 [--short] FOLDER, with thalwegd, thalweg and thalweg-bench in it}")
+  for name in thalwegd thalweg thalweg-bench; do
+    [ -x "$binaries/$name" ] || die "there is no $name in $binaries"
+  done
+fi
 [ "$(id -u)" -eq 0 ] || die "only root can make the hosts"
 here=$(realpath "$(dirname "$0")")
-kept=${THALWEG_ANSIBLE_CACHE:-$here/../../target/ansible}
-mkdir -p "$kept"
+# shellcheck source=.ci/cache.sh
+. "$here/../../.ci/cache.sh"
+kept=${THALWEG_ANSIBLE_CACHE:-$THALWEG_CACHE/ansible}
+mkdir -p "$kept" "$here/../../target"
 kept=$(realpath "$kept")
 
 # Two runs at the same time do not fetch the same things.
@@ -61,9 +69,10 @@ if [ ! -d "$kept/debian/srv/packages" ]; then
   mv "$kept/debian.new" "$kept/debian"
 fi
 exec {lock}>&-
+[ "$1" != --prepare ] || exit 0
 
 # On the file system of target, as a temporary one in memory is no drive.
-work=$(mktemp --directory "$kept/run-XXXXXX")
+work=$(mktemp --directory "$(realpath "$here/../../target")/hosts-XXXXXX")
 cgroups=()
 for hierarchy in /sys/fs/cgroup/unified /sys/fs/cgroup/systemd /sys/fs/cgroup; do
   [ ! -e "$hierarchy/cgroup.procs" ] || cgroups+=("$hierarchy/thalweg-$(basename "$work")")

@@ -45,7 +45,8 @@ stopped_since() {
   wanted=$*
   for host in 1 2 3; do
     from=$(on "$host" systemctl show thalweg --property=ActiveExitTimestampMonotonic --value)
-    until=$(on "$host" systemctl show thalweg --property=ActiveEnterTimestampMonotonic --value)
+    until=$(on "$host" journalctl --unit=thalweg --output=short-monotonic | sed -n 's/^\[ *\([0-9]*\)[.]\([0-9]*\)\].*INFO serving clients.*/\1\2/p' | tail -1)
+    [ -n "$until" ] || fail "the broker on host $host never served"
     [ "$from" -le "$since" ] || echo "$from $until $host"
   done | sort --numeric-sort > "$work/stops"
   while read -r from until host; do
@@ -122,7 +123,7 @@ thalweg:
       thalweg.cores: 1
       listeners: SASL_PLAINTEXT://{{ thalweg_address }}:9093,PLAINTEXT://{{ thalweg_address }}:9092
       sasl.enabled.mechanisms: [PLAIN]
-      # As the first release left them: brokers without a secret.
+      # As 0.1.0 left them: brokers without a secret.
       thalweg.rpc.secret.file: ''
     thalweg_secret_properties:
       listener.name.sasl_plaintext.plain.sasl.jaas.config: >-
@@ -135,19 +136,22 @@ EOF
 wait "$lint" || { cat "$work/lint.log"; fail 'the linters have something to say'; }
 pass
 
-step mistakes
-refused misspelt 'Unknown role variables: thalweg_rak' site.yml --limit broker-1 --extra-vars thalweg_rak=a
-refused wrong-type 'thalweg_ready_timeout' site.yml --limit broker-1 --extra-vars thalweg_ready_timeout=soon
-refused twins 'all have thalweg_node_id 1' site.yml --extra-vars '{"thalweg_node_id": 1}'
-refused no-checksum 'thalweg_release_checksum must be set' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.deb
-echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.11}}}' > "$work/fourth.yml"
-refused no-number 'missing required arguments: thalweg_node_id' site.yml --inventory "$work/fourth.yml"
-play dry site.yml --check --limit broker-1
-for host in 1 2 3; do
-  [ -z "$(on "$host" find /etc/thalweg /opt/thalweg /etc/systemd/system/thalweg.service 2> /dev/null)" ] \
-    || fail "a dry run, or one that was refused, changed host $host"
-done
-pass
+mistakes() {
+  step mistakes
+  refused misspelt 'Unknown role variables: thalweg_rak' site.yml --limit broker-1 --extra-vars thalweg_rak=a
+  refused wrong-type 'thalweg_ready_timeout' site.yml --limit broker-1 --extra-vars thalweg_ready_timeout=soon
+  refused twins 'all have thalweg_node_id 1' site.yml --extra-vars '{"thalweg_node_id": 1}'
+  refused no-checksum 'thalweg_release_checksum must be set' site.yml --limit broker-1 --extra-vars thalweg_release=https://example.org/thalweg.deb
+  echo 'thalweg: {hosts: {broker-4: {ansible_host: 10.20.0.11}}}' > "$work/fourth.yml"
+  refused no-number 'missing required arguments: thalweg_node_id' site.yml --inventory "$work/fourth.yml"
+  play dry site.yml --check --limit broker-1
+  for host in 1 2 3; do
+    [ -z "$(on "$host" find /etc/thalweg /opt/thalweg /etc/systemd/system/thalweg.service 2> /dev/null)" ] \
+      || fail "a dry run, or one that was refused, changed host $host"
+  done
+  pass
+}
+[ -n "$SHORT" ] || mistakes
 
 step 'three hosts from nothing'
 play first site.yml -vvv
@@ -161,6 +165,7 @@ on 2 dpkg --verify thalweg > /dev/null || fail 'host 2 has no package'
 on 1 test ! -e /var/lib/thalweg/standalone || fail 'the package started a broker of its own'
 on 1 test -s /var/lib/thalweg/thalweg-probe.json || fail 'the drive of host 1 was not measured'
 pass
+end_of_short_form
 
 step 'the same again'
 changes_nothing again site.yml
@@ -186,7 +191,7 @@ verify=$!
 began=$(now)
 play restart rolling-restart.yml
 stopped_since "$began" 1 2 3
-sed -i '/first release left them/,+1 d' "$work/hosts.yml"
+sed -i '/0.1.0 left them/,+1 d' "$work/hosts.yml"
 began=$(now)
 play change site.yml --extra-vars "thalweg_release=$second thalweg_rack=z"
 stopped_since "$began" 1 2 3
@@ -243,6 +248,13 @@ all_up 3
 [ "$(on 1 thalweg node voter 5)" = 'node 5 is a voter; the voters are 1,3,5' ] || fail 'nobody votes in place of the host that died'
 [ "$(on 1 thalweg consume orders --until-end | sort | xargs)" = 'one three two' ] || fail 'the records are not there'
 changes_nothing survivors site.yml --inventory "$work/further.yml" --limit 'all:!broker-2'
+pass
+
+step 'a broker without a majority does not hold up its host'
+for host in 3 4; do on "$host" systemctl stop thalweg; done
+on 1 timeout 60 systemctl restart thalweg || fail 'the start waits for other hosts'
+on 1 systemctl reload thalweg
+on 1 test -e /run/thalweg/starting || fail 'the role would take this broker for one that serves'
 pass
 
 ! grep --files-with-matches --fixed-strings --regexp="$secret" --regexp="$nodes_secret" "$work"/*.log \

@@ -26,7 +26,7 @@ use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 #[derive(Parser)]
-#[command(name = "thalweg-bench", version, about = "Measures a device, a host, and any Kafka-protocol broker")]
+#[command(name = "thalweg-bench", version = thalweg_version::WITH_COMMIT, about = "Measures a device, a host, and any Kafka-protocol broker")]
 struct Cli {
     #[command(subcommand)]
     command: Command,

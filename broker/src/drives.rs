@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
-use thalweg_model::config::Config;
+use thalweg_model::config::{Config, ShellSyntax};
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{BEGIN_ANEW, LostCores, missing_cores};
 use thalweg_storage::{StorageError, is_of_drive};
@@ -32,6 +32,26 @@ static START: OnceLock<(Instant, Option<CpuSet>)> = OnceLock::new();
 
 pub fn note_start() {
     START.get_or_init(|| (Instant::now(), sched_getaffinity(None).ok()));
+}
+
+/// Refuses to create a directory such as `~` or `"`. One that exists stays in use, whatever its name.
+pub fn refuse_misspelt_dirs(config: &Config) -> Result<(), String> {
+    let mounts = Mounts::read(&config.log_dirs);
+    // A directory on an unmounted drive is not created either.
+    let data_dirs = config.log_dirs.iter().filter(|dir| mounts.missing(dir).is_none()).map(|dir| ("log.dirs", dir));
+    let audit_dir = config.audit.file_dir.iter().filter(|_| config.audit.file_enable);
+    for (key, dir) in data_dirs.chain(audit_dir.map(|dir| ("thalweg.audit.file.dir", dir))) {
+        let Some(syntax) = ShellSyntax::find(&dir.to_string_lossy()) else { continue };
+        let existing = dir.ancestors().find(|above| above.try_exists().unwrap_or(true));
+        let to_create = existing.and_then(|above| dir.strip_prefix(above).ok()).unwrap_or(dir);
+        if ShellSyntax::find(&to_create.to_string_lossy()).is_some() {
+            return Err(format!(
+                "{key} {syntax}. To use the directory {} all the same, create it first",
+                dir.display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Excludes directories on dead or unmounted drives. If none would remain, keeps them all, so that a later step reports

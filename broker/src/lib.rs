@@ -25,6 +25,7 @@ pub mod security;
 pub mod service_manager;
 pub mod settings;
 pub mod shards;
+pub mod signals;
 pub mod telemetry;
 pub mod timeline;
 mod traces;

@@ -10,11 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use signal_hook::consts::{SIGINT, SIGTERM};
 use thalweg_broker::cores::{Listeners, Shared};
 use thalweg_broker::peer::NodeSecrets;
 use thalweg_broker::security::tls;
-use thalweg_broker::{admin, cores, drives, logging, net, preflight, probe, service_manager};
+use thalweg_broker::{admin, cores, drives, logging, net, preflight, probe, service_manager, signals};
 use thalweg_model::config::{Config, HostPort, Loaded, manual};
 
 const USAGE: &str = "\
@@ -52,6 +51,7 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
+    let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
     logging::start(&config).map_err(|error| format!("cannot start the log: {error}"))?;
@@ -61,15 +61,17 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     if let Some(warning) = NodeSecrets::warning(&config) {
         tracing::warn!("{warning}");
     }
-    preflight::check_kernel()?;
+    drives::refuse_misspelt_dirs(&config)?;
     let tls = tls::Listeners::load(&config).map_err(|error| error.to_string())?;
     let node_secrets = NodeSecrets::load(&config)?;
     cores::check_cpus(&config)?;
     if arguments.check {
+        preflight::check_kernel()?;
         logging::flush();
         println!("These settings are good.");
         return Ok(());
     }
+    preflight::report_resources(&config);
     let files = preflight::prepare_host(&config)?;
     if config.adopt_file_limit(files) {
         tracing::warn!(
@@ -98,9 +100,8 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         admin::start(Arc::clone(&shared), listener?)
             .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
-    stop_on_signals(&shared)?;
-    service_manager::report_readiness(Arc::clone(&shared))
-        .map_err(|error| format!("cannot start a thread: {error}"))?;
+    signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
+    service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     cores::rehome(&shared)?;
     drives::note_mounts(&shared.config);
@@ -141,7 +142,8 @@ fn consult_probes(config: &mut Config) {
 fn announce(shared: &Shared) {
     let config = &shared.config;
     tracing::info!(
-        version = env!("CARGO_PKG_VERSION"),
+        version = thalweg_version::VERSION,
+        commit = thalweg_version::COMMIT,
         node = config.node_id.0,
         cluster = shared.cluster_id(),
         cores = shared.cores,
@@ -149,23 +151,6 @@ fn announce(shared: &Shared) {
         listeners = ?config.listeners.iter().map(|listener| listener.address.to_string()).collect::<Vec<_>>(),
         "starting"
     );
-}
-
-/// The first SIGTERM or SIGINT stops cleanly; a second ends the process at once, which loses nothing either.
-fn stop_on_signals(shared: &Arc<Shared>) -> Result<(), String> {
-    let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])
-        .map_err(|error| format!("cannot listen for signals: {error}"))?;
-    let shared = Arc::clone(shared);
-    let spawned = std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        for signal in signals.forever() {
-            if shared.ask_to_stop() {
-                logging::flush();
-                std::process::exit(128 + signal);
-            }
-            tracing::info!(signal, "stopping");
-        }
-    });
-    spawned.map(drop).map_err(|error| format!("cannot start the signal thread: {error}"))
 }
 
 /// Aborts on any panic, because a core that lost a task cannot continue safely. Acknowledged writes are durable.
@@ -200,7 +185,7 @@ impl Arguments {
         while let Some(argument) = given.next() {
             match argument.as_str() {
                 "-h" | "--help" => return Ok(Parsed::Say(USAGE.to_owned())),
-                "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", env!("CARGO_PKG_VERSION")))),
+                "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", thalweg_version::WITH_COMMIT))),
                 "--manual" => return Ok(Parsed::Say(manual::page(USAGE))),
                 "--check" => arguments.check = true,
                 "--override" => {

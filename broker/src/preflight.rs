@@ -2,6 +2,7 @@
 //! problem and its remedy.
 
 mod meta;
+mod resources;
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -13,12 +14,9 @@ use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
 use self::meta::{Life, Meta};
+pub use self::resources::report_resources;
 use crate::cluster::{ClusterIdentity, Founder};
 use crate::drives;
-
-/// Advice for a reactor that fails to start.
-pub const HINT: &str = "check that the kernel is 5.11 or newer, that io_uring is allowed (kernel.io_uring_disabled, \
-                        a container's seccomp profile) and that `ulimit -l` is at least 512 KiB per core";
 
 /// The identity stored in the data directories. Holds their locks until it is dropped.
 pub struct Identity {
@@ -33,7 +31,7 @@ pub struct Identity {
     _locks: Vec<File>,
 }
 
-/// Checks that the kernel supports and allows io_uring.
+/// Checks that the kernel supports and allows io_uring. It ignores the limits, which differ between a shell and a service.
 pub fn check_kernel() -> Result<(), String> {
     let unlimited = Limits { open_files: u64::MAX, locked_bytes: u64::MAX, owner: "the broker" };
     check_host(&Host::new(unlimited, 1, &[])).map(drop)
@@ -48,6 +46,11 @@ pub fn prepare_host(config: &Config) -> Result<usize, String> {
         tracing::info!(checks = warnings.join(","), "this host could suit a broker better: see `thalweg host check`");
     }
     Ok(usize::try_from(open_files).unwrap_or(usize::MAX))
+}
+
+/// The cause of a reactor's failure to start, and its remedy. The process needs `cores` rings.
+pub(crate) fn explain_ring_error(error: &std::io::Error, cores: usize) -> String {
+    thalweg_host::explain_ring_error(error, getrlimit(Resource::Memlock).current.unwrap_or(u64::MAX), cores)
 }
 
 /// Returns the names of the checks that warn.

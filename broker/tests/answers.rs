@@ -27,8 +27,9 @@ mod zombies;
 use std::path::Path;
 use std::time::SystemTime;
 
+use thalweg_testkit::{Broker, Options};
+
 use crate::asker::Asker;
-use crate::support::{Broker, Options};
 
 /// What the broker that the answers were written from was told, too.
 fn options() -> Options {

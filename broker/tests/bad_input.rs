@@ -9,8 +9,6 @@ mod startup;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::{Broker, Options, Stopwatch};
-use crate::wire::{Client, PATIENCE, Reply, request_frame};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -19,6 +17,9 @@ use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
     AlterClientQuotasRequest, GroupId, IncrementalAlterConfigsRequest, JoinGroupRequest, MetadataRequest, TopicName,
 };
+use thalweg_testkit::{Broker, Options, Stopwatch};
+
+use crate::wire::{Client, PATIENCE, Reply, request_frame};
 
 /// `thalweg.memory.bytes` where mutants are sent.
 const MEMORY_BYTES: u64 = 128 << 20;
@@ -37,9 +38,19 @@ fn other_clients_do_not_notice() {
     beside_a_healthy_client(options, misbehave);
 }
 
-/// What can be decoded and makes no sense. Connections are not reaped here: that would hide an answer that is lost.
 #[test]
 fn no_field_is_trusted() {
+    mutate_fields(crate::fields::newest_versions());
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn no_field_of_any_version_is_trusted() {
+    mutate_fields(crate::fields::every_version());
+}
+
+/// Requests that decode and make no sense. Connections are not reaped here: that would hide an answer that is lost.
+fn mutate_fields(versions: impl Iterator<Item = (thalweg_protocol::messages::ApiKey, i16)> + Send) {
     let options = Options::default()
         .property("thalweg.memory.bytes", MEMORY_BYTES)
         .property("group.initial.rebalance.delay.ms", 0)
@@ -50,7 +61,7 @@ fn no_field_is_trusted() {
     beside_a_healthy_client(options, |broker| {
         crate::fields::well_formed(broker);
         let began = Instant::now();
-        let mutants = crate::fields::mutants(broker);
+        let mutants = crate::fields::mutants(broker, versions);
         println!("{mutants} mutants in {:?}", began.elapsed());
         random::absurd_counts(broker);
         let readable = random::mutations(broker, SEED);
@@ -132,7 +143,7 @@ fn clients_do_not_notice_what_calls_for_other_nodes() {
         rustix::process::Resource::Nofile,
         rustix::process::Rlimit { current: Some(8192), maximum: Some(8192) },
     );
-    let [port] = crate::support::free_ports();
+    let [port] = thalweg_testkit::free_ports();
     let rpc = format!("127.0.0.1:{port}");
     let options = Options::default().property("thalweg.rpc.listener", &rpc);
     beside_a_healthy_client(options, |broker| {
@@ -153,7 +164,7 @@ fn clients_do_not_notice_what_calls_for_other_nodes() {
     });
 }
 
-fn beside_a_healthy_client(options: Options, misbehave: impl Fn(&Broker)) {
+fn beside_a_healthy_client(options: Options, misbehave: impl FnOnce(&Broker)) {
     let mut broker = Broker::start(options.property("auto.create.topics.enable", false));
     let (over, rounds) = (AtomicBool::new(false), AtomicI64::new(0));
     std::thread::scope(|scope| {

@@ -23,9 +23,10 @@ mod transactions;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
+use thalweg_testkit::{Broker, Need, Options, have};
+
 use crate::suite::Expected;
-use crate::support::{Broker, Options};
-use crate::toolchain::{GO, JAVA, KCAT, MAVEN, NODE, NPM, PYTHON, Tool, have, install, maven, source_dir};
+use crate::toolchain::{GO, JAVA, KCAT, MAVEN, NODE, NPM, PYTHON, install, maven, source_dir};
 
 /// Many times what the longest takes by itself: others use the machine, too.
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -63,7 +64,7 @@ fn with_options(adjust: impl FnOnce(Options) -> Options, body: impl FnOnce(&str,
 }
 
 /// One external suite, whose program is made by `command` once its tools are there and installed.
-fn external(suite: &'static str, checks_min: usize, tools: &[Tool], command: impl FnOnce() -> Command) {
+fn external(suite: &'static str, checks_min: usize, tools: &[Need], command: impl FnOnce() -> Command) {
     if have(suite, tools) {
         with_broker(|bootstrap, prefix| run_suite(suite, checks_min, command(), [bootstrap, prefix]));
     }
@@ -91,6 +92,7 @@ fn ecosystem(suite: &str, run: impl FnOnce(&crate::jvm::Jars)) {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn streams_with_exactly_once_v2_through_kills() {
     if have("streams", &[JAVA, MAVEN]) {
         streams::classic(&java_jars());
@@ -98,6 +100,7 @@ fn streams_with_exactly_once_v2_through_kills() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn a_streams_group_with_exactly_once_v2_through_kills() {
     if have("streams-group", &[JAVA, MAVEN]) {
         streams::streams(&java_jars());
@@ -105,6 +108,7 @@ fn a_streams_group_with_exactly_once_v2_through_kills() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn a_streams_group_in_two_zones() {
     if have("streams-racks", &[JAVA, MAVEN]) {
         streams::racks(&java_jars());
@@ -119,6 +123,7 @@ fn kafka_says_of_itself_what_is_written_here() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn connect_across_restarts() {
     if have("connect", &[JAVA, MAVEN]) {
         connect::run(&maven("connect"));
@@ -126,17 +131,20 @@ fn connect_across_restarts() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn mirror_maker_from_one_broker_to_another() {
     ecosystem("mirror", mirror::from_thalweg);
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn mirror_maker_from_apache_kafka() {
     ecosystem("mirror-kafka", mirror::from_kafka);
 }
 
 /// Needs a broker of its own, which is killed; Kafka's jars are there to read its segments with.
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn compacted_topic() {
     if !have("compaction", &[JAVA, MAVEN]) {
         return;
@@ -198,6 +206,7 @@ fn java_client() {
 
 /// What it asks in old versions, it is answered as ever.
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn oldest_java_client() {
     external("java-client-4.0", 8, &[JAVA, MAVEN], || {
         crate::jvm::Jars::in_folder(&maven("oldest")).java("thalweg.oldest.Main")
@@ -205,6 +214,7 @@ fn oldest_java_client() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn java_command_line_tools() {
     let suite = "java-tools";
     if have(suite, &[JAVA, MAVEN]) {
@@ -218,6 +228,7 @@ fn java_command_line_tools() {
 
 /// Whoever proves nothing may do everything: the broker has rules, and nobody to hold to them.
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn java_tools_of_security() {
     let suite = "java-tools-security";
     if have(suite, &[JAVA, MAVEN]) {
@@ -238,6 +249,7 @@ fn java_tools_of_security() {
 
 /// Needs three brokers.
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn java_tools_of_a_cluster() {
     let suite = "java-tools-cluster";
     if !have(suite, &[JAVA, MAVEN]) {
@@ -246,11 +258,12 @@ fn java_tools_of_a_cluster() {
     let mut bash = Command::new("bash");
     bash.arg(source_dir("tools").join("cluster.sh")).env("KAFKA_LIBS", java_installed().join("libs"));
     // Replicas are where they were put.
-    let cluster = crate::support::Cluster::start::<3>(Options::default().property("thalweg.balance.enable", false));
+    let cluster = thalweg_testkit::Cluster::start::<3>(Options::default().property("thalweg.balance.enable", false));
     run_suite(suite, 11, bash, [&cluster.bootstrap(), "c-"]);
 }
 
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn java_tools_of_groups_and_transactions() {
     external("java-tools-frozen", 127, &[JAVA, MAVEN], || {
         let mut bash = Command::new("bash");
@@ -378,6 +391,7 @@ fn kafkajs() {
 
 /// Needs a broker of its own, and every client.
 #[test]
+#[ignore = "long form: .ci/full java"]
 fn mixed_group_of_every_client() {
     if !have("members", &[JAVA, MAVEN, GO, PYTHON, NODE, NPM]) {
         return;

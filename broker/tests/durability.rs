@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use movers::Movers;
 use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::{ClientContext, DefaultClientContext};
@@ -22,9 +23,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::{DeliveryResult, Message};
 use rdkafka::producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer};
 use rdkafka::{Offset, TopicPartitionList};
-
-use crate::support::{Broker, Options, Random};
-use movers::Movers;
+use thalweg_testkit::{Broker, Options, Random};
 
 const PARTITIONS: i32 = 6;
 const PRODUCERS: u64 = 3;
@@ -269,7 +268,7 @@ fn acknowledged_records_survive_a_clean_stop_and_another_core_count() {
     for cores in [2, 1, 3, 2] {
         std::thread::sleep(Duration::from_millis(400));
         broker.stop();
-        broker.options_mut().cores = cores;
+        broker.options_mut().cores = Some(cores);
         broker.restart();
     }
     load.stop.store(true, Ordering::Relaxed);

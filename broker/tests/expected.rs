@@ -17,9 +17,9 @@ use thalweg_protocol::messages::{
     DeleteTopicsRequest, DescribeGroupsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
     IncrementalAlterConfigsRequest, JoinGroupRequest, MetadataRequest, TopicName,
 };
+use thalweg_testkit::{Broker, Options};
 use uuid::Uuid;
 
-use crate::support::{Broker, Options};
 use crate::wire::Client;
 
 const NONE: i16 = 0;

@@ -4,8 +4,6 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, unreachable_pub, reason = "tests")]
 
-mod support;
-
 mod acls;
 mod answers;
 mod bad_input;
@@ -13,6 +11,7 @@ mod clients;
 mod cluster;
 mod durability;
 mod expected;
+mod host;
 mod metrics;
 mod placement;
 mod probe;
@@ -23,14 +22,13 @@ mod share;
 mod state_memory;
 mod tls;
 mod transactions;
+mod upgrades;
 
 // What several suites use.
 #[path = "answers/asker.rs"]
 mod asker;
 #[path = "bad_input/body.rs"]
 mod body;
-#[path = "tls/certificates.rs"]
-mod certificates;
 #[path = "bad_input/every_api.rs"]
 mod every_api;
 #[path = "bad_input/exchange.rs"]
@@ -47,7 +45,6 @@ mod provider;
 mod records;
 #[path = "share/member.rs"]
 mod share_member;
-mod small_disk;
 #[path = "clients/suite.rs"]
 mod suite;
 #[path = "tls/client.rs"]

@@ -1,17 +1,17 @@
 //! The values of `GET /metrics`, and the slow-request log. `monitoring/tests` covers failures with a real Prometheus.
 
-mod page;
+pub(crate) mod page;
 mod traces;
 
 use thalweg_client::{text, topic_name};
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{GroupId, OffsetCommitRequest};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use self::page::{Page, await_values, eventually};
 use crate::cluster::client as rdkafka;
 use crate::records::{batch, fetch, produced};
 use crate::share_member::{Ack, Member, coordinator, create_group, create_topic, produce};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 fn options() -> Options {
@@ -47,7 +47,7 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
     assert_eq!(produce(&mut Client::connect(cluster.nodes[0].bootstrap()), "missing", 0, 1), None);
     await_values(&cluster.nodes, &[("group_lag_records billing orders", 8), ("group_unmeasured_partitions", 0)]);
 
-    // The series of node 1 in the first release.
+    // The series of node 1 in 0.1.0.
     let first = Page::of(&cluster.nodes[..1], "");
     for series in include_str!("metrics/released.txt").lines() {
         let value = first.0.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));

@@ -2,11 +2,9 @@
 //! flap, and processes are paused. What was acknowledged must be at its offset on every host afterwards.
 //!
 //! Each test runs itself again in a namespace of its own, where its clients and the bridge are, so that nothing of it is seen outside.
-//! It needs root, and `nft`. Without root it is left out, and says so; with `CI=true` it fails instead. `THALWEG_NETNS=skip` says on purpose that there are none.
+//! It needs root, `ip` and `nft`, and is skipped without them or with `THALWEG_NETNS=skip`. With `CI=true` a skip is a failure.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
-
-mod support;
 
 #[path = "netns/changes.rs"]
 mod changes;
@@ -18,8 +16,6 @@ mod disk;
 mod five;
 #[path = "netns/hosts.rs"]
 mod hosts;
-#[path = "netns/judge.rs"]
-mod judge;
 #[path = "clients/jvm.rs"]
 #[allow(dead_code, unreachable_pub, reason = "another program's, which uses all of it")]
 mod jvm;
@@ -27,8 +23,6 @@ mod jvm;
 mod link;
 #[path = "netns/outage.rs"]
 mod outage;
-#[path = "netns/programs.rs"]
-mod programs;
 #[path = "netns/streams.rs"]
 mod streams;
 #[path = "clients/suite.rs"]

@@ -10,8 +10,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer};
 use rdkafka::{Offset, TopicPartitionList};
-
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 const RECORDS: usize = 400;
 

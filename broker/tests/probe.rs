@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 const EXAMPLE: &str = include_str!("../../docs/formats/probe-example.json");
 

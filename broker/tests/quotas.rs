@@ -4,8 +4,6 @@
 
 use std::time::{Duration, Instant};
 
-use crate::asker::{Asker, string, topic_name};
-use crate::support::{Broker, Options};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -16,6 +14,9 @@ use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
     AlterClientQuotasRequest, CreateTopicsRequest, DescribeClientQuotasRequest, HeartbeatRequest, MetadataRequest,
 };
+use thalweg_testkit::{Broker, Options};
+
+use crate::asker::{Asker, string, topic_name};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const RECORD_BYTES: usize = 10_000;

@@ -1,9 +1,9 @@
 //! A topic that names a codec: large batches are compressed on another thread, and keep their place among small ones.
 
 use thalweg_protocol::records::{Compression, batches};
+use thalweg_testkit::{Broker, Options};
 
 use crate::records::{batch, create, fetch, produce, produced};
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 const CORRUPT_MESSAGE: i16 = 2;

@@ -5,9 +5,6 @@ mod speaker;
 
 use std::time::{Duration, Instant};
 
-use crate::provider::{Provider, Signer, claims};
-use crate::support::{Broker, Cluster, Options, free_ports};
-use crate::wire::{PATIENCE, Reply, frame};
 use serde_json::{Value, json};
 use speaker::{CLOSED, Speaker, alter, delete, set_password};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -17,6 +14,10 @@ use thalweg_protocol::messages::{
     RenewDelegationTokenRequest,
 };
 use thalweg_protocol::scram::Mechanism;
+use thalweg_testkit::{Broker, Cluster, Options, free_ports};
+
+use crate::provider::{Provider, Signer, claims};
+use crate::wire::{PATIENCE, Reply, frame};
 
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"top secret\";";
 const ADMIN: &[u8] = b"\0admin\0top secret";

@@ -17,10 +17,10 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_testkit::{Broker, Options};
 use uuid::Uuid;
 
 use crate::share_member::{coordinator, create_group, create_topic, string};
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE, Reply, request_frame};
 
 const STATE_BYTES: u64 = 16 << 20;

@@ -72,7 +72,8 @@ fn source_folders() -> Vec<String> {
 }
 
 fn all_sources() -> Vec<(String, String)> {
-    let tests = ["broker/tests", "broker/simulation/src", "raft/tests", "tools/tests"].map(str::to_owned);
+    let tests =
+        ["broker/tests", "broker/simulation/src", "raft/tests", "tools/tests", "bench/tests"].map(str::to_owned);
     source_folders().iter().chain(&tests).flat_map(|folder| sources(folder)).collect()
 }
 
@@ -147,6 +148,7 @@ fn the_links_and_source_paths_of_the_docs_exist() {
         "packaging/README.md",
         "monitoring/README.md",
         "monitoring/runbooks.md",
+        "broker/tests/clients/README.md",
     ];
     let folders = source_folders();
     let mut missing = Vec::new();
@@ -204,4 +206,52 @@ fn every_decision_is_in_the_index() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         assert!(name == "README.md" || index.contains(&name), "{name} is not in docs/adr/README.md");
     }
+}
+
+/// The lines that a Cargo command prints, each once.
+fn cargo(arguments: &str) -> BTreeSet<String> {
+    let mut cargo = std::process::Command::new(env!("CARGO"));
+    let output = cargo.args(arguments.split(' ')).arg("--frozen").current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn programs_share_the_builds_of_their_dependencies() {
+    let tree = "tree --edges normal,build --prefix none --format {p}:{f}";
+    let together = cargo(tree);
+    for package in ["thalweg-tools", "thalweg-bench"] {
+        let alone = cargo(&format!("{tree} --package {package}"));
+        let differing: Vec<_> = alone.difference(&together).collect();
+        assert!(
+            differing.is_empty(),
+            "{package} builds these again; add their other features to features/: {differing:#?}"
+        );
+    }
+}
+
+#[test]
+fn the_report_of_skipped_suites_runs_last() {
+    let packages = cargo("tree --workspace --depth 0 --format {p}");
+    // The crate `version` has no test program.
+    let with_tests = packages.iter().filter(|package| !package.starts_with("thalweg-version "));
+    assert!(with_tests.max().unwrap().starts_with("thalweg-verdict "), "{packages:#?}");
+}
+
+/// A test that looks at these itself could leave itself out in silence.
+#[test]
+fn only_the_testkit_decides_that_a_test_is_skipped() {
+    for (name, text) in all_sources() {
+        let is_exempt = name.starts_with("testkit/") || name == "broker/tests/tidy.rs";
+        assert!(is_exempt || !text.contains("var(\"CI\")") && !text.contains("\"SKIPPED"), "{name}");
+    }
+}
+
+#[test]
+fn overflows_and_debug_assertions_panic_in_tests() {
+    assert!(std::panic::catch_unwind(|| std::hint::black_box(u8::MAX) + 1).is_err(), "overflow-checks is off");
+    assert!(
+        std::panic::catch_unwind(|| debug_assert!(std::hint::black_box(false))).is_err(),
+        "debug-assertions is off"
+    );
 }

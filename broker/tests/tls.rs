@@ -3,12 +3,13 @@
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::certificates::{Authority, write};
-use crate::support::{Broker, Options, StartError, Stopwatch, free_ports};
-use crate::tls_client::{Client, answer, request, tcp};
 use rustls::version::{TLS12, TLS13};
+use thalweg_testkit::certificates::{Authority, write};
+use thalweg_testkit::{Broker, Options, Signal, StartError, Stopwatch, free_ports};
+
+use crate::tls_client::{Client, answer, request, tcp};
 
 /// A broker that listens plainly and with TLS, and all who vouch for somebody.
 struct Served {
@@ -141,20 +142,31 @@ fn certificates_are_replaced_while_clients_are_connected() {
     let served = serve(&[]);
     let mut before = Client::connect(&served.address, &served.authority, None).unwrap();
     write(served.dir.path(), "server.pem", "nothing that could be served");
-    let patience = Instant::now() + Duration::from_secs(30);
-    let wait_for = |line: &str| {
-        while !served.broker.log().contains(line) {
-            assert!(Instant::now() < patience, "{}", served.broker.log_tail());
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    };
-    wait_for("ssl.keystore.location");
+    served.broker.await_log("ssl.keystore.location");
     let same = Client::connect(&served.address, &served.authority, None).unwrap();
     assert_eq!(same.server(), before.server());
     write(served.dir.path(), "server.pem", &served.authority.vouch_for("newer").pem());
-    wait_for("new connections get the new TLS settings");
+    served.broker.await_log("new connections get the new TLS settings");
     let after = Client::connect(&served.address, &served.authority, None).unwrap();
     assert_ne!(after.server(), before.server());
+    before.ask(9).unwrap();
+}
+
+#[test]
+fn sighup_reloads_certificates_that_look_unchanged() {
+    let served = serve(&[]);
+    let replace = |name: &str| {
+        let path = write(served.dir.path(), "next.pem", &format!("{:\n<4096}", served.authority.vouch_for(name).pem()));
+        std::fs::File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        std::fs::rename(path, served.dir.path().join("server.pem")).unwrap();
+    };
+    replace("first");
+    served.broker.await_log("new connections get the new TLS settings");
+    let mut before = Client::connect(&served.address, &served.authority, None).unwrap();
+    replace("second");
+    served.broker.signal(Signal::HangUp);
+    served.broker.await_log("reloaded on SIGHUP");
+    assert_ne!(Client::connect(&served.address, &served.authority, None).unwrap().server(), before.server());
     before.ask(9).unwrap();
 }
 

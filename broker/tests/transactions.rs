@@ -30,7 +30,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::{Broker, Random};
 use checker::{Fate, History, Seen, violations};
 use clients::{
     PARTITIONS, PATIENCE, await_stable, create_topics, kill_again_and_again, options, parse, read_committed,
@@ -38,6 +37,7 @@ use clients::{
 };
 use copies::{SOURCE, TARGET, copy_partition, fill_source};
 use follower::follow;
+use thalweg_testkit::{Broker, Random};
 use writers::{NOISE, Shared, TOPIC, make_noise, write_closing, write_transactions};
 
 fn check(history: &History, seen: &Seen, who: &str) {

@@ -1,6 +1,6 @@
 //! The table of checks.
 
-use crate::{Finding, Host, drives, interrupts, kernel, limits};
+use crate::{Finding, Host, drives, interrupts, kernel, limits, rings};
 
 /// One property of a host.
 #[derive(Debug)]
@@ -32,11 +32,13 @@ const fn tunable(name: &'static str, why: &'static str, run: fn(&Host) -> Vec<Fi
 /// All checks, in the order of the report.
 pub static CHECKS: [Check; 13] = [
     check("kernel", "The broker needs the io_uring of Linux 5.11.", |host| vec![kernel::version(host)]),
-    check("io-uring", "All disk and network I/O goes through io_uring.", |host| vec![kernel::io_uring(host)]),
+    check("io-uring", "All disk and network I/O goes through io_uring.", |host| vec![rings::io_uring(host)]),
     check("open-files", "Connections may use half of the limit, and segments a quarter.", |host| {
         vec![limits::open_files(host)]
     }),
-    check("locked-memory", "Each core's ring locks 512 KiB.", |host| vec![limits::locked_memory(host)]),
+    check("locked-memory", "Some kernels count each core's ring as locked memory.", |host| {
+        vec![rings::locked_memory(host)]
+    }),
     Check {
         needs_processes: true,
         ..check("clock-sync", "Timestamps, retention, certificates and tokens depend on the time.", |host| {

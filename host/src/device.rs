@@ -7,7 +7,7 @@ use std::{fmt, fs, io};
 use rustix::fs::{major, minor};
 use serde::{Deserialize, Serialize};
 
-use crate::{chosen, read};
+use crate::{Mount, chosen, read};
 
 /// The result of `thalweg-bench probe` in a data directory.
 pub const PROBE_FILE_NAME: &str = "thalweg-probe.json";
@@ -37,12 +37,13 @@ pub struct Device {
 impl Device {
     /// The device that holds a directory.
     pub fn of(dir: &Path) -> io::Result<Self> {
-        let (number, dir) = (dir.metadata()?.dev(), dir.canonicalize()?);
+        let number = dir.metadata()?.dev();
         let number = format!("{}:{}", major(number), minor(number));
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        let mount = Mount::find(&mounts, &number, &dir);
-        let source = mount.as_ref().map_or("", |mount| mount.source.as_str());
-        let of_disk = disk(Path::new("/sys"), &number, source).as_deref().map(facts).unwrap_or_default();
+        let mount = Mount::of(dir)?;
+        // A name in /dev/mapper links to the kernel's name of the device.
+        let source = mount.as_ref().map(|mount| mount.source.canonicalize().unwrap_or_else(|_| mount.source.clone()));
+        let of_disk = disk(Path::new("/sys"), &number, &source.unwrap_or_default());
+        let of_disk = of_disk.as_deref().map(facts).unwrap_or_default();
         let (file_system, mount_options) = mount.map(|mount| (mount.file_system, mount.options)).unzip();
         Ok(Self { number, file_system, mount_options, ..of_disk })
     }
@@ -65,9 +66,9 @@ impl fmt::Display for Device {
 
 /// The directory in `/sys` of the whole disk. Some file systems (btrfs) have a number of their own: then what was mounted
 /// tells.
-fn disk(sys: &Path, number: &str, source: &str) -> Option<PathBuf> {
+fn disk(sys: &Path, number: &str, source: &Path) -> Option<PathBuf> {
     let by_number = sys.join("dev/block").join(number);
-    let by_name = || sys.join("class/block").join(Path::new(source).file_name().unwrap_or_default());
+    let by_name = || sys.join("class/block").join(source.file_name().unwrap_or_default());
     let found = by_number.canonicalize().or_else(|_| by_name().canonicalize()).ok()?;
     let is_disk = |dir: &Path| dir.join("queue").is_dir();
     // A partition lies in its disk's directory.
@@ -114,55 +115,11 @@ fn scsi_cache(disk: &Path) -> Option<String> {
     disks.flatten().find_map(|disk| read(&disk.path().join("cache_type")))
 }
 
-/// A line of `/proc/self/mountinfo`.
-#[derive(PartialEq, Debug)]
-struct Mount {
-    file_system: String,
-    source: String,
-    options: String,
-}
-
-impl Mount {
-    /// The deepest mount of that device which holds `dir`.
-    fn find(mounts: &str, number: &str, dir: &Path) -> Option<Self> {
-        let fitting = mounts.lines().filter_map(|line| {
-            let (left, right) = line.split_once(" - ")?;
-            let mut left = left.split(' ').skip(2);
-            let (of, _root, point, options) = (left.next()?, left.next()?, left.next()?, left.next()?);
-            let mut right = right.split(' ');
-            let (file_system, source, more) = (right.next()?, right.next()?, right.next()?);
-            let mount = Self {
-                file_system: file_system.to_owned(),
-                source: source.to_owned(),
-                options: format!("{options},{more}"),
-            };
-            (of == number && dir.starts_with(point)).then_some((point.len(), mount))
-        });
-        fitting.max_by_key(|(depth, _)| *depth).map(|(_, mount)| mount)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use super::*;
-
-    #[test]
-    fn the_deepest_mount_of_the_device_counts() {
-        let mounts = "\
-22 1 0:21 / /proc rw - proc proc rw
-27 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard
-28 27 8:1 / /data rw,noatime shared:1 - xfs /dev/sda1 rw,attr2
-29 27 8:1 /sub /data/deep ro master:2 - xfs /dev/sda1 rw
-";
-        let find = |number, dir| Mount::find(mounts, number, Path::new(dir));
-        let mount = find("8:1", "/data/kafka").unwrap();
-        assert_eq!((mount.file_system.as_str(), mount.options.as_str()), ("xfs", "rw,noatime,rw,attr2"));
-        assert!(find("8:1", "/data/deep/x").unwrap().options.starts_with("ro"));
-        assert_eq!(find("254:0", "/home").unwrap().source, "/dev/vda");
-        assert_eq!(find("9:9", "/home"), None);
-    }
 
     #[test]
     fn a_partition_has_the_facts_of_its_disk() {
@@ -188,7 +145,7 @@ mod tests {
         }
         std::os::unix::fs::symlink(disk_dir.join("sda1"), sys.path().join("dev/block/8:1")).unwrap();
         std::os::unix::fs::symlink(disk_dir.join("sda1"), sys.path().join("class/block/sda1")).unwrap();
-        let found = facts(&disk(sys.path(), "8:1", "").unwrap());
+        let found = facts(&disk(sys.path(), "8:1", Path::new("")).unwrap());
         let expected = Device {
             name: Some("sda".to_owned()),
             model: Some("SOME DISK".to_owned()),
@@ -203,8 +160,8 @@ mod tests {
         };
         assert_eq!(found, expected);
         // A file system with a number of its own is found by what was mounted.
-        assert_eq!(facts(&disk(sys.path(), "0:44", "/dev/sda1").unwrap()), expected);
-        assert_eq!(disk(sys.path(), "0:44", "tmpfs"), None);
+        assert_eq!(facts(&disk(sys.path(), "0:44", Path::new("/dev/sda1")).unwrap()), expected);
+        assert_eq!(disk(sys.path(), "0:44", Path::new("tmpfs")), None);
     }
 
     #[test]

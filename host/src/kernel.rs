@@ -22,23 +22,6 @@ pub(crate) fn version(host: &Host) -> Finding {
     }
 }
 
-/// Who may use io_uring is a security policy, so it is never tuned.
-pub(crate) fn io_uring(host: &Host) -> Finding {
-    match host.read("proc/sys/kernel/io_uring_disabled").as_deref() {
-        Some("2") => {
-            Finding::failed("this kernel forbids io_uring", "allow it with `sysctl kernel.io_uring_disabled=0`")
-        }
-        Some("1") => match host.read("proc/sys/kernel/io_uring_group").filter(|group| group != "-1") {
-            Some(group) => Finding::ok(format!("allowed for root and the group with id {group}")),
-            None => Finding::warning(
-                "only root may use io_uring",
-                "sysctl kernel.io_uring_group=$(id -g thalweg), and the same in /etc/sysctl.d",
-            ),
-        },
-        _ => Finding::ok("allowed"),
-    }
-}
-
 pub(crate) fn clock_sync(host: &Host) -> Finding {
     match host.running(&TIME_DAEMONS) {
         Some(daemon) => Finding::ok(format!("{daemon} runs")),

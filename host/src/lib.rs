@@ -10,6 +10,9 @@ mod drives;
 mod interrupts;
 mod kernel;
 mod limits;
+mod mounts;
+mod resources;
+mod rings;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +25,9 @@ use serde::Serialize;
 pub use self::checks::{CHECKS, Check};
 pub use self::device::{Device, PROBE_FILE_NAME};
 pub use self::limits::Limits;
+pub use self::mounts::Mount;
+pub use self::resources::{Allowance, Resources};
+pub use self::rings::explain_ring_error;
 
 /// The host as a broker would see it.
 #[derive(Debug)]
@@ -31,6 +37,8 @@ pub struct Host {
     limits: Limits,
     cores: usize,
     drives: Vec<Drive>,
+    /// Creates this many rings at once.
+    try_rings: fn(usize) -> io::Result<()>,
 }
 
 #[derive(Debug)]
@@ -47,7 +55,8 @@ impl Host {
             let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
             Drive { dir: dir.clone(), device: absolute.ancestors().find_map(|parent| Device::of(parent).ok()) }
         };
-        Self { root: "/".into(), limits, cores, drives: data_dirs.iter().map(drive).collect() }
+        let drives = data_dirs.iter().map(drive).collect();
+        Self { root: "/".into(), limits, cores, drives, try_rings: thalweg_reactor::try_rings }
     }
 
     /// Runs all checks.

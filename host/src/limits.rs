@@ -4,7 +4,6 @@ use std::path::Path;
 
 use crate::{Finding, Host, processes, read};
 
-const LOCKED_PER_CORE_BYTES: u64 = 512 * 1024;
 const FILES_MIN: u64 = 1024;
 /// Enough for 32 768 connections.
 const FILES_AMPLE: u64 = 65_536;
@@ -49,18 +48,5 @@ pub(crate) fn open_files(host: &Host) -> Finding {
             Finding::warning(format!("{open_files} for {owner}, which allows {} connections", open_files / 2), HOW)
         }
         _ => Finding::ok(format!("{open_files} for {owner}")),
-    }
-}
-
-pub(crate) fn locked_memory(host: &Host) -> Finding {
-    let (Limits { locked_bytes, owner, .. }, cores) = (host.limits, host.cores);
-    let (has_kib, needed_kib) = (locked_bytes / 1024, LOCKED_PER_CORE_BYTES * cores as u64 / 1024);
-    match locked_bytes {
-        u64::MAX => Finding::ok(format!("unlimited for {owner}")),
-        _ if has_kib >= needed_kib => Finding::ok(format!("{has_kib} KiB for {owner}")),
-        _ => Finding::failed(
-            format!("the limit on locked memory is {has_kib} KiB, and {cores} core(s) need {needed_kib}"),
-            "raise it with `ulimit -l` or LimitMEMLOCK=, or lower thalweg.cores",
-        ),
     }
 }

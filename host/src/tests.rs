@@ -35,7 +35,8 @@ fn host(root: &Path, files: &[(&str, &str)]) -> Host {
         ..Device::default()
     };
     let limits = Limits { open_files: 1 << 20, locked_bytes: 2 << 20, owner: "the test" };
-    Host { root: root.to_owned(), limits, cores: 4, drives: vec![Drive { dir: root.to_owned(), device: Some(device) }] }
+    let drives = vec![Drive { dir: root.to_owned(), device: Some(device) }];
+    Host { root: root.to_owned(), limits, cores: 4, drives, try_rings: |_| Ok(()) }
 }
 
 /// The checks that object, with the values that tuning would write.
@@ -76,7 +77,7 @@ fn limits_and_drives_are_judged() {
     let cases: [(Spoil, _); 9] = [
         (|limits, _| limits.open_files = 1023, "open-files Failed"),
         (|limits, _| limits.open_files = 4096, "open-files Warning"),
-        (|limits, _| limits.locked_bytes -= 1024, "locked-memory Failed"),
+        (|limits, _| limits.locked_bytes = 0, ""),
         (|_, device| device.file_system = Some("nfs4".to_owned()), "mount Warning"),
         (|_, device| device.mount_options = Some("rw,discard".to_owned()), "mount Warning"),
         (|_, device| device.mount_options = Some("nobarrier".to_owned()), "mount Warning"),
@@ -88,6 +89,26 @@ fn limits_and_drives_are_judged() {
         let root = tempfile::tempdir().unwrap();
         let mut host = host(root.path(), &[]);
         spoil(&mut host.limits, host.drives.first_mut().unwrap().device.as_mut().unwrap());
+        assert_eq!(objections(&host), expected);
+    }
+}
+
+#[test]
+fn a_ring_that_the_kernel_refuses_fails_the_check_of_its_cause() {
+    type TryRings = fn(usize) -> io::Result<()>;
+    let denied: TryRings = |_| Err(io::ErrorKind::PermissionDenied.into());
+    let room_for_three: TryRings = |count| if count > 3 { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok(()) };
+    let (only_group, group) = (("proc/sys/kernel/io_uring_disabled", "1"), ("proc/sys/kernel/io_uring_group", "7"));
+    let cases: [(TryRings, &[_], _); 4] = [
+        (denied, &[], "io-uring Failed"),
+        (denied, &[only_group, group], ""),
+        (denied, &[only_group, group, ("proc/self/status", "Seccomp:\t2")], "io-uring Failed"),
+        (room_for_three, &[], "locked-memory Failed"),
+    ];
+    for (try_rings, files, expected) in cases {
+        let root = tempfile::tempdir().unwrap();
+        let mut host = Host { try_rings, ..host(root.path(), files) };
+        host.limits.locked_bytes = 300 << 10;
         assert_eq!(objections(&host), expected);
     }
 }

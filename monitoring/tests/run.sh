@@ -4,7 +4,7 @@
 #   monitoring/tests/run.sh FOLDER [SCENARIO…]    FOLDER has thalwegd and thalweg; the default is all scenarios
 #   monitoring/tests/run.sh FOLDER --pictures     redraws monitoring/pictures instead
 #
-# Needs root and Debian. Prometheus and the Python packages are kept in target/monitoring.
+# Needs root and Debian. Prometheus and the Python packages are kept in the cache (.ci/cache.sh).
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
@@ -16,7 +16,9 @@ for name in thalwegd thalweg; do
 done
 [ "$(id -u)" -eq 0 ] || die "the tests mount drives, which needs root"
 cd "$(dirname "$0")/.."
-kept=$(realpath --canonicalize-missing ../target/monitoring)
+# shellcheck source=/dev/null
+. ../.ci/cache.sh
+kept=$THALWEG_CACHE/monitoring
 mkdir -p "$kept"
 export PATH=$programs:$kept/venv/bin:$kept/prometheus/usr/bin:$PATH
 export PYTHONPYCACHEPREFIX=$kept/pycache MYPY_CACHE_DIR=$kept/mypy RUFF_NO_CACHE=true PIP_DISABLE_PIP_VERSION_CHECK=1
@@ -39,6 +41,9 @@ want openssl openssl
 python3 -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
 [ "${#packages[@]}" -eq 0 ] || apt_get install -y --no-install-recommends "${packages[@]}"
 
+# Two runs at the same time do not fetch the same things.
+exec {lock}> "$kept/lock"
+flock --timeout 900 "$lock" || die "another run has been fetching packages for a quarter of an hour"
 # Installing the package would start a service, so it is only unpacked.
 if [ ! -d "$kept/prometheus" ]; then
   (
@@ -59,6 +64,7 @@ if ! cmp --silent requirements.txt "$kept/venv/requirements.txt"; then
   pip install --quiet --no-compile --requirement requirements.txt
   cp requirements.txt "$kept/venv/"
 fi
+exec {lock}>&-
 
 shellcheck tests/run.sh
 ruff format --quiet --diff

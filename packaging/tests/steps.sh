@@ -47,13 +47,29 @@ says 'min.insync.replicas' on 1 zcat /usr/share/man/man8/thalwegd.8.gz
 says throttle on 1 zcat /usr/share/man/man1/thalweg-reassign-start.1.gz
 says reassign as 1 '. /usr/share/bash-completion/completions/thalweg; COMP_WORDS=(thalweg reas) COMP_CWORD=1
   _thalweg thalweg reas thalweg; declare -p COMPREPLY'
+says "thalwegd $(on 1 dpkg-query --show --showformat="\${Version}" thalweg | cut --delimiter=- --fields=1) (" on 1 thalwegd --version
+# Every page that a program or an alert names.
+pages=$(cat "$binaries"/thalweg{,d,-bench} "$packaging"/../monitoring/prometheus/*.yml | grep --text --only-matching --extended-regexp \
+  '(docs|monitoring|packaging|ansible|bench)/[A-Za-z0-9/-]+[.]md' | sort --unique)
+for file in $pages monitoring/grafana/cluster.json monitoring/prometheus/alerts.yml; do
+  on 1 test -s "/usr/share/doc/thalweg/$file" || fail "the package lacks $file"
+done
+says 'Microsoft Corporation' on 1 grep --after-context=60 '^libmimalloc-sys ' /usr/share/doc/thalweg/THIRD-PARTY-LICENSES.txt
+on 1 systemctl reload thalweg
+await says 'reloaded on SIGHUP' on 1 journalctl --unit thalweg
+says 'Status: "serving clients"' on 1 systemctl status thalweg
 pass
+end_of_short_form
 
 step 'a cluster with TLS, by the printed instructions'
 instructions=$(as 1 "thalweg cluster init prod $(address 1) $(address 2) $(address 3)")
 for host in 1 2 3; do
   as 1 "tar --create --directory prod $(address "$host")" | as "$host" 'tar --extract'
   as "$host" "cd $(address "$host"); $(grep '^  sudo ' <<< "$instructions")"
+  if [ "$host" = 1 ]; then
+    on 1 timeout 60 systemctl start thalweg || fail 'the first founder holds up its host'
+    says 'Status: "not in a cluster yet' on 1 systemctl status thalweg
+  fi
 done
 await says '3 (all up)' as 1 'thalweg cluster health'
 says rpc as 1 'thalweg cert check'
@@ -117,6 +133,8 @@ in_image() { buildah run "$container" -- thalweg "$@"; }
 await in_image topic create greetings || fail "the image does not serve: $(< "$work/container.log")"
 in_image produce greetings hello
 says hello in_image consume greetings -e
+# Without root certificates the client stops before it connects.
+refuses 'no TLS with' in_image topic list --timeout 2 -X security.protocol=ssl
 pass
 
 summary

@@ -1,14 +1,19 @@
 #!/usr/bin/env bash
 # Runs every fuzz target for so many seconds; fails on the first finding and names the input that shows it.
 #
-#     protocol/fuzz/run.sh SECONDS [TARGET...]
+#     protocol/fuzz/run.sh [--unoptimised] SECONDS [TARGET...]
 #
+# --unoptimised builds in a third of the time and tries fewer inputs, which suits a run of seconds.
 # Needs the stable toolchain and a C++ compiler (for libFuzzer), nothing else: the instrumentation is asked of the
 # compiler directly. Address space is limited, so that an allocation of what the input claims is a finding too.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-seconds=${1:?usage: run.sh SECONDS [TARGET...]}
+if [ "${1:-}" = --unoptimised ]; then
+    export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false
+    shift
+fi
+seconds=${1:?usage: run.sh [--unoptimised] SECONDS [TARGET...]}
 shift
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then

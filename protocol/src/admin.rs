@@ -98,7 +98,7 @@ pub enum AdminReply {
     },
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeDuty {
     pub node: i32,
     pub state: NodeState,
@@ -113,6 +113,16 @@ pub struct NodeDuty {
     pub damaged: u64,
     #[serde(default)]
     pub dead_drives: u64,
+    /// Only for the node that answers. Releases before 0.3.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Build>,
+}
+
+/// The program that a node runs.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Build {
+    pub version: String,
+    pub commit: String,
 }
 
 /// A partition whose leader refuses records.

@@ -15,7 +15,7 @@ use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
 #[derive(Debug, Parser)]
-#[command(name = "thalweg", version, arg_required_else_help = true, subcommand_required = true)]
+#[command(name = "thalweg", version = thalweg_version::WITH_COMMIT, arg_required_else_help = true, subcommand_required = true)]
 #[command(after_help = "To begin:
   thalweg topic create greetings      uses the broker on this host
   thalweg cluster init --help         sets up a cluster with TLS

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use thalweg_client::Connection;
 use thalweg_client::metadata::Topic;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, RefusingPartition};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::ApiVersionsRequest;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
 
 use crate::cli::Global;
@@ -71,12 +72,18 @@ impl Cluster {
         Ok(self.duties()?.into_iter().map(|duty| (duty.node, duty.state)).collect())
     }
 
-    /// What a node says of itself, with what only it knows.
+    /// A node's report on itself, which includes its damage and its build.
     pub(crate) fn duty_of(&mut self, node: i32) -> Option<NodeDuty> {
-        match self.node(node).and_then(|node| node.call_admin(&AdminRequest::Nodes)) {
-            Ok(Some(AdminReply::Nodes(nodes))) => nodes.into_iter().find(|duty| duty.node == node),
-            _ => None,
+        let connection = self.node(node).ok()?;
+        let Ok(Some(AdminReply::Nodes(nodes))) = connection.call_admin(&AdminRequest::Nodes) else { return None };
+        let mut duty = nodes.into_iter().find(|duty| duty.node == node)?;
+        if duty.build.is_none() {
+            // Two releases do not report their build. The later one serves ApiVersions 5.
+            let is_later = connection.version::<ApiVersionsRequest>().ok()? >= 5;
+            let (version, commit) = if is_later { ("0.2.0", "766b0a0") } else { ("0.1.0", "2f86bbd") };
+            duty.build = Some(Build { version: version.to_owned(), commit: commit.to_owned() });
         }
+        Some(duty)
     }
 
     /// Partitions that a node leads, and that refuse records. Older releases name none.

@@ -8,9 +8,6 @@ mod support;
 mod access;
 #[path = "cli/audit.rs"]
 mod audit;
-#[path = "../../broker/tests/tls/certificates.rs"]
-#[allow(unreachable_pub, reason = "another program's")]
-mod certificates;
 #[path = "cli/cluster_and_config.rs"]
 mod cluster_and_config;
 #[path = "cli/consume.rs"]
@@ -43,8 +40,6 @@ mod recover;
 mod recover_metadata;
 #[path = "cli/security.rs"]
 mod security;
-#[path = "../../broker/tests/small_disk.rs"]
-mod small_disk;
 #[path = "cli/tls_properties.rs"]
 mod tls_properties;
 #[path = "cli/top.rs"]

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::Program;
+
 use crate::BENCH;
-use crate::program::thalwegd;
 
 /// For everything that a test waits for.
 const LIMIT: Duration = Duration::from_secs(240);
@@ -18,7 +19,7 @@ struct Run {
 impl Run {
     fn new() -> Self {
         // On the target directory's file system, because the system's temporary directory may know no direct I/O.
-        Self { dir: tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap() }
+        Self { dir: thalweg_testkit::scratch_dir() }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -82,7 +83,7 @@ fn text(bytes: &[u8]) -> String {
 fn phases_are_measured_kept_and_made_into_tables() {
     let run = Run::new();
     let args = ["start", "idle", "throughput", "--warm-records", "1000"];
-    let done = wait(run.start(thalwegd(BENCH), &args));
+    let done = wait(run.start(Program::Broker.path(), &args));
     let (out, err) = (text(&done.stdout), text(&done.stderr));
     assert!(done.status.success(), "{err}");
     assert!(run.rows("start")[0]["metrics"]["ready_ms"].as_f64().unwrap() > 0.0, "{err}");
@@ -106,13 +107,14 @@ fn phases_are_measured_kept_and_made_into_tables() {
 fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
     let run = Run::new();
     let (old, started) = (run.path("old.sh"), run.path("started"));
-    let script = format!("#!/bin/sh\ntouch '{}'\nexec '{}' \"$@\"\n", started.display(), thalwegd(BENCH).display());
+    let script =
+        format!("#!/bin/sh\ntouch '{}'\nexec '{}' \"$@\"\n", started.display(), Program::Broker.path().display());
     let baseline = format!("old={}", old.display());
-    let missing = wait(run.start(thalwegd(BENCH), &["start", "--baseline", &baseline]));
+    let missing = wait(run.start(Program::Broker.path(), &["start", "--baseline", &baseline]));
     assert!(text(&missing.stderr).contains("there is no such file"), "{missing:?}");
     std::fs::write(&old, script).unwrap();
     std::fs::set_permissions(&old, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let done = wait(run.start(thalwegd(BENCH), &["start", "--baseline", &baseline]));
+    let done = wait(run.start(Program::Broker.path(), &["start", "--baseline", &baseline]));
     assert!(text(&done.stdout).contains("thalweg ÷ old"), "{done:?}");
     assert!(started.exists());
     run.assert_clean();
@@ -123,7 +125,7 @@ fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
     let run = Run::new();
     let dies = run.path("dies.sh");
     // It becomes the broker, and something kills it in the middle of `idle`.
-    let script = format!("#!/bin/sh\n(sleep 3; kill -9 $$) &\nexec '{}' \"$@\"\n", thalwegd(BENCH).display());
+    let script = format!("#!/bin/sh\n(sleep 3; kill -9 $$) &\nexec '{}' \"$@\"\n", Program::Broker.path().display());
     std::fs::write(&dies, script).unwrap();
     std::fs::set_permissions(&dies, std::fs::Permissions::from_mode(0o755)).unwrap();
     let done = wait(run.start(&dies, &["start", "idle", "--idle", "4"]));
@@ -139,7 +141,7 @@ fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
 #[test]
 fn asked_to_stop_it_leaves_nothing_behind() {
     let run = Run::new();
-    let child = run.start(thalwegd(BENCH), &["start", "idle", "--idle", "600"]);
+    let child = run.start(Program::Broker.path(), &["start", "idle", "--idle", "600"]);
     let deadline = Instant::now() + LIMIT;
     while run.rows("start").is_empty() {
         assert!(Instant::now() < deadline, "{:?}", run.lines());

@@ -1,14 +1,16 @@
 //! `thalweg-bench groups` with a real broker.
 
-use crate::harness::{Broker, start};
+use thalweg_testkit::Broker;
+
+use crate::harness::{small_files, start};
 
 #[test]
 fn groups_form_rebalance_and_commit() {
-    let broker = Broker::start();
+    let broker = Broker::start(small_files());
     let arguments =
         ["groups", "--groups", "20", "--members", "4", "--rounds", "2", "--commits", "400", "--duration", "2"];
     let outcome =
-        start(&[&arguments[..], &["--bootstrap", broker.address(), "--patience", "120", "--json"]].concat()).wait();
+        start(&[&arguments[..], &["--bootstrap", broker.bootstrap(), "--patience", "120", "--json"]].concat()).wait();
     assert_eq!(outcome.code, Some(0), "{outcome}");
     let lines: Vec<serde_json::Value> =
         outcome.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -31,7 +33,7 @@ fn groups_form_rebalance_and_commit() {
         "--commits",
         "0",
         "--bootstrap",
-        broker.address(),
+        broker.bootstrap(),
     ]);
     let again = again.wait();
     assert_eq!(again.code, Some(0), "{again}");
@@ -40,9 +42,9 @@ fn groups_form_rebalance_and_commit() {
 /// More members than are looked at in one go: some have their assignments before others of their group ask for one.
 #[test]
 fn a_group_that_forms_before_all_have_come_forms_again() {
-    let broker = Broker::start_hasty();
+    let broker = Broker::start(small_files().property("group.initial.rebalance.delay.ms", 0));
     let arguments = ["groups", "--groups", "150", "--members", "10", "--rounds", "1", "--commits", "0", "--json"];
-    let outcome = start(&[&arguments[..], &["--bootstrap", broker.address(), "--patience", "120"]].concat()).wait();
+    let outcome = start(&[&arguments[..], &["--bootstrap", broker.bootstrap(), "--patience", "120"]].concat()).wait();
     assert_eq!(outcome.code, Some(0), "{outcome}");
     let counts =
         outcome.stdout.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["count"].as_u64());

@@ -1,17 +1,18 @@
 //! `thalweg-bench latency`, including the floor measurement.
 
 use serde_json::Value;
+use thalweg_testkit::Broker;
 
-use crate::harness::{Broker, start};
+use crate::harness::{small_files, start};
 
 #[test]
 fn records_and_the_floor_take_turns() {
-    let broker = Broker::start();
-    let topic = ["topic", "--bootstrap", broker.address(), "--topic", "t"];
+    let broker = Broker::start(small_files());
+    let topic = ["topic", "--bootstrap", broker.bootstrap(), "--topic", "t"];
     assert_eq!(start(&topic).wait().code, Some(0));
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let path = dir.path().to_str().unwrap();
-    let latency = ["latency", "--bootstrap", broker.address(), "--topic", "t", "--json", "--warmup", "20"];
+    let latency = ["latency", "--bootstrap", broker.bootstrap(), "--topic", "t", "--json", "--warmup", "20"];
     let measured =
         |records: &str, floor: &str| start(&[&latency[..], &["--records", records, "--floor", floor]].concat()).wait();
 

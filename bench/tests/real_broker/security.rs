@@ -1,16 +1,18 @@
 //! `thalweg-bench` with a broker that requires TLS and SCRAM.
 
-use crate::harness::{Broker, start};
-use crate::secured::Secured;
+use thalweg_testkit::Broker;
+use thalweg_testkit::Secured;
+
+use crate::harness::{small_files, start};
 
 #[test]
 fn every_load_runs_over_tls_with_scram() {
     let secured = Secured::new();
-    let broker = Broker::start_with("SASL_SSL", None, &secured.settings);
-    let login = secured.scram_login(broker.address());
+    let broker = Broker::start(small_files().protocol("SASL_SSL").settings(&secured.settings));
+    let login = secured.scram_login(broker.bootstrap());
     let run = |line: &str| {
         let arguments: Vec<&str> =
-            line.split(' ').chain(["--bootstrap", broker.address(), "--command-config", &login]).collect();
+            line.split(' ').chain(["--bootstrap", broker.bootstrap(), "--command-config", &login]).collect();
         let outcome = start(&arguments).wait();
         assert_eq!(outcome.code, Some(0), "{line}: {outcome}");
         outcome

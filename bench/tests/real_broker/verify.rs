@@ -4,8 +4,9 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::Value;
+use thalweg_testkit::{Broker, free_ports};
 
-use crate::harness::{Broker, Fault, Outcome, Proxy, Running, free_ports, start};
+use crate::harness::{Fault, Outcome, Proxy, Running, small_files, start};
 
 const COMMON: [&str; 11] =
     ["verify", "--topic", "t", "--partitions", "3", "--size", "150", "--read-every-s", "0.3", "--json", "--keys"];
@@ -27,17 +28,17 @@ fn passed(outcome: &Outcome) -> Value {
 
 /// Kills the broker again and again while a run goes on, its last reading included.
 fn killed(kills_max: u64, more: &[&str]) -> Value {
-    let mut broker = Broker::start();
+    let mut broker = Broker::start(small_files());
     let mut arguments = vec!["--producers", "3", "--rate", "6000", "--duration", "6", "--unavailable-max-s", "120"];
     arguments.extend(more);
-    let mut run = verify(broker.address(), &arguments);
+    let mut run = verify(broker.bootstrap(), &arguments);
     let mut kills = 0;
     while kills < kills_max {
         thread::sleep(Duration::from_millis(700 + kills * 130));
         if run.has_ended() {
             break;
         }
-        broker.kill_and_restart();
+        broker.restart();
         kills += 1;
     }
     assert!(kills > 0, "the run ended before the broker was killed");
@@ -69,8 +70,9 @@ fn a_broker_that_is_killed_keeps_its_word_to_other_producers() {
 /// A run against a broker with a fault, which must be found as these kinds.
 fn found(fault: Fault, more: &[&str], kinds: &[&str]) {
     let proxy = Proxy::bind(fault);
-    let broker = Broker::start_behind(Some(&proxy.address()));
-    proxy.forward_to(broker.address());
+    let broker =
+        Broker::start(small_files().property("advertised.listeners", format!("PLAINTEXT://{}", proxy.address())));
+    proxy.forward_to(broker.bootstrap());
     let mut arguments = vec!["--producers", "1", "--records", "20000", "--batch-records", "50"];
     arguments.extend(more);
     let outcome = verify(&proxy.address(), &arguments).wait();
@@ -103,14 +105,14 @@ fn a_broker_that_breaks_its_word_is_found() {
 
 #[test]
 fn what_another_program_writes_is_foreign_and_what_was_there_before_is_not_judged() {
-    let broker = Broker::start();
-    passed(&verify(broker.address(), &["--records", "2000"]).wait());
-    let latency = ["latency", "--bootstrap", broker.address(), "--topic", "t", "--records", "5", "--warmup", "0"];
+    let broker = Broker::start(small_files());
+    passed(&verify(broker.bootstrap(), &["--records", "2000"]).wait());
+    let latency = ["latency", "--bootstrap", broker.bootstrap(), "--topic", "t", "--records", "5", "--warmup", "0"];
     assert_eq!(start(&latency).wait().code, Some(0));
-    let verdict = passed(&verify(broker.address(), &["--records", "2000"]).wait());
+    let verdict = passed(&verify(broker.bootstrap(), &["--records", "2000"]).wait());
     assert_eq!(verdict["records_found"], 2000);
 
-    let run = verify(broker.address(), &["--rate", "500", "--duration", "4"]);
+    let run = verify(broker.bootstrap(), &["--rate", "500", "--duration", "4"]);
     thread::sleep(Duration::from_secs(1));
     assert_eq!(start(&latency).wait().code, Some(0));
     let outcome = run.wait();
@@ -120,28 +122,28 @@ fn what_another_program_writes_is_foreign_and_what_was_there_before_is_not_judge
 
 #[test]
 fn disturbances_are_run_and_their_failure_ends_the_run() {
-    let broker = Broker::start();
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let broker = Broker::start(small_files());
+    let dir = thalweg_testkit::scratch_dir();
     let mark = dir.path().join("marks");
     let command = format!("echo disturbed >> '{}'", mark.display());
     let disturb = ["--rate", "500", "--duration", "3", "--disturb", &command, "--disturb-every-s", "0.5"];
-    let verdict = passed(&verify(broker.address(), &disturb).wait());
+    let verdict = passed(&verify(broker.bootstrap(), &disturb).wait());
     let marks = std::fs::read_to_string(&mark).unwrap().lines().count() as u64;
     assert!(marks >= 1);
     assert_eq!(verdict["disturbances"], marks);
 
     let failing = ["--rate", "500", "--duration", "60", "--disturb", "exit 3", "--disturb-every-s", "0.2"];
-    let outcome = verify(broker.address(), &failing).wait();
+    let outcome = verify(broker.bootstrap(), &failing).wait();
     assert_eq!(outcome.code, Some(1), "{outcome}");
     assert!(outcome.stderr.contains("--disturb `exit 3`") && outcome.stderr.contains("exit status: 3"), "{outcome}");
 }
 
 #[test]
 fn a_broker_that_stays_away_ends_the_run_with_what_was_seen() {
-    let mut broker = Broker::start();
-    let run = verify(broker.address(), &["--rate", "500", "--duration", "60", "--unavailable-max-s", "3"]);
+    let mut broker = Broker::start(small_files());
+    let run = verify(broker.bootstrap(), &["--rate", "500", "--duration", "60", "--unavailable-max-s", "3"]);
     thread::sleep(Duration::from_secs(2));
-    broker.kill();
+    broker.kill9();
     let outcome = run.wait();
     assert_eq!(outcome.code, Some(1), "{outcome}");
     let verdict = outcome.json();

@@ -82,7 +82,7 @@ fn shows_soon(fault: &Fault) -> bool {
 /// With each fault some seed ends with what tells of it, and does so again. Where that is a host that cannot go on, it panicked.
 #[test]
 fn every_fault_is_found() {
-    // As many as `.ci/test` runs. Most faults show within ten; late writes in about one seed of 200.
+    // Most faults show within ten; late writes in about one seed of 200.
     const SEEDS_MAX: u64 = 1300;
     for fault in ALL.into_iter().filter(shows_soon) {
         let outcome = |seed| match std::panic::catch_unwind(|| run(seed, fault)) {

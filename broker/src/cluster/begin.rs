@@ -47,13 +47,14 @@ impl Core {
         }
         let mut round = 0_usize;
         while !self.shared.is_stopping() {
-            match self.look_for_cluster().await {
+            let waiting = match self.look_for_cluster().await {
                 Ok(cluster) => return self.settle_in(cluster),
-                Err(waiting) if round.is_multiple_of(ROUNDS_BETWEEN_LINES) => {
-                    tracing::info!("not in a cluster yet: {waiting}");
-                }
-                Err(_) => {}
+                Err(waiting) => format!("not in a cluster yet: {waiting}"),
+            };
+            if round.is_multiple_of(ROUNDS_BETWEEN_LINES) {
+                tracing::info!("{waiting}");
             }
+            self.shared.status.set(&waiting);
             round += 1;
             thalweg_reactor::sleep(ASK_INTERVAL).await;
         }

@@ -21,6 +21,7 @@ use crate::preflight::Identity;
 use crate::replicas::Recovery;
 use crate::security::sasl::ProviderKeys;
 use crate::security::tls;
+use crate::service_manager::StartStatus;
 use crate::telemetry::Telemetry;
 
 /// Shared by all cores and the admin thread.
@@ -53,6 +54,8 @@ pub struct Shared {
     pub(super) storage_health: Vec<StorageHealth>,
     /// Set once the node serves; `GET /ready` reads it.
     pub ready: AtomicBool,
+    /// The step of the start that the node is at.
+    pub(crate) status: StartStatus,
     /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.
     pub leaving: AtomicBool,
     /// The number of cores that have finished their leadership transfers.
@@ -176,6 +179,7 @@ impl Shared {
             spaces: Mutex::default(),
             storage_health: (0..config.cores).map(|_| StorageHealth::default()).collect(),
             ready: AtomicBool::new(false),
+            status: StartStatus::default(),
             leaving: AtomicBool::new(false),
             left_cores: AtomicUsize::new(0),
             starts_anew: AtomicBool::new(false),

@@ -22,6 +22,7 @@ use super::{Core, Shared, stop};
 use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
 use crate::metrics::Recorder;
+use crate::preflight::explain_ring_error;
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, peer, settings};
 
@@ -62,7 +63,7 @@ pub fn start(shared: &Arc<Shared>, doors: Listeners) -> Result<Node, String> {
 /// core.
 #[doc(hidden)]
 pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Result<Node, String> {
-    let mut first = Some((doors, guest));
+    let (mut first, cores) = (Some((doors, guest)), shared.cores);
     let mut threads = Vec::with_capacity(shared.cores);
     let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
     let exporter = start_exporter(shared).map_err(|error| format!("cannot start the thread for traces: {error}"))?;
@@ -72,7 +73,9 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
         let shared = Arc::clone(shared);
         let (first, tracer) = (first.take(), exporter.clone().map(Tracer::new));
         let thread = spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, tracer, first))
-            .map_err(|error| format!("cannot start the reactor of core {core}: {error}; {}", crate::preflight::HINT))?;
+            .map_err(|error| {
+                format!("cannot start the reactor of core {core}: {}", explain_ring_error(&error, cores))
+            })?;
         threads.push(thread);
     }
     Ok(Node { threads, audit })
@@ -114,7 +117,7 @@ pub fn run_alone<F>(future: F) -> Result<F::Output, String>
 where
     F: Future<Output: 'static> + 'static,
 {
-    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {error}; {}", crate::preflight::HINT))
+    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, 1)))
 }
 
 /// The main function of a core. Only the first core receives `first`.
@@ -242,6 +245,7 @@ impl Core {
         }
         self.load_controller().await;
         self.in_background(Rc::clone(self).run_generations());
+        self.shared.status.set("waiting for a majority of the controller's voters");
         let clients = self.register_with_patience(doors.clients).await;
         if self.shared.is_stopping() {
             // An unregistered node's image may lack the replicas that were last created here.
@@ -258,6 +262,7 @@ impl Core {
             // This fails only during a shutdown.
             let _ = self.settle(version).await;
         }
+        self.shared.status.set("waiting for the partitions' leaders");
         // The first client should not see leaderless partitions.
         self.await_known_leaders(|_| true).await;
         // Dynamic settings from previous runs must apply to the first client.

@@ -26,7 +26,7 @@ const OTHER_MODULES: [&str; 5] = [
     "thalweg_storage::store",
     "thalweg_storage::wal",
 ];
-/// Modules of the first release, and the modules that write their lines.
+/// Modules of 0.1.0, and the modules that write their lines.
 const ALIASES: [(&str, &[&str]); 2] = [
     ("thalweg_broker::reactor", &["thalweg_broker::cores", "thalweg_broker::replicas", "thalweg_broker::coordination"]),
     ("thalweg_broker::coordinator", &["thalweg_broker::shards"]),

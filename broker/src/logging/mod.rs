@@ -115,6 +115,13 @@ pub fn flush() {
     }
 }
 
+/// Reopens stderr by its name if it is a file, for log rotation.
+pub fn reopen() {
+    if let Some(Err(error)) = LOG.get().map(|log| log.stderr.reopen()) {
+        tracing::error!(%error, "cannot reopen the log's file, so the log continues in this one");
+    }
+}
+
 /// Writes the reason for an exit after all earlier lines, at any level. A panic hook may call it.
 pub fn report_exit(reason: &str) {
     let plain = reason.lines().map(|text| format!("thalwegd: {}\n", line::escape(text))).collect();

@@ -1,13 +1,16 @@
 //! Writes lines to stderr without waiting for its reader.
 
 use std::collections::VecDeque;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use rustix::fs::{FileType, fstat};
+use rustix::stdio::{dup2_stderr, dup2_stdout};
 
 use super::{DROPPED, lock};
 
@@ -17,7 +20,8 @@ const FLUSH_TIME_MAX: Duration = Duration::from_secs(2);
 
 pub(super) enum Stderr {
     /// A regular file has no reader to wait for. The calling thread writes it, so `kill -9` loses no line.
-    File,
+    /// The path is the one it had at startup.
+    File(Option<PathBuf>),
     /// A pipe, socket or terminal, which has a writer thread.
     Stream(Arc<Queue>),
 }
@@ -43,7 +47,7 @@ struct Backlog {
 impl Stderr {
     pub(super) fn open() -> io::Result<Self> {
         if fstat(io::stderr()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile) {
-            return Ok(Self::File);
+            return Ok(Self::File(fs::read_link("/proc/self/fd/2").ok().filter(|path| path.exists())));
         }
         let queue = Arc::<Queue>::default();
         let shared = Arc::clone(&queue);
@@ -53,12 +57,24 @@ impl Stderr {
 
     pub(super) fn write(&self, line: String) {
         match self {
-            Self::File => write_now(&line),
+            Self::File(_) => write_now(&line),
             Self::Stream(queue) => {
                 lock(&queue.backlog).push(line);
                 queue.filled.notify_one();
             }
         }
+    }
+
+    /// Continues in a new file if the file was renamed or removed.
+    pub(super) fn reopen(&self) -> io::Result<()> {
+        let Self::File(Some(path)) = self else { return Ok(()) };
+        let file = File::options().create(true).append(true).open(path)?;
+        let [stdout, stderr] = [fstat(io::stdout())?, fstat(io::stderr())?].map(|stat| (stat.st_dev, stat.st_ino));
+        // After `>log 2>&1`, stdout would keep the old file's space in use.
+        if stdout == stderr {
+            dup2_stdout(&file)?;
+        }
+        Ok(dup2_stderr(&file)?)
     }
 
     pub(super) fn flush(&self) {
@@ -73,7 +89,7 @@ impl Stderr {
 
     pub(super) fn take_dropped(&self) -> u64 {
         match self {
-            Self::File => 0,
+            Self::File(_) => 0,
             Self::Stream(queue) => std::mem::take(&mut lock(&queue.backlog).to_report),
         }
     }

@@ -187,7 +187,7 @@ metrics! {
         audit_queued_bytes: Gauge[sink], "Bytes of audit events that wait to be written";
     }
     "The process" {
-        build_info: Gauge[version], "Always 1";
+        build_info: Gauge[version, commit], "Always 1";
         node_info: Gauge[node_id, cluster_id, rack], "Always 1";
         ready: Gauge[], "1 while the node serves clients";
         setting_info: Gauge[name, value, source], "1 for each broker setting that was set. Secrets are hidden";
@@ -200,7 +200,7 @@ metrics! {
         log_lines_suppressed_total: Counter[], "Log lines dropped by the flood limit";
         log_lines_lost_total: Counter[], "Log lines lost because stderr was blocked or failed";
         traces_exported_total: Counter[], "Traces of requests that the collector accepted";
-        traces_dropped_total: Counter[], "Traces dropped because the queue was full or the collector failed";
+        traces_dropped_total: Counter[], "Traces dropped because the queue was full, or the collector failed or rejected spans";
         metrics_dropped_series: Gauge[], "Series that this scrape omits because of thalweg.metrics.series.max";
     }
 }

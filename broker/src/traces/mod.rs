@@ -2,6 +2,7 @@
 //!
 //! A core queues a finished request for the exporter's thread, and drops it if the queue is full.
 
+mod collector;
 mod exporter;
 mod otlp;
 mod parent;

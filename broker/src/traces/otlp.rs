@@ -48,7 +48,7 @@ impl Span {
 pub(super) fn encode(shared: &Shared, requests: &[Traced]) -> String {
     let attributes = [
         attribute("service.name", "thalweg"),
-        attribute("service.version", env!("CARGO_PKG_VERSION")),
+        attribute("service.version", thalweg_version::VERSION),
         attribute("service.instance.id", &format!("{}/{}", shared.cluster_id(), shared.config.node_id)),
     ];
     let spans: Vec<Span> = requests.iter().flat_map(spans).collect();

@@ -4,8 +4,8 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
+use thalweg_testkit::{Broker, Options, free_ports};
 
-use crate::support::{Broker, Options, free_ports};
 use crate::wire::Client;
 
 pub const STRANGER: &str = "::1";

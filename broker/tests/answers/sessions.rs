@@ -1,12 +1,12 @@
 //! Fetch: sessions out of order (KIP-227), and positions that are none.
 
+use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use thalweg_protocol::messages::{FetchRequest, FetchResponse};
 use uuid::Uuid;
 
 use crate::answers::produce;
 use crate::asker::Asker;
-use thalweg_protocol::TimestampMs;
 
 pub fn ask(asker: &mut Asker) {
     let id = asker.create("read", 2, &[("retention.ms", "-1")]);

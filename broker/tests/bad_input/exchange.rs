@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use thalweg_protocol::header::parse_head;
 use thalweg_protocol::messages::{ApiKey, FetchRequest, ProduceRequest};
+use thalweg_testkit::Broker;
 
-use crate::support::Broker;
 use crate::wire::{Client, PATIENCE, Reply, frame};
 
 /// Nearly all are answered within this; the others are waited for later, on a connection of their own.

@@ -22,11 +22,11 @@ use thalweg_protocol::messages::{
     JoinGroupRequest, OffsetCommitRequest, ProduceRequest, ProducerId, ShareFetchRequest, ShareGroupHeartbeatRequest,
     StreamsGroupHeartbeatRequest, SyncGroupRequest, TopicName, TransactionalId,
 };
+use thalweg_testkit::Broker;
 
 use crate::every_api::{World, body, flexible, request};
 use crate::exchange::Exchange;
 use crate::records::batch;
-use crate::support::Broker;
 use crate::wire::{Client, PATIENCE, Reply, frame};
 
 static NAMES: AtomicU32 = AtomicU32::new(0);
@@ -96,8 +96,8 @@ pub fn expected(key: ApiKey, version: i16) -> &'static [&'static str] {
 const SENDERS: usize = 4;
 
 /// How many mutants there were.
-pub fn mutants(broker: &Broker) -> usize {
-    let versions = Mutex::new(every_version());
+pub fn mutants(broker: &Broker, versions: impl Iterator<Item = (ApiKey, i16)> + Send) -> usize {
+    let versions = Mutex::new(versions);
     let next = || versions.lock().unwrap().next();
     std::thread::scope(|scope| {
         let senders: Vec<_> = (0..SENDERS).map(|_| scope.spawn(|| mutants_of(broker, next))).collect();
@@ -183,6 +183,10 @@ impl Worlds {
 pub fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {
     let apis = thalweg_broker::dispatch::APIS.iter();
     apis.flat_map(|api| (api.versions.min..=api.versions.max).map(|version| (api.key, version)))
+}
+
+pub fn newest_versions() -> impl Iterator<Item = (ApiKey, i16)> {
+    thalweg_broker::dispatch::APIS.iter().map(|api| (api.key, api.versions.max))
 }
 
 /// The topics of groups, transactions and share groups are made when somebody first asks for a coordinator.

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest};
 use thalweg_protocol::{Decodable as _, StrBytes};
+use thalweg_testkit::Broker;
 
-use crate::support::Broker;
 use crate::wire::{Client, PATIENCE, Reply, frame, header, request_bytes, request_frame};
 
 /// `socket.request.max.bytes` of the broker under test.

@@ -4,7 +4,8 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::support::Stopwatch;
+use thalweg_testkit::Stopwatch;
+
 use crate::wire::PATIENCE;
 
 /// What a frame is.

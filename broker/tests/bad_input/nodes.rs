@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+use thalweg_testkit::{Broker, Stopwatch};
 
 use crate::node::{Facts, Node, PULSE, RAFT, REQUEST, RESPONSE, frame, introduction, message};
-use crate::support::{Broker, Stopwatch};
 use crate::wire::PATIENCE;
 
 /// How long an introduction may take.

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::ApiKey;
+use thalweg_testkit::Broker;
 
 use crate::every_api::{body, request};
 use crate::exchange::Exchange;
 use crate::fields::{every_version, world};
-use crate::support::Broker;
 use crate::wire::{Client, header};
 
 const MUTATIONS: usize = 6000;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Broker, Options, StartError, free_ports};
+use thalweg_testkit::{Broker, Options, StartError};
 
 /// The arguments alone; the process must end by itself.
 fn refused(arguments: &[&str], code: i32, says: &[&str]) {
@@ -94,19 +94,29 @@ fn a_directory_and_a_port_in_use() {
     assert!(log.contains("address already in use") && log.contains("set `listeners` to another"), "{log}");
 }
 
-/// Through the shell's own `ulimit`, which lowers both limits, soft and hard, of the process it becomes.
 #[test]
-fn limits_that_are_too_low() {
-    let [kafka, admin] = free_ports();
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let limited = |limit: &str, says: &[&str]| {
-        let script = format!(
-            "ulimit {limit} && exec '{}' --override listeners=PLAINTEXT://127.0.0.1:{kafka} \
-             --override thalweg.admin.listener=127.0.0.1:{admin} --override thalweg.cores=2",
-            env!("CARGO_BIN_EXE_thalwegd")
-        );
-        check(Command::new("bash").args(["-c", &script]).current_dir(dir.path()), 1, says);
-    };
-    limited("-n 100", &["open files is 100, and at least 1024 are needed", "`ulimit -n` or LimitNOFILE="]);
-    limited("-l 64", &["locked memory is 64 KiB, and 2 core(s) need 1024", "`ulimit -l` or LimitMEMLOCK="]);
+fn too_few_open_files() {
+    let log = refusal(&mut Broker::prepare(Options::default().after_shell("ulimit -n 100")));
+    assert!(
+        log.contains("open files is 100, and at least 1024 are needed; raise it with `ulimit -n` or LimitNOFILE="),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_misspelt_directory_is_used_only_if_it_exists() {
+    for (key, value, problem) in [
+        ("log.dirs", "\"/data\"", "has quotes"),
+        ("log.dirs", "~/data", "has a tilde"),
+        ("log.dirs", "data # nvme", "has a comment"),
+        ("thalweg.audit.file.dir", "$HOME/audit", "has a variable"),
+    ] {
+        let mut broker = Broker::prepare(Options::default().cores(1).property(key, value));
+        check(broker.command().arg("--check"), 1, &[key, problem]);
+        assert!(refusal(&mut broker).contains("create it first"));
+        assert_eq!(fs::read_dir(broker.dir()).unwrap().count(), 1, "{value} created something beside the log");
+        fs::create_dir_all(broker.dir().join(value)).unwrap();
+        broker.restart();
+        assert_eq!(broker.log().matches(&format!("WARN override: {key} {problem}")).count(), 2, "{}", broker.log());
+    }
 }

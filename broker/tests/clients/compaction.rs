@@ -15,8 +15,7 @@ use rdkafka::producer::{
     BaseProducer, BaseRecord, DefaultProducerContext, Producer, ProducerContext, ThreadedProducer,
 };
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
-
-use crate::support::{Broker, Options, Random};
+use thalweg_testkit::{Broker, Options, Random};
 
 const TOPIC: &str = "newest-of-each";
 const KEYS: u32 = 40;

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use rdkafka::Message as _;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use thalweg_testkit::{Broker, Options, free_ports, request};
 
 use crate::jvm::{Jars, Jvm};
-use crate::support::{Broker, Options, free_ports, request};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const TOPIC: &str = "lines";
@@ -90,7 +90,7 @@ fn came_out(output: &Path) -> Vec<String> {
 
 pub fn run(installed: &Path) {
     let mut broker = Broker::start(Options::default().property("group.initial.rebalance.delay.ms", 0));
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let (from, to): (PathBuf, PathBuf) = (dir.path().join("from.txt"), dir.path().join("to.txt"));
     let mut input = Input { file: File::create(&from).unwrap(), lines: Vec::new() };
     let [rest] = free_ports();

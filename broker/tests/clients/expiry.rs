@@ -9,8 +9,8 @@ use thalweg_protocol::messages::{
     CreateTopicsRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
     create_topics_request,
 };
+use thalweg_testkit::{Broker, Options};
 
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 const TOPIC: &str = "read";

@@ -19,8 +19,7 @@ use rdkafka::admin::{AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceS
 use rdkafka::client::DefaultClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::producer::{FutureProducer, FutureRecord};
-
-use crate::support::{Broker, Options, Signal, Target, send};
+use thalweg_testkit::{Broker, Options, Signal, Target, send};
 
 const TOPIC: &str = "worked-on";
 const PARTITIONS: i32 = 12;

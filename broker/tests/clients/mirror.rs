@@ -12,9 +12,9 @@ use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use thalweg_testkit::{Broker, Options};
 
 use crate::jvm::{Jars, Jvm, start_kafka};
-use crate::support::{Broker, Options};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const PARTITIONS: i32 = 3;
@@ -27,13 +27,13 @@ const RETENTION_MS: &str = "123456789";
 
 pub fn from_thalweg(jars: &Jars) {
     let mut source = start();
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     mirrors(jars, dir.path(), source.bootstrap());
     source.stop();
 }
 
 pub fn from_kafka(jars: &Jars) {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let (kafka, bootstrap) = start_kafka(jars, dir.path());
     mirrors(jars, dir.path(), &bootstrap);
     kafka.stop();

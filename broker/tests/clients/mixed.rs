@@ -11,8 +11,7 @@ use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::producer::{FutureProducer, FutureRecord};
-
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 const TOPIC: &str = "mixed";
 const PARTITIONS: i32 = 4;

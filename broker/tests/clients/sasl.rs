@@ -4,11 +4,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::certificates::write;
+use thalweg_testkit::certificates::write;
+use thalweg_testkit::{Broker, Options, free_ports};
+
 use crate::clients::tls::{Served, said, serve};
 use crate::jvm::Jars;
 use crate::provider::{Provider, Signer};
-use crate::support::{Broker, Options, free_ports};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use thalweg_testkit::{Broker, Options};
+
 use crate::suite::{self, Expected};
-use crate::support::{Broker, Options};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use thalweg_testkit::{Broker, Options};
+
 use crate::jvm::Jars;
 use crate::suite::{self, Expected};
-use crate::support::{Broker, Options};
 
 const LINES: u32 = 6000;
 
@@ -28,7 +29,7 @@ pub fn streams(jars: &Jars) {
 /// The topology is told as the application itself tells it, also after a restart of the broker.
 pub fn racks(jars: &Jars) {
     let mut broker = Broker::start(options());
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let mut java = jars.java("thalweg.clients.StreamsRacks");
     java.arg(broker.bootstrap()).arg(dir.path());
     let expected = Expected { suite: "streams-racks", checks_min: 3, timeout: Duration::from_secs(300) };
@@ -62,7 +63,7 @@ fn options() -> Options {
 
 fn run(jars: &Jars, protocol: &str, expected: Expected) {
     let mut broker = Broker::start(options());
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let mut java = jars.java("thalweg.clients.StreamsExact");
     java.arg(broker.bootstrap()).arg(dir.path()).arg(LINES.to_string()).arg(protocol);
     let (mut kills, mut stops) = (0, 0);

@@ -5,13 +5,12 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Signal, Target, send};
+use thalweg_testkit::{Signal, Target, say, send, target_dir};
 
 /// What one suite must deliver.
 #[derive(Debug, Clone, Copy)]
@@ -116,14 +115,9 @@ pub fn report(expected: Expected, outcome: &Outcome, complaints: &[String], took
     assert!(
         complaints.is_empty(),
         "the end of its output:\n{}\n{suite}:\n  {}",
-        crate::support::tail(log, 120),
+        thalweg_testkit::tail(log, 120),
         complaints.join("\n  ")
     );
-}
-
-/// Writes past the test harness, which would keep the output of a test that passes to itself.
-pub fn say(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
 }
 
 fn read(path: &Path) -> String {
@@ -132,7 +126,7 @@ fn read(path: &Path) -> String {
 
 /// Where a suite's log lies.
 pub fn log_path(suite: &str) -> PathBuf {
-    let dir = super::toolchain::clients_dir().join("logs");
+    let dir = target_dir().join("clients/logs");
     std::fs::create_dir_all(&dir).expect("a directory for logs");
     dir.join(format!("{suite}.log"))
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 /// Java starts, asks, and pushes a first time.
 const PUSHED_WITHIN: Duration = Duration::from_secs(90);

@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::certificates::{Authority, write};
-use crate::support::{Broker, Options, free_ports};
+use thalweg_testkit::certificates::{Authority, write};
+use thalweg_testkit::{Broker, Options, free_ports};
 
 /// A broker that listens with TLS only, and the files of a client that has a certificate.
 pub struct Served {

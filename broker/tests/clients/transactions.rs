@@ -8,8 +8,7 @@ use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
-
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 const TOPIC: &str = "decided";
 const TRANSACTIONS: usize = 60;

@@ -9,10 +9,10 @@ use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::messages::fetch_response::PartitionData;
 use thalweg_protocol::messages::{BrokerId, FetchRequest};
 use thalweg_protocol::records::BatchView;
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, send};
 use crate::cluster::fenced::{await_metadata, ids, name, partitions};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "near";

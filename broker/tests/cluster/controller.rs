@@ -3,10 +3,10 @@
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
+use thalweg_testkit::{Cluster, Options, Signal, Target, send};
 
 use crate::cluster::fenced::name;
 use crate::cluster::quorum::{await_quorum, is_whole};
-use crate::support::{Cluster, Options, Signal, Target, send};
 use crate::wire::Client;
 
 const TOPIC: &str = "in-between";

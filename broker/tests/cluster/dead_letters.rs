@@ -6,11 +6,11 @@ use futures::executor::block_on;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use thalweg_protocol::messages::{MetadataRequest, TopicName, metadata_request::MetadataRequestTopic};
+use thalweg_testkit::{Cluster, Options};
 use uuid::Uuid;
 
 use crate::cluster::client::{config, leader, producer, read, send};
 use crate::share_member::{Ack, Member, create_group, set_group, string};
-use crate::support::{Cluster, Options};
 use crate::wire::{Client, PATIENCE};
 
 const TOPIC: &str = "hopeless";

@@ -3,10 +3,11 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::{Cluster, Options};
+
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::losses::damaged::{await_repaired, lead};
 use crate::cluster::moves::reassign::{await_replicas_of, replicas};
-use crate::support::{Cluster, Options};
 
 const TOPIC: &str = "large";
 

@@ -1,7 +1,8 @@
 //! Acknowledged writes outlive any one node.
 
+use thalweg_testkit::{Cluster, Options};
+
 use crate::cluster::client::{create_topic, leader, producer, read, send, write_while};
-use crate::support::{Cluster, Options};
 
 const TOPIC: &str = "survivors";
 
@@ -53,8 +54,8 @@ fn a_stopped_leader_hands_over_and_all_nodes_come_back_from_a_power_cut() {
         }
         cluster.node(stopped).restart();
     }
-    cluster.nodes.iter_mut().for_each(crate::support::Broker::kill9);
-    cluster.nodes.iter_mut().for_each(crate::support::Broker::spawn);
+    cluster.nodes.iter_mut().for_each(thalweg_testkit::Broker::kill9);
+    cluster.nodes.iter_mut().for_each(thalweg_testkit::Broker::spawn);
     cluster.await_ready();
     assert_eq!(read(&bootstrap, TOPIC, 0), written);
 }

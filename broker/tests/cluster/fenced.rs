@@ -9,9 +9,9 @@ use thalweg_protocol::messages::metadata_response::MetadataResponsePartition;
 use thalweg_protocol::messages::{
     BrokerId, DescribeClusterRequest, DescribeTopicPartitionsRequest, MetadataRequest, MetadataResponse, TopicName,
 };
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic};
-use crate::support::{Cluster, Options};
 use crate::wire::Client;
 
 pub(crate) fn name(topic: &str) -> TopicName {

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
-use crate::support::{Cluster, Options};
 
 fn brokers_seen(bootstrap: &str) -> Vec<i32> {
     let consumer: BaseConsumer = config(bootstrap).create().unwrap();
@@ -15,13 +15,13 @@ fn brokers_seen(bootstrap: &str) -> Vec<i32> {
     ids
 }
 
-pub(crate) fn cluster_id(node: &crate::support::Broker) -> String {
+pub(crate) fn cluster_id(node: &thalweg_testkit::Broker) -> String {
     let meta = std::fs::read_to_string(node.data_dir().join("meta.properties")).unwrap();
     meta.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap_or_default().to_owned()
 }
 
 /// What its directory says of its cluster some time after the node is there.
-fn cluster_id_in_the_end(node: &crate::support::Broker) -> String {
+fn cluster_id_in_the_end(node: &thalweg_testkit::Broker) -> String {
     let until = Instant::now() + PATIENCE;
     while !node.data_dir().join("meta.properties").exists() {
         assert!(Instant::now() < until, "{}", node.log_tail());

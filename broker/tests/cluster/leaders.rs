@@ -8,10 +8,10 @@ use rdkafka::producer::{FutureProducer, FutureRecord};
 use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 use thalweg_protocol::messages::metadata_response::MetadataResponsePartition;
 use thalweg_protocol::messages::{BrokerId, ElectLeadersRequest, MetadataResponse};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic};
 use crate::cluster::fenced::{await_metadata, ids, name, partitions};
-use crate::support::{Cluster, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "led";

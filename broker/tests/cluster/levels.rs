@@ -1,22 +1,15 @@
-//! Nodes of two releases in one cluster: a rolling upgrade, and who is refused.
+//! Cluster levels that no release has: nodes that are too old or too new. `upgrades` runs the real releases.
 
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::{Broker, Cluster, Options, StartError};
+
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::metadata::{create_many, is_cut};
-use crate::support::{Broker, Cluster, Options, StartError};
 
 /// A node says that it knows other levels than it does, as one of another release would.
 const LEVELS: &str = "THALWEG_TEST_LEVELS";
 const RAISED: &str = "the cluster is at level 4";
-
-fn await_line(node: &Broker, line: &str) {
-    let until = Instant::now() + PATIENCE;
-    while !node.log().contains(line) {
-        assert!(Instant::now() < until, "nothing of \"{line}\":\n{}", node.log_tail());
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
 
 /// As another release, if levels are given.
 fn restart_as(node: &mut Broker, levels: Option<&str>) -> Result<(), StartError> {
@@ -48,7 +41,7 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
         }
         restart_as(cluster.node(node), None).unwrap_or_else(|error| panic!("{error}"));
     }
-    cluster.nodes.iter().for_each(|node| await_line(node, RAISED));
+    cluster.nodes.iter().for_each(|node| node.await_log(RAISED));
     create_many(cluster.nodes[0].bootstrap(), (0..30).map(|n| format!("new-{n}")));
     let until = Instant::now() + PATIENCE;
     while !cluster.nodes.iter().all(is_cut) {
@@ -71,7 +64,7 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
         joining.kill9();
         joining.options_mut().env = vec![(LEVELS.to_owned(), levels.to_owned())];
         joining.spawn();
-        await_line(joining, why);
+        joining.await_log(why);
         let told = cluster.nodes[..3].iter().filter(|node| node.log().contains(why)).count();
         assert!(told > 0, "no log of the others says \"{why}\"");
     }

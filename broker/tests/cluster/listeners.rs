@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{BrokerId, FindCoordinatorRequest, MetadataResponse};
+use thalweg_testkit::{Broker, Cluster, Options, free_ports};
 
 use crate::cluster::client::create_topic;
 use crate::cluster::fenced::{await_metadata, partitions};
-use crate::support::{Broker, Cluster, Options, free_ports};
 use crate::wire::Client;
 
 const TOPIC: &str = "everywhere";

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic};
-use crate::support::{Broker, Cluster, Options};
 
 fn await_topic(node: &Broker, topic: &str) {
     let consumer: BaseConsumer = config(node.bootstrap()).create().unwrap();

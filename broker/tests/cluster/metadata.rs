@@ -6,10 +6,10 @@ use std::time::Instant;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::{BrokerId, CreateTopicsRequest, MetadataRequest};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::fenced::name;
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const REQUEST_TIMED_OUT: i16 = 7;

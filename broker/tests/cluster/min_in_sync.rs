@@ -1,10 +1,11 @@
 //! `min.insync.replicas` asks for no more replicas than a partition is to have.
 
+use thalweg_testkit::{Broker, Cluster, Options};
+
 use crate::cluster::client::{create_topic, producer, send};
 use crate::cluster::fenced::await_metadata;
 use crate::cluster::moves::reassign::reassign_topic;
 use crate::cluster::moves::recovery::{TOPIC_RESOURCE, configure};
-use crate::support::{Broker, Cluster, Options};
 
 #[test]
 fn a_topic_with_fewer_replicas_than_the_minimum_takes_records() {

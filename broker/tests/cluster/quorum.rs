@@ -9,11 +9,11 @@ use thalweg_protocol::messages::{
     AddRaftVoterRequest, BrokerId, DeleteTopicsRequest, DescribeClusterRequest, DescribeQuorumRequest,
     RemoveRaftVoterRequest, UnregisterBrokerRequest,
 };
+use thalweg_testkit::{Broker, Cluster, Options};
 use uuid::Uuid;
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, send};
 use crate::cluster::fenced::{await_metadata, ids, name, partitions};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;

@@ -1,9 +1,10 @@
 //! Nodes that share a secret, and strangers who reach their port.
 
+use thalweg_testkit::{Cluster, Options};
+
 use crate::cluster::client::{create_topic, producer, read, send};
 use crate::cluster::forming::cluster_id;
 use crate::node::{Facts, Node, introduction};
-use crate::support::{Cluster, Options};
 
 const FILE: &str = "thalweg.rpc.secret.file";
 const REQUIRED: &str = "thalweg.rpc.secret.required";

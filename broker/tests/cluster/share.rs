@@ -6,11 +6,11 @@ use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeSh
 use thalweg_protocol::messages::{
     DescribeShareGroupOffsetsRequest, GroupId, MetadataRequest, TopicName, metadata_request::MetadataRequestTopic,
 };
+use thalweg_testkit::{Cluster, Options};
 use uuid::Uuid;
 
 use crate::cluster::client::{create_topic, leader, producer, send};
 use crate::share_member::{Ack, Delivered, Member, coordinator, create_group, string};
-use crate::support::{Cluster, Options};
 use crate::wire::{Client, PATIENCE};
 
 const TOPIC: &str = "shared";

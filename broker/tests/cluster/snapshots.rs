@@ -8,10 +8,10 @@ use rdkafka::client::DefaultClientContext;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use thalweg_protocol::messages::{DeleteRecordsRequest, TopicName};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, leader, producer, read, send};
 use crate::cluster::moves::reassign::{TOPIC, await_replicas, directory, reassign};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const BEGINS_AGAIN: &str = "this replica's log restarts at the leader's log start";

@@ -5,11 +5,11 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use rustls::ALL_VERSIONS;
+use thalweg_testkit::certificates::{Authority, HERE, Identity, write};
+use thalweg_testkit::{Broker, Cluster, Options};
 
-use crate::certificates::{Authority, HERE, Identity, write};
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::node::Facts;
-use crate::support::{Broker, Cluster, Options};
 use crate::tls_client::{Client, tcp};
 
 struct Secured {

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_testkit::SmallDisk;
+use thalweg_testkit::{Broker, Options};
 
 use crate::asker::string;
 use crate::records::{batch, create, produced};
-use crate::small_disk::SmallDisk;
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 const DISK: &str = "size=300m";
@@ -16,10 +16,10 @@ const TOPIC: i8 = 2;
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
 pub(crate) fn run() {
-    if !crate::toolchain::have_root("full-disk") {
+    if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let _small = SmallDisk::mount(dir.path(), DISK);
     let options = Options::default()
         .cores(1)

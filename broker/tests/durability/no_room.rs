@@ -8,9 +8,8 @@ use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer};
-
-use crate::small_disk::SmallDisk;
-use crate::support::{Broker, Options};
+use thalweg_testkit::SmallDisk;
+use thalweg_testkit::{Broker, Options};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PARTITIONS: i32 = 100;
@@ -19,10 +18,10 @@ const FILES_FEW: &str = "size=512m,nr_inodes=60";
 const FILES_MANY: &str = "remount,size=512m,nr_inodes=4000";
 
 pub(crate) fn run() {
-    if !crate::toolchain::have_root("no-room") {
+    if !thalweg_testkit::have("no-room", SmallDisk::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let small = SmallDisk::mount(dir.path(), FILES_FEW);
     let data = dir.path().join("data");
     let mut broker = Broker::start(Options::default().property("log.dirs", data.display()));

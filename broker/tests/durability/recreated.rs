@@ -10,8 +10,7 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::message::Message as _;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer};
 use rdkafka::{Offset, TopicPartitionList};
-
-use crate::support::{Broker, Options};
+use thalweg_testkit::{Broker, Options};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const TOPIC: &str = "again";

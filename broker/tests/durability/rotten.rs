@@ -4,9 +4,9 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::FetchRequest;
+use thalweg_testkit::{Broker, Options};
 
 use crate::records::{batch, create, fetch, produced};
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 const BATCHES: u8 = 40;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::Broker;
+use thalweg_testkit::Broker;
 
 pub(super) struct Page(pub(super) String);
 
@@ -36,7 +36,7 @@ pub(super) fn await_values(nodes: &[Broker], expected: &[(impl AsRef<str>, u64)]
     })
 }
 
-pub(super) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         match attempt() {

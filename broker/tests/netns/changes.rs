@@ -3,12 +3,11 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::{Program, Signal, Target, Verifier, send};
+
 use crate::hosts::{Hosts, on_hosts, on_some_hosts};
-use crate::judge::{self, Judge};
 use crate::link::Quality;
-use crate::programs::built;
-use crate::support::{Signal, Target, send};
-use crate::writers::{PATIENCE, await_in_sync, create_topic, leader};
+use crate::writers::{PATIENCE, TOPIC, await_in_sync, await_records, create_topic, leader};
 
 /// How long a host is away where nobody tells it to come back.
 const AWAY: Duration = Duration::from_secs(2);
@@ -22,13 +21,19 @@ pub(crate) fn roll(hosts: &mut Hosts) {
     }
 }
 
+/// Returns after its first records, so that the faults happen under load.
+fn verify(bootstrap: &str) -> Verifier {
+    let verifier = Verifier::start(bootstrap, TOPIC);
+    await_records(bootstrap);
+    verifier
+}
+
 #[test]
 fn hosts_are_restarted_killed_paused_and_cut_off_over_poor_links() {
-    judge::program();
-    on_hosts("changes::hosts_are_restarted_killed_paused_and_cut_off_over_poor_links", 3, |mut hosts| {
+    on_hosts(3, |mut hosts| {
         create_topic(&hosts.bootstrap(), 3);
         hosts.degrade(Quality::POOR);
-        let judge = Judge::watches(&hosts.bootstrap());
+        let verifier = verify(&hosts.bootstrap());
         roll(&mut hosts);
         for _ in 0..2 {
             let old = leader(&hosts.bootstrap(), 0, None);
@@ -47,19 +52,18 @@ fn hosts_are_restarted_killed_paused_and_cut_off_over_poor_links() {
         std::thread::sleep(AWAY);
         hosts.heal();
         await_in_sync(&hosts.bootstrap());
-        judge.verdict();
+        verifier.verdict();
     });
 }
 
 #[test]
 fn a_host_is_added_and_another_emptied_and_taken_away() {
-    judge::program();
-    let thalweg = built("thalweg-tools", "thalweg");
-    on_some_hosts("changes::a_host_is_added_and_another_emptied_and_taken_away", 4, 3, |mut hosts| {
+    let thalweg = Program::CommandLine.path();
+    on_some_hosts(4, 3, |mut hosts| {
         let bootstrap = hosts.bootstrap();
         create_topic(&bootstrap, 3);
         hosts.degrade(Quality::POOR);
-        let judge = Judge::watches(&bootstrap);
+        let verifier = verify(&bootstrap);
         hosts.nodes[3].spawn();
         hosts.nodes[3].await_ready().unwrap_or_else(|error| panic!("{error}"));
         let gone = leader(&bootstrap, 0, None);
@@ -79,6 +83,6 @@ fn a_host_is_added_and_another_emptied_and_taken_away() {
             assert!(Instant::now() < until, "a host that is gone leads");
         }
         hosts.nodes[killed - 1].restart();
-        judge.verdict();
+        verifier.verdict();
     });
 }

@@ -8,7 +8,7 @@ use crate::writers::{create_topic, leader, while_writing};
 
 #[test]
 fn a_minority_is_not_missed_and_without_a_majority_nothing_is_acknowledged() {
-    on_hosts("five::a_minority_is_not_missed_and_without_a_majority_nothing_is_acknowledged", 5, |hosts| {
+    on_hosts(5, |hosts| {
         create_topic(&hosts.bootstrap(), 5);
         let kept = while_writing(&hosts.bootstrap(), |writers| {
             let old = leader(&hosts.bootstrap(), 0, None);

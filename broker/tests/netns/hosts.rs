@@ -6,12 +6,23 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
+use thalweg_testkit::{
+    Broker, Need, Options, PROGRAMS_VARIABLE, Program, Signal, Target, have, scratch_dir, send, skip,
+};
+
 use crate::link::{self, Quality};
-use crate::support::{Broker, Host, Options, Signal, Target, send};
 
 /// Names the network that the process is in; not set outside.
-const INSIDE: &str = "THALWEG_NETNS";
-const SKIP: &str = "skip";
+const INSIDE: &str = "THALWEG_NETNS_INSIDE";
+/// Names the file that the process inside creates when the test's body has ended.
+const DONE: &str = "THALWEG_NETNS_DONE";
+const SUITE: &str = "netns";
+const NEEDS: &[Need] = &[
+    Need::Mounts,
+    Need::Writable("/dev/net/tun"),
+    Need::tool(&["ip", "-V"], "iproute2"),
+    Need::tool(&["nft", "--version"], "nftables"),
+];
 /// Longer than any test here takes on a busy machine, and shorter than whoever waits for the whole program.
 const TEST_TIME_MAX: Duration = Duration::from_secs(300);
 
@@ -27,7 +38,7 @@ impl Network {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let network = Self { name: format!("thw{}-{number}", std::process::id()), hosts };
         let clients = namespace(&network.name, 0);
-        must_work("network namespaces", &["netns", "add", &clients]);
+        ip(&["netns", "add", &clients]);
         ip(&["-n", &clients, "link", "set", "lo", "up"]);
         ip(&["-n", &clients, "link", "add", "bridge", "type", "bridge"]);
         ip(&["-n", &clients, "addr", "add", &format!("{}/24", address(254)), "dev", "bridge"]);
@@ -72,58 +83,55 @@ fn link(host: usize) -> String {
 }
 
 fn ip(arguments: &[&str]) {
-    must_work("links between network namespaces", arguments);
-}
-
-fn must_work(what: &str, arguments: &[&str]) {
-    let ran = Command::new("ip").args(arguments).output();
-    let said = match &ran {
-        Ok(output) if output.status.success() => return,
-        Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),
-        Err(error) => error.to_string(),
-    };
-    panic!(
-        "this test needs {what}, that is root and iproute2 (.ci/toolchains.sh installs it), and `ip {}` says: {said}\n\
-         To leave these tests out, and have that said, set {INSIDE}={SKIP}.",
-        arguments.join(" ")
-    );
+    let output = Command::new("ip").args(arguments).output().unwrap();
+    assert!(output.status.success(), "ip {}: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr));
 }
 
 /// Tests run beside each other, but for those that measure time.
 static BESIDE: RwLock<()> = RwLock::new(());
 
-/// Runs a test where its hosts are. `name` is the test's own, with its module.
-pub(crate) fn on_hosts(name: &str, count: usize, test: impl FnOnce(Hosts)) {
-    on_some_hosts(name, count, count, test);
+/// Runs the calling test where its hosts are.
+pub(crate) fn on_hosts(count: usize, test: impl FnOnce(Hosts)) {
+    on_some_hosts(count, count, test);
 }
 
 /// The same where only the first hosts found the cluster. On the others nothing runs yet.
-pub(crate) fn on_some_hosts(name: &str, count: usize, founders: usize, test: impl FnOnce(Hosts)) {
+pub(crate) fn on_some_hosts(count: usize, founders: usize, test: impl FnOnce(Hosts)) {
     let _beside = BESIDE.read().unwrap_or_else(PoisonError::into_inner);
-    run(name, count, founders, test);
+    run(count, founders, test);
 }
 
 /// The same while no other test of this program runs.
-pub(crate) fn alone_on_hosts(name: &str, count: usize, test: impl FnOnce(Hosts)) {
+pub(crate) fn alone_on_hosts(count: usize, test: impl FnOnce(Hosts)) {
     let _alone = BESIDE.write().unwrap_or_else(PoisonError::into_inner);
-    run(name, count, count, test);
+    run(count, count, test);
 }
 
-fn run(name: &str, count: usize, founders: usize, test: impl FnOnce(Hosts)) {
-    match std::env::var(INSIDE) {
-        Ok(value) if value == SKIP => return say_skipped(name),
-        Ok(network) => return test(Hosts::new(network, count, founders)),
-        Err(_) if !crate::toolchain::have_root(name) => return,
-        Err(_) => {}
+fn run(count: usize, founders: usize, test: impl FnOnce(Hosts)) {
+    if let (Ok(network), Ok(done)) = (std::env::var(INSIDE), std::env::var(DONE)) {
+        test(Hosts::new(network, count, founders));
+        return std::fs::write(done, "").unwrap();
     }
-    let nft = Command::new("nft").arg("--version").output();
-    assert!(nft.is_ok_and(|it| it.status.success()), "this test needs nftables (.ci/toolchains.sh installs it)");
-    let network = Network::new(count);
+    if std::env::var("THALWEG_NETNS").is_ok_and(|value| value == "skip") {
+        return skip(SUITE, "by THALWEG_NETNS=skip");
+    }
+    if have(SUITE, NEEDS) {
+        run_again_inside(&Network::new(count));
+    }
+}
+
+fn run_again_inside(network: &Network) {
+    // libtest names a test's thread after it.
+    let (thread, scratch) = (std::thread::current(), scratch_dir());
+    let (name, done) = (thread.name().unwrap(), scratch.path().join("done"));
     let mut inside = Command::new("ip")
         .args(["netns", "exec", &namespace(&network.name, 0)])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", name, "--nocapture", "--test-threads", "1"])
+        .args(["--exact", name, "--include-ignored", "--nocapture", "--test-threads", "1"])
         .env(INSIDE, &network.name)
+        .env(DONE, &done)
+        // Built here, because no registry can be reached from there.
+        .env(PROGRAMS_VARIABLE, Program::Bench.path().parent().unwrap())
         .spawn()
         .expect("ip netns exec");
     let until = std::time::Instant::now() + TEST_TIME_MAX;
@@ -139,13 +147,7 @@ fn run(name: &str, count: usize, founders: usize, test: impl FnOnce(Hosts)) {
         std::thread::sleep(Duration::from_millis(20));
     };
     assert!(status.success(), "{name} failed: what it says is above");
-}
-
-/// Not with `eprintln`, which is shown of tests that fail only.
-fn say_skipped(name: &str) {
-    static COUNT: AtomicUsize = AtomicUsize::new(0);
-    let count = COUNT.fetch_add(1, Ordering::Relaxed) + 1;
-    let _ = writeln!(std::io::stderr(), "SKIPPED because of {INSIDE}={SKIP}, number {count}: {name}");
+    assert!(done.exists(), "{name} did not run on its hosts");
 }
 
 /// A node on each host. `nodes[0]` is node 1, on host 1.
@@ -159,7 +161,8 @@ impl Hosts {
         let servers: Vec<String> = (1..=founders).map(|host| format!("{}:9192", address(host))).collect();
         let node = |host: usize| {
             let options = Options {
-                host: Some(Host { namespace: namespace(&network, host), address: address(host) }),
+                wrapper: ["ip", "netns", "exec", &namespace(&network, host)].map(str::to_owned).into(),
+                address: Some(address(host)),
                 ..Options::default().cores(1)
             };
             Broker::prepare(

@@ -11,8 +11,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use rustix::ioctl::{Opcode, Setter, ioctl};
-
-use crate::support::Random;
+use thalweg_testkit::Random;
 
 /// Longer than a packet can be on these devices.
 const PACKET_MAX_BYTES: usize = 2048;

@@ -47,10 +47,25 @@ fn probe(addresses: &[String], gone: &AtomicUsize, running: &AtomicBool, partiti
     }
 }
 
-/// The longest time without a record that ended in this time.
+/// The longest time without an acknowledgement that overlaps a window. A gap that never closed is endless.
 fn longest_gap(acknowledged: &[Instant], from: Instant, to: Instant) -> Duration {
-    let pairs = acknowledged.windows(2).filter(|pair| pair[1] > from && pair[1] < to);
-    pairs.map(|pair| pair[1] - pair[0]).max().unwrap_or(to - from)
+    let (until_end, later) = acknowledged.split_at(acknowledged.partition_point(|time| *time <= to));
+    let closed = until_end.windows(2).filter(|pair| pair[1] > from).map(|pair| pair[1] - pair[0]);
+    let last = match (until_end.last(), later.first()) {
+        (Some(before), Some(after)) => *after - *before,
+        _ => Duration::MAX,
+    };
+    closed.fold(last, Duration::max)
+}
+
+#[test]
+fn a_gap_that_is_open_at_the_end_of_the_window_counts() {
+    let start = Instant::now();
+    let at = |ms: u64| start + Duration::from_millis(ms);
+    let gap = |times: &[u64]| longest_gap(&times.iter().copied().map(at).collect::<Vec<_>>(), at(1000), at(1100));
+    assert_eq!(gap(&[0, 990, 1010, 1060, 1099, 1101, 9000]), Duration::from_millis(50));
+    assert_eq!(gap(&[990, 1001, 1002, 5002]), Duration::from_secs(4));
+    assert_eq!([gap(&[990, 1001, 1002]), gap(&[])], [Duration::MAX; 2]);
 }
 
 /// The longest outage of any partition, for each round. All hosts have one disk: a round in which partitions stood still whose leader went
@@ -66,8 +81,8 @@ fn outages(mut hosts: Hosts, end: End) -> Vec<Duration> {
             scope.spawn(move || probe(addresses, gone, running, partition, seen));
         }
         let (mut times, mut repeated) = (Vec::new(), 0);
+        std::thread::sleep(CALM);
         while times.len() < ROUNDS {
-            std::thread::sleep(CALM);
             let leaders: Vec<usize> = (0..PARTITIONS).map(|at| leader(&hosts.bootstrap(), at, None)).collect();
             let old = leaders[0];
             let began = Instant::now();
@@ -86,10 +101,13 @@ fn outages(mut hosts: Hosts, end: End) -> Vec<Duration> {
                 End::Vanished => hosts.heal(),
             }
             gone.store(0, Ordering::Relaxed);
+            // The gaps that were open at `ended` close meanwhile, and the next round begins in calm.
+            std::thread::sleep(CALM);
             let gaps: Vec<_> = seen.iter().map(|seen| longest_gap(&seen.lock().unwrap(), began, ended)).collect();
             eprintln!("{end:?} {old} of {leaders:?}: {gaps:?}");
             let others = leaders.iter().zip(&gaps).filter(|(leader, _)| **leader != old).map(|(_, gap)| *gap);
-            if others.max().is_some_and(|gap| gap > STANDSTILL) && repeated < ROUNDS {
+            let has_returned = gaps.iter().all(|gap| *gap < CALM);
+            if has_returned && others.max().is_some_and(|gap| gap > STANDSTILL) && repeated < ROUNDS {
                 repeated += 1;
             } else {
                 times.extend(gaps.into_iter().max());
@@ -108,14 +126,14 @@ fn is_mostly_below(mut outages: Vec<Duration>, limit: Duration) {
 
 #[test]
 fn partitions_of_a_killed_leader_serve_again_within_a_second() {
-    alone_on_hosts("outage::partitions_of_a_killed_leader_serve_again_within_a_second", 3, |hosts| {
+    alone_on_hosts(3, |hosts| {
         is_mostly_below(outages(hosts, End::Killed), Duration::from_secs(1));
     });
 }
 
 #[test]
 fn partitions_of_a_host_that_vanished_serve_again_within_a_second() {
-    alone_on_hosts("outage::partitions_of_a_host_that_vanished_serve_again_within_a_second", 3, |hosts| {
+    alone_on_hosts(3, |hosts| {
         is_mostly_below(outages(hosts, End::Vanished), Duration::from_secs(1));
     });
 }
@@ -123,7 +141,7 @@ fn partitions_of_a_host_that_vanished_serve_again_within_a_second() {
 /// Far less than finding out by silence takes. How little it is can be measured where nothing else runs: `thalweg-bench compare cluster`.
 #[test]
 fn partitions_of_a_stopped_leader_are_hardly_missed() {
-    alone_on_hosts("outage::partitions_of_a_stopped_leader_are_hardly_missed", 3, |hosts| {
+    alone_on_hosts(3, |hosts| {
         is_mostly_below(outages(hosts, End::Stopped), Duration::from_millis(300));
     });
 }

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::{Signal, Target, send, skip};
+
 use crate::checks::{is_kept, refuses};
-use crate::disk::SlowDisk;
+use crate::disk::slow_disk;
 use crate::hosts::{Hosts, on_hosts};
-use crate::support::{Signal, Target, send};
 use crate::writers::{create_topic, leader, while_writing};
 
 /// Of all of those hosts but one.
@@ -35,7 +36,7 @@ fn isolated(hosts: &Hosts, cut: impl Fn(&Hosts, usize)) {
 
 #[test]
 fn an_isolated_leader_acknowledges_nothing() {
-    on_hosts("three::an_isolated_leader_acknowledges_nothing", 3, |hosts| {
+    on_hosts(3, |hosts| {
         isolated(&hosts, |hosts, old| hosts.isolate(&[old]));
     });
 }
@@ -43,7 +44,7 @@ fn an_isolated_leader_acknowledges_nothing() {
 /// It still tells everybody that it lives.
 #[test]
 fn a_leader_that_hears_nobody_acknowledges_nothing() {
-    on_hosts("three::a_leader_that_hears_nobody_acknowledges_nothing", 3, |hosts| {
+    on_hosts(3, |hosts| {
         isolated(&hosts, |hosts, old| hosts.deafen(old, &hosts.others(old)));
     });
 }
@@ -51,14 +52,14 @@ fn a_leader_that_hears_nobody_acknowledges_nothing() {
 /// It still hears that everybody lives.
 #[test]
 fn a_leader_that_nobody_hears_acknowledges_nothing() {
-    on_hosts("three::a_leader_that_nobody_hears_acknowledges_nothing", 3, |hosts| {
+    on_hosts(3, |hosts| {
         isolated(&hosts, |hosts, old| hosts.others(old).into_iter().for_each(|other| hosts.deafen(other, &[old])));
     });
 }
 
 #[test]
 fn links_that_flap_lose_nothing() {
-    on_hosts("three::links_that_flap_lose_nothing", 3, |hosts| {
+    on_hosts(3, |hosts| {
         create_topic(&hosts.bootstrap(), 3);
         let kept = while_writing(&hosts.bootstrap(), |writers| {
             for round in 0..24_u64 {
@@ -76,7 +77,7 @@ fn links_that_flap_lose_nothing() {
 
 #[test]
 fn a_paused_leader_is_replaced_and_says_nothing_wrong_when_it_goes_on() {
-    on_hosts("three::a_paused_leader_is_replaced_and_says_nothing_wrong_when_it_goes_on", 3, |hosts| {
+    on_hosts(3, |hosts| {
         create_topic(&hosts.bootstrap(), 3);
         let kept = while_writing(&hosts.bootstrap(), |writers| {
             for _ in 0..3 {
@@ -102,12 +103,16 @@ fn a_paused_leader_is_replaced_and_says_nothing_wrong_when_it_goes_on() {
 /// First the leader's, then a follower's. The other two are a majority.
 #[test]
 fn one_slow_disk_slows_nobody() {
-    on_hosts("three::one_slow_disk_slows_nobody", 3, |hosts| {
+    if slow_disk(4).is_err() {
+        return skip("slow-disk", "without the right to make control groups");
+    }
+    on_hosts(3, |hosts| {
         create_topic(&hosts.bootstrap(), 3);
         let kept = while_writing(&hosts.bootstrap(), |writers| {
             let led = leader(&hosts.bootstrap(), 0, None);
             for host in [led, hosts.others(led)[0]] {
-                let slow = SlowDisk::of(hosts.node(host).pid(), &hosts.node(host).data_dir(), 4);
+                let slow = slow_disk(4).unwrap();
+                std::fs::write(slow.members_file(), hosts.node(host).pid().to_string()).unwrap();
                 // What was written before may still be under way.
                 std::thread::sleep(Duration::from_secs(1));
                 let (before, began) = (writers.acknowledged(), Instant::now());

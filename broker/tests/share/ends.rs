@@ -6,10 +6,10 @@ use thalweg_client::{text, topic_name};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use thalweg_protocol::messages::{DeleteTopicsRequest, ReadShareGroupStateRequest};
+use thalweg_testkit::{Broker, Options};
 use uuid::Uuid;
 
 use crate::share_member::{Ack, Delivered, Member, create_group, create_topic, produce};
-use crate::support::{Broker, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "ended";

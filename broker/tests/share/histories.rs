@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
+use thalweg_testkit::{Broker, Options, Random};
 
 use crate::share::checker::{Kind, violations};
 use crate::share::letters;
 use crate::share::readers::{GROUP, LOCK_MS, NOISE, PARTITIONS, Reader, Shared, TOPIC, make_noise, write_records};
 use crate::share_member::{create_group, create_topic, produce, string};
-use crate::support::{Broker, Options, Random};
 use crate::wire::{Client, PATIENCE};
 
 const READERS: u64 = 5;

@@ -8,10 +8,10 @@ use rdkafka::message::Headers;
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::{CreateTopicsRequest, TopicName};
+use thalweg_testkit::{Broker, Options};
 
 use crate::share::checker::{Answer, History, Kind, Name, Record};
 use crate::share_member::{Ack, Member, create_group, create_topic, produce, set_group, string};
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 const QUEUE: &str = "dlq.readers";

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, ThreadedProducer};
+use thalweg_testkit::{Broker, Random};
 use uuid::Uuid;
 
 use crate::share::checker::{Answer, Delivery, History, Kind, Name, Time, Verdict};
 use crate::share_member::{Ack, Delivered, Fetched, Member, produce};
-use crate::support::{Broker, Random};
 use crate::wire::{Client, PATIENCE};
 
 pub(crate) const TOPIC: &str = "shared";

@@ -12,8 +12,7 @@ use rustls::{ClientConfig, ClientConnection, ProtocolVersion, RootCertStore, Str
 use thalweg_client::frame;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::ApiVersionsRequest;
-
-use crate::certificates::{Authority, Identity};
+use thalweg_testkit::certificates::{Authority, Identity};
 
 pub const PATIENCE: Duration = Duration::from_secs(20);
 

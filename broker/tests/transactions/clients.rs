@@ -11,8 +11,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::Message;
 use rdkafka::producer::{DefaultProducerContext, Producer, ThreadedProducer};
 use rdkafka::{Offset, TopicPartitionList};
+use thalweg_testkit::{Broker, Options, Random};
 
-use crate::support::{Broker, Options, Random};
 use crate::transactions::checker::{Fate, RecordName, TransactionName};
 
 pub(crate) const PARTITIONS: i32 = 4;

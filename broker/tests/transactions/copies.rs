@@ -12,8 +12,8 @@ use rdkafka::{Offset, TopicPartitionList};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use thalweg_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetFetchRequest, TopicName};
+use thalweg_testkit::Random;
 
-use crate::support::Random;
 use crate::transactions::checker::Fate;
 use crate::transactions::clients::{PARTITIONS, PATIENCE, Transactional, end, payload, persist, transactional};
 use crate::wire::Client;

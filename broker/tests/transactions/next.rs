@@ -22,9 +22,9 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, StrBytes, TimestampMs};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
-use crate::support::{Cluster, Options};
 use crate::wire::{Client, PATIENCE, Reply};
 
 const TOPIC: &str = "next";

@@ -7,9 +7,9 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
+use thalweg_testkit::Options;
 
 use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
-use crate::support::Options;
 use crate::wire::Client;
 
 const TOPIC: StrBytes = StrBytes::from_static_str("turned-away");

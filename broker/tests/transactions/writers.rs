@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
+use thalweg_testkit::{Broker, Random};
 
-use crate::support::{Broker, Random};
 use crate::transactions::checker::{Fate, History, TransactionName};
 use crate::transactions::clients::{PARTITIONS, PATIENCE, end, payload, transactional};
 

@@ -30,6 +30,7 @@ pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thre
 pub use self::file::File;
 pub use self::histogram::Histogram;
 pub use self::load::{Load, load};
+pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
 pub use self::timer::{sleep, within};

@@ -23,6 +23,12 @@ const SUBMISSIONS_MAX: u32 = 256;
 /// Completions that find room at once; the kernel keeps more for later.
 const COMPLETIONS_MAX: u32 = 4096;
 
+/// The memory of one ring, rounded up. Linux 5.11 and some recent kernels count it as locked, for each user.
+pub const RING_LOCKED_BYTES: u64 = 96 * 1024;
+/// The kernel frees a closed ring's memory late, also that of a killed process. So ENOMEM is retried for a second.
+const NO_MEMORY_RETRIES: usize = 20;
+const NO_MEMORY_PAUSE: Duration = Duration::from_millis(50);
+
 /// Completions that belong to no operation of a task.
 const OF_CANCEL: u64 = u64::MAX;
 const OF_BELL: u64 = u64::MAX - 1;
@@ -90,9 +96,31 @@ impl Gives {
     }
 }
 
+/// Creates this many rings at once, as reactors would, and enters the kernel with each.
+///
+/// # Errors
+/// The kernel's: EPERM or ENOSYS if io_uring is forbidden, and ENOMEM above the limit on locked memory.
+pub fn try_rings(count: usize) -> io::Result<()> {
+    let rings = (0..count).map(|_| Ring::new()).collect::<io::Result<Vec<_>>>()?;
+    rings.iter().try_for_each(|ring| match ring.system_call(Wait::For(Some(Duration::ZERO))) {
+        Err(error) if !is_passing(&error) => Err(error),
+        _ => Ok(()),
+    })
+}
+
 impl Ring {
-    /// A ring that completes in the newest way this kernel has.
     pub(crate) fn new() -> io::Result<Self> {
+        for _ in 0..NO_MEMORY_RETRIES {
+            match Self::newest() {
+                Err(error) if error.kind() == io::ErrorKind::OutOfMemory => std::thread::sleep(NO_MEMORY_PAUSE),
+                result => return result,
+            }
+        }
+        Self::newest()
+    }
+
+    /// A ring that completes in the newest way this kernel has.
+    fn newest() -> io::Result<Self> {
         Self::completing(Completing::OnDemand)
             .or_else(|_| Self::completing(Completing::Cooperatively))
             .or_else(|_| Self::completing(Completing::Anytime))

@@ -1,13 +1,12 @@
 //! `thalweg host …`: checks and tunes the machine that this command runs on.
 
 use std::path::{Path, PathBuf};
-use std::thread;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use thalweg_client::io_reason;
-use thalweg_host::{CHECKS, Change, Finding, Host, Limits, Status};
+use thalweg_host::{CHECKS, Change, Finding, Host, Limits, Resources, Status};
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -66,7 +65,7 @@ impl Broker {
         let of_settings = value_of(&settings, "log.dirs").or(value_of(&settings, "log.dir")).unwrap_or(DATA_DIR);
         let of_settings: Vec<_> = of_settings.split(',').map(|dir| PathBuf::from(dir.trim())).collect();
         let cores = value_of(&settings, "thalweg.cores").and_then(|cores| cores.parse().ok());
-        let cores = cores.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
+        let cores = cores.unwrap_or_else(|| Resources::of_this_process().default_cores());
         Ok(Host::new(Limits::of_broker_or_own(), cores, if self.dirs.is_empty() { &of_settings } else { &self.dirs }))
     }
 }

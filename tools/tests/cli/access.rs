@@ -4,8 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
+use thalweg_testkit::{Broker, Options};
 
-use crate::support::{Broker, Operator, Terminal, eventually, utf16};
+use crate::support::{Operator, Terminal, eventually, utf16};
 
 /// The operator's current profile is the administrator's.
 fn secured() -> (Operator, Broker) {
@@ -20,8 +21,8 @@ fn secured() -> (Operator, Broker) {
     // With one core, a change that the broker shows is in force on every connection.
     let more = ["thalweg.cores=1", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1"];
     let settings: Vec<_> = settings.lines().filter(is_portable).chain(more).map(str::to_owned).collect();
-    let broker = Broker::start_with("SASL_SSL", &settings);
-    operator.run(&format!("profile create site --from site --replace -b {}", broker.bootstrap)).ok();
+    let broker = Broker::start(Options::default().protocol("SASL_SSL").settings(&settings));
+    operator.run(&format!("profile create site --from site --replace -b {}", broker.bootstrap())).ok();
     operator.run("topic create orders payments").ok();
     (operator, broker)
 }
@@ -148,7 +149,7 @@ fn a_quota_throttles_its_user() {
     assert_eq!(set, json!({"quotas": [{"entity": {"user": "alice"}, "limits": limits}]}));
     operator.pipe("x".repeat(100_000), "produce orders --profile alice").ok();
     eventually(|| {
-        let page = broker.metrics();
+        let page = broker.admin_get("/metrics").unwrap().1;
         let is_throttled = |line: &str| {
             line.starts_with("thalweg_throttled_requests_total{")
                 && line.contains("producer_byte_rate")
@@ -234,15 +235,15 @@ fn an_address_beats_the_current_profile_and_gets_none_of_its_secrets() {
     let plain = crate::support::broker();
     let run = |line: &str| operator.run(line);
     let address = |flags: &str| run(&format!("cluster info --json{flags}")).json()["brokers"][0]["address"].clone();
-    assert_eq!(address(""), secured.bootstrap);
-    assert_eq!(address(&format!(" -b {}", plain.bootstrap)), plain.bootstrap);
-    run(&format!("profile create test -b {}", plain.bootstrap)).ok();
-    assert_eq!([address(""), address(" --profile test")], [&*secured.bootstrap, &plain.bootstrap]);
+    assert_eq!(address(""), secured.bootstrap());
+    assert_eq!(address(&format!(" -b {}", plain.bootstrap())), plain.bootstrap());
+    run(&format!("profile create test -b {}", plain.bootstrap())).ok();
+    assert_eq!([address(""), address(" --profile test")], [secured.bootstrap(), plain.bootstrap()]);
     let compared = run("config diff broker --with-profile test --json").json();
     let difference = json!({"key": "super.users", "values": ["User:admin;User:CN=thalweg-node", null]});
     assert!(compared["differences"].as_array().unwrap().contains(&difference), "{compared}");
     run("profile use test").ok();
-    assert_eq!(address(""), plain.bootstrap);
+    assert_eq!(address(""), plain.bootstrap());
     assert!(run("profile list").ok().contains("test*"));
     assert!(run("topic list --profile tset").refused().contains("did you mean `test`"));
     assert!(run("profile create ../x -b a").refused().contains("letter or digit"));

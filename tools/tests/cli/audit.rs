@@ -16,8 +16,9 @@ use thalweg_client::{Connection, Connector, topic_name};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::audit::{Event, TOPIC};
 use thalweg_protocol::messages::DeleteTopicsRequest;
+use thalweg_testkit::{Cluster, Options, Signal};
 
-use crate::support::{Nodes, Outcome, thalweg};
+use crate::support::{Outcome, thalweg};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -65,8 +66,8 @@ fn eventually(mut holds: impl FnMut() -> bool) {
 }
 
 /// The address of a node, once it knows all three.
-fn address(nodes: &Nodes, node: usize) -> String {
-    let address = nodes.bootstrap.split(',').nth(node - 1).unwrap();
+fn address(nodes: &Cluster, node: usize) -> String {
+    let address = nodes.get(node).bootstrap();
     let is_complete = |info: Value| info["brokers"].as_array().unwrap().len() == 3;
     eventually(|| is_complete(run(address, "cluster info --json").json()) && run(address, "audit").code == Some(0));
     address.to_owned()
@@ -76,8 +77,8 @@ fn deletion(topic: &str) -> DeleteTopicsRequest {
     DeleteTopicsRequest::default().with_topic_names(vec![topic_name(topic)])
 }
 
-fn changes_file(nodes: &Nodes, node: usize) -> String {
-    fs::read_to_string(nodes.data_dir(node).join("thalweg/audit/changes-00000001.jsonl")).unwrap()
+fn changes_file(nodes: &Cluster, node: usize) -> String {
+    fs::read_to_string(nodes.get(node).data_dir().join("thalweg/audit/changes-00000001.jsonl")).unwrap()
 }
 
 struct Follower(Child);
@@ -90,11 +91,11 @@ impl Drop for Follower {
 
 #[test]
 fn one_command_tells_who_deleted_a_topic() {
-    let mut nodes = Nodes::start::<3>();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
     let [first, second, third] = [1, 2, 3].map(|node| address(&nodes, node));
     run(&second, "topic create orders -p 1 --replication-factor 3").ok();
     run(&first, "topic create other -p 1").ok();
-    let followed = nodes.data_dir(1).with_file_name("followed");
+    let followed = nodes.get(1).data_dir().with_file_name("followed");
     let mut follow = Command::new(env!("CARGO_BIN_EXE_thalweg"));
     follow.args(["-b", &first, "audit", "--topic", "ord*", "--follow", "--json"]);
     let follower = Follower(follow.stdout(File::create(&followed).unwrap()).spawn().unwrap());
@@ -119,7 +120,7 @@ fn one_command_tells_who_deleted_a_topic() {
     assert!(!run(&first, "topic list --all").ok().contains(TOPIC));
     assert!(run(&first, &format!("topic create {TOPIC}")).failed().contains("reserved for the audit log"));
 
-    nodes.stop(2);
+    nodes.node(2).stop();
     assert_eq!(parse(&changes_file(&nodes, 2)).pop().unwrap().action, "node.stop");
     let partial = run(&first, "audit --action delete");
     assert!(
@@ -128,19 +129,20 @@ fn one_command_tells_who_deleted_a_topic() {
     );
 
     // Without a majority the deletion waits, so its connection ends first.
-    nodes.signal(3, "-STOP");
+    nodes.get(3).signal(Signal::Stop);
     let mut hasty = connect(&first, "hasty");
     hasty.versions().unwrap();
     hasty.send(&deletion("other"), 5).unwrap();
     hasty.socket().shutdown(std::net::Shutdown::Write).unwrap();
     let _ = hasty.receive_frame();
-    nodes.signal(3, "-CONT");
+    nodes.get(3).signal(Signal::Continue);
     eventually(|| changes_file(&nodes, 1).contains("hasty") || run(&first, "audit --node 1").text().contains("hasty"));
 }
 
 #[test]
 fn the_topic_has_the_events_of_all_nodes_and_refuses_clients() {
-    let mut nodes = Nodes::start_with::<3>(|_| vec!["thalweg.audit.topic.enable=true".to_owned()]);
+    let mut nodes =
+        Cluster::start_with::<3>(Options::default().cores(1), |_| vec!["thalweg.audit.topic.enable=true".to_owned()]);
     let first = address(&nodes, 1);
     let stored = || parse(&run(&first, &format!("consume {TOPIC} -e")).text());
     let has = |action: &str, node: i32| stored().iter().any(|event| event.action == action && event.node == node);
@@ -163,7 +165,7 @@ fn the_topic_has_the_events_of_all_nodes_and_refuses_clients() {
     eventually(|| has("topic.delete_records", 1));
     assert!(run(&first, &format!("config get topic {TOPIC} retention.ms")).ok().contains("7776000000"));
 
-    nodes.stop(3);
+    nodes.node(3).stop();
     // A stalled machine can exceed the time that a stopping node waits for the topic.
-    eventually(|| has("node.stop", 3) || nodes.log(3).contains("audit events were lost"));
+    eventually(|| has("node.stop", 3) || nodes.get(3).log().contains("audit events were lost"));
 }

@@ -7,20 +7,20 @@ use crate::support::{broker, thalweg, unique};
 #[test]
 fn the_cluster_shows_its_brokers_and_what_they_speak() {
     let broker = broker();
-    let info = thalweg(&broker.bootstrap, &["cluster", "info", "--apis", "--json"]).json();
-    assert_eq!(info["brokers"][0]["address"], json!(broker.bootstrap));
+    let info = thalweg(broker.bootstrap(), &["cluster", "info", "--apis", "--json"]).json();
+    assert_eq!(info["brokers"][0]["address"], json!(broker.bootstrap()));
     assert_eq!(info["controller"], info["brokers"][0]["id"]);
     assert!(info["cluster_id"].is_string());
     let produce = info["apis"].as_array().unwrap().iter().find(|api| api["key"] == 0).unwrap();
     assert_eq!(produce["name"], "Produce");
-    let text = thalweg(&broker.bootstrap, &["cluster", "info"]).ok();
-    assert!(text.contains(&broker.bootstrap) && text.contains("controller"), "{text}");
+    let text = thalweg(broker.bootstrap(), &["cluster", "info"]).ok();
+    assert!(text.contains(broker.bootstrap()) && text.contains("controller"), "{text}");
 }
 
 #[test]
 fn settings_are_shown_set_and_taken_back() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let topic = unique("settings");
     run(&["topic", "create", &topic]).ok();
     let get =
@@ -42,11 +42,11 @@ fn settings_are_shown_set_and_taken_back() {
 #[test]
 fn brokers_show_their_settings() {
     let broker = broker();
-    let info = thalweg(&broker.bootstrap, &["cluster", "info", "--json"]).json();
+    let info = thalweg(broker.bootstrap(), &["cluster", "info", "--json"]).json();
     let id = info["brokers"][0]["id"].to_string();
-    let shown = thalweg(&broker.bootstrap, &["config", "get", "broker", &id, "log.dirs", "--json"]).json();
+    let shown = thalweg(broker.bootstrap(), &["config", "get", "broker", &id, "log.dirs", "--json"]).json();
     assert_eq!(shown["config"][0]["source"], "STATIC_BROKER_CONFIG");
-    let no_broker = thalweg(&broker.bootstrap, &["config", "get", "broker", "4711"]);
+    let no_broker = thalweg(broker.bootstrap(), &["config", "get", "broker", "4711"]);
     assert!(no_broker.failed().contains("no broker has the id 4711"), "{no_broker}");
 }
 
@@ -54,11 +54,11 @@ fn brokers_show_their_settings() {
 fn unknown_settings_are_met_with_those_of_a_similar_name() {
     let broker = broker();
     let topic = unique("unknown-settings");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic]).ok();
     for command in
         [["config", "get", "topic", &topic, "retension.ms"], ["config", "set", "topic", &topic, "retension.ms=1"]]
     {
-        let outcome = thalweg(&broker.bootstrap, &command);
+        let outcome = thalweg(broker.bootstrap(), &command);
         assert!(outcome.failed().contains("did you mean `retention.ms`"), "{outcome}");
     }
 }

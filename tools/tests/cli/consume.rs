@@ -9,23 +9,24 @@ use thalweg_client::consumer::{self, Start};
 use thalweg_client::metadata::Topic;
 use thalweg_client::security::Security;
 use thalweg_client::{Cluster, Connector, group};
+use thalweg_testkit::{Broker, Options};
 
-use crate::support::{Broker, broker, finish, start, thalweg, thalweg_with_input, unique};
+use crate::support::{broker, finish, start, thalweg, thalweg_with_input, unique};
 
 /// A topic with one partition that holds v0 to v9, with timestamps 1700000000000 to 1700000000009.
-fn topic_of_ten(broker: &Broker, name: &str) -> String {
+fn topic_of_ten(bootstrap: &str, name: &str) -> String {
     let topic = unique(name);
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "1", "-c", "retention.ms=-1"]).ok();
+    thalweg(bootstrap, &["topic", "create", &topic, "-p", "1", "-c", "retention.ms=-1"]).ok();
     let line = |n: i32| format!("{{\"key\":\"k{n}\",\"value\":\"v{n}\",\"timestamp\":170000000000{n}}}\n");
     let input: String = (0..10).map(line).collect();
-    thalweg_with_input(&broker.bootstrap, &["produce", &topic, "--json-lines"], input.as_bytes()).ok();
+    thalweg_with_input(bootstrap, &["produce", &topic, "--json-lines"], input.as_bytes()).ok();
     topic
 }
 
 #[test]
 fn reading_begins_where_it_is_told_to() {
     let broker = broker();
-    let topic = topic_of_ten(&broker, "from");
+    let topic = topic_of_ten(broker.bootstrap(), "from");
     for (from, first, count) in [
         ("start", "v0", 10),
         ("0", "v0", 10),
@@ -34,33 +35,33 @@ fn reading_begins_where_it_is_told_to() {
         ("@1700000000004", "v4", 6),
         ("@2023-11-14T22:13:20.009Z", "v9", 1),
     ] {
-        let read = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "--from", from]).ok();
+        let read = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "--from", from]).ok();
         assert_eq!((read.lines().next(), read.lines().count()), (Some(first), count), "{from}");
     }
     for from in ["end", "@-1h"] {
-        assert_eq!(thalweg(&broker.bootstrap, &["consume", &topic, "-e", "--from", from]).ok(), "", "{from}");
+        assert_eq!(thalweg(broker.bootstrap(), &["consume", &topic, "-e", "--from", from]).ok(), "", "{from}");
     }
-    let counted = thalweg(&broker.bootstrap, &["consume", &topic, "-n", "2", "-k", "--from", "3"]).ok();
+    let counted = thalweg(broker.bootstrap(), &["consume", &topic, "-n", "2", "-k", "--from", "3"]).ok();
     assert_eq!(counted, "k3\tv3\nk4\tv4\n");
 }
 
 #[test]
 fn offsets_and_partitions_that_are_not_there_are_errors() {
     let broker = broker();
-    let topic = topic_of_ten(&broker, "nowhere");
-    let offset = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "--from", "99"]);
+    let topic = topic_of_ten(broker.bootstrap(), "nowhere");
+    let offset = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "--from", "99"]);
     assert!(offset.failed().contains("no such offset"), "{offset}");
-    let partition = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "-p", "3"]);
+    let partition = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "-p", "3"]);
     assert!(partition.failed().contains("its partitions are 0 to 0"), "{partition}");
 }
 
 #[test]
 fn a_group_goes_on_behind_what_was_shown() {
     let broker = broker();
-    let topic = topic_of_ten(&broker, "group");
+    let topic = topic_of_ten(broker.bootstrap(), "group");
     let group = unique("group");
     let read = |more: &[&str]| {
-        thalweg(&broker.bootstrap, &[&["consume", &topic, "--group", &group, "--timeout", "30"][..], more].concat())
+        thalweg(broker.bootstrap(), &[&["consume", &topic, "--group", &group, "--timeout", "30"][..], more].concat())
             .ok()
     };
     assert_eq!(read(&["-n", "2"]), "v0\nv1\n");
@@ -72,17 +73,17 @@ fn a_group_goes_on_behind_what_was_shown() {
 #[test]
 fn templates_show_every_part() {
     let broker = broker();
-    let topic = topic_of_ten(&broker, "template");
+    let topic = topic_of_ten(broker.bootstrap(), "template");
     let template = "%t|%p|%o|%T|%k|%K|%s|%S|%%|\\x41\\n";
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-n", "1", "--format", template]).ok();
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-n", "1", "--format", template]).ok();
     assert_eq!(read, format!("{topic}|0|0|1700000000000|k0|2|v0|2|%|A\n"));
 }
 
 #[test]
 fn json_has_every_field_in_one_line_each() {
     let broker = broker();
-    let topic = topic_of_ten(&broker, "json");
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-n", "1", "--json"]).ok();
+    let topic = topic_of_ten(broker.bootstrap(), "json");
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-n", "1", "--json"]).ok();
     let expected = format!(
         "{{\"topic\":\"{topic}\",\"partition\":0,\"offset\":0,\"timestamp\":1700000000000,\"key\":\"k0\",\"value\":\"v0\",\"headers\":[]}}\n"
     );
@@ -96,7 +97,7 @@ fn a_group_shares_its_partitions_with_librdkafka() {
         "group.consumer.min.heartbeat.interval.ms=100",
         "group.consumer.heartbeat.interval.ms=100",
     ];
-    let broker = Broker::start_with("PLAINTEXT", &settings.map(str::to_owned));
+    let broker = Broker::start(Options::default().settings(&settings));
     for property in [
         "partition.assignment.strategy=range",
         "partition.assignment.strategy=cooperative-sticky",
@@ -109,13 +110,13 @@ fn a_group_shares_its_partitions_with_librdkafka() {
 /// `thalweg` joins first, so it leads a classic group.
 fn share_two_partitions(broker: &Broker, property: &str) {
     let (name, deadline) = (unique("shared"), Instant::now() + Duration::from_secs(50));
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let write = |value: &str| ["0", "1"].map(|partition| run(&["produce", &name, value, "-p", partition]).ok());
     run(&["topic", "create", &name, "-p", "2"]).ok();
     write("alone");
     let quick = ["-X", "heartbeat.interval.ms=100", "-X", "auto.commit.interval.ms=100", "-X", property];
     let consume = [&["consume", &name, "--group", &name, "-n", "3", "-f", "%s %p,"][..], &quick].concat();
-    let ours = start(&broker.bootstrap, &consume);
+    let ours = start(broker.bootstrap(), &consume);
     while run(&["group", "lag", &name, "--json"]).text().matches("\"committed\": 1").count() < 2
         && Instant::now() < deadline
     {
@@ -123,7 +124,7 @@ fn share_two_partitions(broker: &Broker, property: &str) {
     }
     let (key, value) = property.split_once('=').unwrap();
     let theirs: BaseConsumer = ClientConfig::new()
-        .set("bootstrap.servers", &broker.bootstrap)
+        .set("bootstrap.servers", broker.bootstrap())
         .set("group.id", &name)
         .set(key, value)
         .create()
@@ -143,11 +144,11 @@ fn share_two_partitions(broker: &Broker, property: &str) {
 /// The member starts at the end and prints nothing before the rebalance, so the group has no committed offset.
 #[test]
 fn a_rebalance_skips_no_record_before_the_first_commit() {
-    let broker = Broker::start_with("PLAINTEXT", &["group.initial.rebalance.delay.ms=0".to_owned()]);
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    let broker = Broker::start(Options::default().settings(&["group.initial.rebalance.delay.ms=0".to_owned()]));
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments).ok();
     run(&["topic", "create", "t", "-p", "1"]);
     let connector = Connector::new("test", Security::default());
-    let mut cluster = Cluster::connect(connector, &broker.bootstrap, Duration::from_secs(30)).unwrap();
+    let mut cluster = Cluster::connect(connector, broker.bootstrap(), Duration::from_secs(30)).unwrap();
     let topic = cluster.topic("t").unwrap();
     let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
     let often = Duration::from_millis(50);
@@ -176,7 +177,7 @@ fn a_rebalance_skips_no_record_before_the_first_commit() {
 #[test]
 fn batches_larger_than_the_fetch_size_are_read_from_every_partition() {
     let (broker, topic) = (broker(), unique("large"));
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments).ok();
     run(&["topic", "create", &topic, "-p", "2"]);
     let value = "v".repeat(5000);
     for partition in ["0", "1", "0", "1"] {
@@ -189,10 +190,10 @@ fn batches_larger_than_the_fetch_size_are_read_from_every_partition() {
 
 #[test]
 fn a_group_gets_a_topic_that_its_first_metadata_lacked() {
-    let broker = Broker::start_with("PLAINTEXT", &["group.initial.rebalance.delay.ms=0".to_owned()]);
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let broker = Broker::start(Options::default().settings(&["group.initial.rebalance.delay.ms=0".to_owned()]));
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let connector = Connector::new("test", Security::default());
-    let cluster = Cluster::connect(connector, &broker.bootstrap, Duration::from_secs(30)).unwrap();
+    let cluster = Cluster::connect(connector, broker.bootstrap(), Duration::from_secs(30)).unwrap();
     let topic = Topic { name: "t".to_owned(), id: uuid::Uuid::nil(), internal: false, partitions: Vec::new() };
     let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
     let (often, deadline) = (Duration::from_millis(50), Instant::now() + Duration::from_secs(50));

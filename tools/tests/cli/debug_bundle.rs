@@ -9,9 +9,10 @@ use std::thread;
 
 use flate2::read::GzDecoder;
 use serde_json::{Value, json};
+use thalweg_testkit::certificates::{Authority, write};
+use thalweg_testkit::{Broker, Cluster, Options};
 
-use crate::certificates::{Authority, write};
-use crate::support::{Broker, Nodes, thalweg};
+use crate::support::thalweg;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 /// A part of every secret in these tests.
@@ -35,10 +36,12 @@ fn parse(text: &str) -> Value {
 fn a_bundle_describes_live_nodes_and_notes_a_dead_one() {
     let dir = tempfile::tempdir().unwrap();
     let secret = write(dir.path(), "rpc", &CANARY.repeat(8));
-    let mut nodes = Nodes::start_with::<3>(|_| vec![format!("thalweg.rpc.secret.file={}", secret.display())]);
-    let at = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start_with::<3>(Options::default().cores(1), |_| {
+        vec![format!("thalweg.rpc.secret.file={}", secret.display())]
+    });
+    let at = nodes.bootstrap();
     thalweg(&at, &["topic", "create", "orders", "-p", "1", "-r", "3", "-c", "retention.ms=7654321"]).ok();
-    nodes.kill(3);
+    nodes.node(3).kill9();
     thalweg(&at, &["produce", "orders", CANARY]).ok();
 
     let path = dir.path().join("bundle.tar.gz");
@@ -68,7 +71,7 @@ fn a_bundle_describes_live_nodes_and_notes_a_dead_one() {
         let file =
             |name: &str| files.get(&format!("node-{node}/{name}")).unwrap_or_else(|| panic!("{name}: {printed}"));
         assert_eq!(parse(file("settings.json"))["node.id"]["value"], node.to_string());
-        assert!(nodes.log(node).contains(file("thalwegd.log").lines().next().unwrap()));
+        assert!(nodes.get(node).log().contains(file("thalwegd.log").lines().next().unwrap()));
         let replica = file("raft.jsonl").lines().map(parse).find(|replica| replica["topic"] == "orders").unwrap();
         assert_eq!(replica["voters"], json!([1, 2, 3]));
         let drive = &parse(file("drives.json"))[0];
@@ -97,14 +100,14 @@ fn a_bundle_needs_an_administrator_and_holds_no_secret() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
         "super.users=User:admin".to_owned(),
     ];
-    let broker = Broker::start_with("SASL_SSL", &settings);
+    let broker = Broker::start(Options::default().protocol("SASL_SSL").settings(&settings));
     let run = |user: &str, arguments: &[&str]| {
         let login = format!(
             "security.protocol=SASL_SSL\nssl.ca.location={}\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={CANARY}\n",
             trusted.display()
         );
         let login = write(dir.path(), user, &login);
-        thalweg(&broker.bootstrap, &[&["--command-config", login.to_str().unwrap()], arguments].concat())
+        thalweg(broker.bootstrap(), &[&["--command-config", login.to_str().unwrap()], arguments].concat())
     };
     let path = dir.path().join("bundle.tar.gz");
     let bundle = ["debug", "bundle", "--seconds", "1", "--json", "-o", path.to_str().unwrap()];

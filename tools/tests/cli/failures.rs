@@ -1,26 +1,18 @@
 //! The rows of docs/failures.md as operators see them: client errors, `cluster health`, metrics and the log.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, FailingDrive, Options, SmallDisk, have};
 
 use crate::members::await_health;
-use crate::small_disk::SmallDisk;
-use crate::support::{FailingDrive, Nodes, thalweg};
+use crate::support::thalweg;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// `EX_SOFTWARE`: a process that cannot go on.
 const FATAL: i32 = 70;
-
-/// Mounting needs it. Where `CI=true` nothing may be left out.
-fn is_root() -> bool {
-    let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
-    assert!(is_root || std::env::var("CI").is_err(), "this test mounts file systems: run it as root");
-    is_root
-}
 
 fn await_that(what: &str, mut is_so: impl FnMut() -> bool) {
     let until = Instant::now() + PATIENCE;
@@ -39,16 +31,17 @@ fn lines(text: &str) -> Vec<&str> {
 #[test]
 fn the_replicas_of_a_host_that_stays_away_are_built_anew() {
     let settings = ["thalweg.balance.down.ms=3000", "thalweg.balance.interval.ms=300"].map(str::to_owned);
-    let mut nodes = Nodes::start_with::<4>(|_| settings.to_vec());
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start_with::<4>(Options::default().cores(1), |_| settings.to_vec());
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "kept", "-p", "4", "--replication-factor", "3"]).ok();
     run(&["produce", "kept", "before"]).ok();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
-    let under_replicated =
-        |nodes: &Nodes| (1..=3).map(|node| nodes.metric(node, "thalweg_under_replicated_partitions")).sum::<u64>();
+    let under_replicated = |nodes: &Cluster| {
+        (1..=3).map(|node| nodes.get(node).metric("thalweg_under_replicated_partitions")).sum::<u64>()
+    };
 
-    nodes.kill(4);
+    nodes.node(4).kill9();
     await_health(&bootstrap, |report| {
         report["nodes_down"] == json!([4]) && report["under_replicated"].as_array().unwrap().len() == 3
     });
@@ -64,7 +57,7 @@ fn the_replicas_of_a_host_that_stays_away_are_built_anew() {
     let rebuilt = await_health(&bootstrap, |report| report["under_replicated"] == json!([]));
     assert_eq!((&rebuilt["nodes_down"], &rebuilt["healthy"]), (&json!([4]), &json!(false)));
     await_that("the metric does not fall", || under_replicated(&nodes) == 0);
-    let log: String = (1..=3).map(|node| nodes.log(node)).collect();
+    let log: String = (1..=3).map(|node| nodes.get(node).log()).collect();
     assert_eq!(log.lines().filter(|line| line.contains("balancing") && line.contains("reason=\"down\"")).count(), 3);
     assert_eq!(lines(&run(&["consume", "kept", "-e"]).ok()), ["before", "without it"]);
 
@@ -75,19 +68,19 @@ fn the_replicas_of_a_host_that_stays_away_are_built_anew() {
 
 #[test]
 fn partitions_that_refuse_writes_are_named() {
-    let mut nodes = Nodes::start_with::<3>(|_| vec!["min.insync.replicas=3".to_owned()]);
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start_with::<3>(Options::default().cores(1), |_| vec!["min.insync.replicas=3".to_owned()]);
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "strict", "--replication-factor", "3"]).ok();
     run(&["topic", "create", "lenient", "--replication-factor", "3", "--config", "min.insync.replicas=2"]).ok();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
-    let await_metrics = |nodes: &Nodes, up: usize, wanted: u64| {
+    let await_metrics = |nodes: &Cluster, up: usize, wanted: u64| {
         for name in ["thalweg_refusing_partitions", "thalweg_under_min_isr_partitions"] {
-            await_that(name, || (1..=up).map(|node| nodes.metric(node, name)).sum::<u64>() == wanted);
+            await_that(name, || (1..=up).map(|node| nodes.get(node).metric(name)).sum::<u64>() == wanted);
         }
     };
 
-    nodes.kill(3);
+    nodes.node(3).kill9();
     let reason = "2 replica(s) in sync cannot satisfy min.insync.replicas";
     await_health(&bootstrap, |report| {
         report["refusing_writes"] == json!([{"topic": "strict", "partition": 0, "reason": reason}])
@@ -99,7 +92,7 @@ fn partitions_that_refuse_writes_are_named() {
     let refused = run(&["produce", "strict", "refused", "--timeout", "2"]);
     assert_eq!(refused.code, Some(1), "{refused}");
 
-    nodes.restart(3);
+    nodes.node(3).restart();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
     await_metrics(&nodes, 3, 0);
     run(&["produce", "strict", "taken"]).ok();
@@ -108,14 +101,15 @@ fn partitions_that_refuse_writes_are_named() {
 
 #[test]
 fn a_node_ends_when_a_write_or_sync_fails_and_goes_on_with_its_data() {
-    if !is_root() {
+    if !have("failing-drive", FailingDrive::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let drive = FailingDrive::mount(dir.path());
     let own = [format!("log.dirs={}", drive.path().join("data").display()), "thalweg.wal.file.bytes=8388608".into()];
-    let mut nodes = Nodes::start_with::<3>(|node| if node == 1 { own.to_vec() } else { Vec::new() });
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes =
+        Cluster::start_with::<3>(Options::default().cores(1), |node| if node == 1 { own.to_vec() } else { Vec::new() });
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "kept", "-p", "3", "--replication-factor", "3"]).ok();
     run(&["produce", "kept", "before"]).ok();
@@ -123,9 +117,9 @@ fn a_node_ends_when_a_write_or_sync_fails_and_goes_on_with_its_data() {
 
     drive.fail();
     run(&["produce", "kept", "meanwhile"]).ok();
-    await_that("it goes on", || nodes.exit_code(1).is_some());
-    assert_eq!(nodes.exit_code(1), Some(FATAL));
-    let log = nodes.log(1);
+    await_that("it goes on", || nodes.node(1).exit_code().is_some());
+    assert_eq!(nodes.node(1).exit_code(), Some(FATAL));
+    let log = nodes.get(1).log();
     let last: Vec<&str> = log.lines().rev().take(3).collect();
     assert!(last[0].contains("fatal: "), "{last:?}");
     assert!(last.iter().any(|line| line.contains(drive.path().to_str().unwrap())), "{last:?}");
@@ -133,27 +127,28 @@ fn a_node_ends_when_a_write_or_sync_fails_and_goes_on_with_its_data() {
         report["nodes_down"] == json!([1]) && report["without_leader"] == json!([]) && !report["controller"].is_null()
     });
     await_that("the metric does not tell", || {
-        (2..=3).map(|node| nodes.metric(node, "thalweg_under_replicated_partitions")).sum::<u64>() == 3
+        (2..=3).map(|node| nodes.get(node).metric("thalweg_under_replicated_partitions")).sum::<u64>() == 3
     });
 
     drive.mend();
-    nodes.restart(1);
+    nodes.node(1).restart();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
     assert_eq!(lines(&run(&["consume", "kept", "-e"]).ok()), ["before", "meanwhile"]);
 }
 
 #[test]
 fn a_node_starts_itself_anew_without_a_drive_that_dies_under_it() {
-    if !is_root() {
+    if !have("failing-drive", FailingDrive::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let drive = FailingDrive::mount(dir.path());
     let log_dirs = format!("log.dirs={},{}", dir.path().join("data").display(), drive.path().join("data").display());
     // The second core has its write-ahead log on the drive.
     let own = [log_dirs, "thalweg.cores=2".into(), "thalweg.wal.file.bytes=8388608".into()];
-    let mut nodes = Nodes::start_with::<3>(|node| if node == 1 { own.to_vec() } else { Vec::new() });
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes =
+        Cluster::start_with::<3>(Options::default().cores(1), |node| if node == 1 { own.to_vec() } else { Vec::new() });
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     let write = |value| ["0", "1"].map(|partition| run(&["produce", "kept", "--partition", partition, value]).ok());
     run(&["topic", "create", "kept", "-p", "2", "--replication-factor", "3"]).ok();
@@ -162,30 +157,30 @@ fn a_node_starts_itself_anew_without_a_drive_that_dies_under_it() {
 
     drive.fail();
     write("meanwhile");
-    await_that("the log does not tell", || nodes.log(1).contains("this drive is dead: restarting without it"));
-    await_that("it does not serve again", || nodes.log(1).matches("serving clients").count() == 2);
+    await_that("the log does not tell", || nodes.get(1).log().contains("this drive is dead: restarting without it"));
+    await_that("it does not serve again", || nodes.get(1).log().matches("serving clients").count() == 2);
     await_health(&bootstrap, |report| {
         report["nodes_with_dead_drives"] == json!([1]) && report["under_replicated"] == json!([])
     });
-    await_that("the metric does not tell", || nodes.metric(1, "thalweg_dead_drives") == 1);
-    assert_eq!(nodes.exit_code(1), None);
+    await_that("the metric does not tell", || nodes.get(1).metric("thalweg_dead_drives") == 1);
+    assert_eq!(nodes.node(1).exit_code(), None);
     assert_eq!(lines(&run(&["consume", "kept", "-e"]).ok()), ["before", "before", "meanwhile", "meanwhile"]);
 }
 
 #[test]
 fn a_vote_lost_with_the_only_drive_is_named_until_it_is_back() {
     const TRIES_MAX: usize = 30;
-    let mut nodes = Nodes::start::<3>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
-    let lost_votes = |nodes: &Nodes| nodes.metric(1, "thalweg_metadata_lost_votes");
-    await_that("the cluster has no level", || nodes.log(1).contains("the cluster is at level"));
+    let lost_votes = |nodes: &Cluster| nodes.get(1).metric("thalweg_metadata_lost_votes");
+    await_that("the cluster has no level", || nodes.get(1).log().contains("the cluster is at level"));
     // The vote comes back within a second: the node has to die again before that.
     let is_caught = (0..TRIES_MAX).any(|_| {
-        nodes.kill(3);
-        fs::remove_dir_all(nodes.data_dir(3)).unwrap();
-        nodes.restart(3);
-        nodes.kill(3);
+        nodes.node(3).kill9();
+        fs::remove_dir_all(nodes.get(3).data_dir()).unwrap();
+        nodes.node(3).restart();
+        nodes.node(3).kill9();
         let report = await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
         let text = run(&["cluster", "health"]).text();
         report["nodes_owed_votes"] == json!([3])
@@ -194,32 +189,36 @@ fn a_vote_lost_with_the_only_drive_is_named_until_it_is_back() {
     });
     assert!(is_caught, "nothing tells of the lost vote");
 
-    nodes.restart(3);
+    nodes.node(3).restart();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
     await_that("the metric does not fall", || lost_votes(&nodes) == 0);
-    assert!((1..=2).any(|node| nodes.log(node).contains("the controller's members changed node=3 standing=Voter")));
-    nodes.kill(2);
+    assert!(
+        (1..=2).any(|node| nodes.get(node).log().contains("the controller's members changed node=3 standing=Voter"))
+    );
+    nodes.node(2).kill9();
     run(&["topic", "create", "decided-with-its-vote"]).ok();
 }
 
 #[test]
 fn full_and_dead_drives_damage_and_lost_majorities_are_named() {
-    if !is_root() {
+    if !have("drive-reports", SmallDisk::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     fs::create_dir(&second).unwrap();
     let drive = SmallDisk::mount(&second, "size=64m");
     let own = format!("log.dirs={},{}", first.display(), second.join("data").display());
     let scrub = "thalweg.scrub.interval.ms=1000".to_owned();
     let settings = [scrub, own];
-    let mut nodes = Nodes::start_with::<3>(|node| settings[..if node == 1 { 2 } else { 1 }].to_vec());
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start_with::<3>(Options::default().cores(1), |node| {
+        settings[..if node == 1 { 2 } else { 1 }].to_vec()
+    });
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
-    let names = |nodes: &Nodes, field: &str, metric: &str, node: usize| {
+    let names = |nodes: &Cluster, field: &str, metric: &str, node: usize| {
         await_health(&bootstrap, |report| report[field] == json!([node]) && report["healthy"] == json!(false));
-        await_that(&format!("{metric} does not tell"), || nodes.metric(node, metric) == 1);
+        await_that(&format!("{metric} does not tell"), || nodes.get(node).metric(metric) == 1);
     };
     let await_healthy = || drop(await_health(&bootstrap, |report| report["healthy"] == json!(true)));
     run(&["topic", "create", "kept", "-p", "4", "--replication-factor", "3"]).ok();
@@ -234,37 +233,37 @@ fn full_and_dead_drives_damage_and_lost_majorities_are_named() {
     fs::remove_file(&filler).unwrap();
     await_healthy();
 
-    nodes.stop(1);
+    nodes.node(1).stop();
     drive.remount("remount,ro");
-    nodes.restart(1);
+    nodes.node(1).restart();
     names(&nodes, "nodes_with_dead_drives", "thalweg_dead_drives", 1);
     assert!(run(&["cluster", "health"]).text().contains("with dead drives: 1"));
-    assert!(nodes.log(1).contains("this drive is dead"));
+    assert!(nodes.get(1).log().contains("this drive is dead"));
     run(&["produce", "kept", "without a drive"]).ok();
-    nodes.stop(1);
+    nodes.node(1).stop();
     drive.remount("remount,rw");
-    nodes.restart(1);
+    nodes.node(1).restart();
     await_healthy();
     assert_eq!(lines(&run(&["consume", "kept", "-e"]).ok()), ["without a drive", "without room"]);
 
     let topic = run(&["topic", "describe", "single", "--json"]).json();
     let owner = usize::try_from(topic["topics"][0]["partitions"][0]["leader"].as_u64().unwrap()).unwrap();
     run(&["produce", "single", &"x".repeat(100_000)]).ok();
-    nodes.stop(owner);
-    let log_dirs = [first, second.join("data"), nodes.data_dir(2), nodes.data_dir(3)];
+    nodes.node(owner).stop();
+    let log_dirs = [first, second.join("data"), nodes.get(2).data_dir(), nodes.get(3).data_dir()];
     let files = log_dirs.map(|dir| dir.join("single-0/00000000000000000000.log"));
     let file = files.iter().find(|file| file.exists()).unwrap();
     let mut bytes = fs::read(file).unwrap();
     bytes[50_000] ^= 1;
     fs::write(file, bytes).unwrap();
-    nodes.restart(owner);
+    nodes.node(owner).restart();
     names(&nodes, "nodes_with_damage", "thalweg_damaged_partitions", owner);
     assert!(run(&["cluster", "health"]).text().contains(&format!("with damaged replicas: {owner}")));
-    await_that("the log does not tell", || nodes.log(owner).contains(file.to_str().unwrap()));
+    await_that("the log does not tell", || nodes.get(owner).log().contains(file.to_str().unwrap()));
 
-    nodes.kill(owner);
+    nodes.node(owner).kill9();
     await_health(&bootstrap, |report| report["without_leader"] == json!(["single-0"]));
     for node in (1..=3).filter(|node| *node != owner) {
-        await_that("the metric does not tell", || nodes.metric(node, "thalweg_leaderless_partitions") == 1);
+        await_that("the metric does not tell", || nodes.get(node).metric("thalweg_leaderless_partitions") == 1);
     }
 }

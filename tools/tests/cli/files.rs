@@ -3,12 +3,13 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use thalweg_testkit::Program;
 
-use crate::support::{Operator, broker, program, unique, utf16};
+use crate::support::{Operator, broker, unique, utf16};
 
 fn with_topic(test: impl FnOnce(&Operator, &str)) {
     let (broker, topic) = (broker(), unique("files"));
-    let operator = Operator::new(Some(&broker.bootstrap));
+    let operator = Operator::new(Some(broker.bootstrap()));
     operator.run(&format!("topic create {topic} -p 1 -c max.message.bytes=500000 -c retention.ms=-1")).ok();
     test(&operator, &topic);
 }
@@ -123,7 +124,7 @@ fn settings_and_offsets_may_be_utf_16() {
     with_topic(|operator, topic| {
         let check = |text| {
             operator.save("server.properties", utf16(text));
-            let mut thalwegd = Command::new(program::thalwegd(env!("CARGO_BIN_EXE_thalweg")));
+            let mut thalwegd = Command::new(Program::Broker.path());
             let output = thalwegd.arg("--check").arg(operator.path("server.properties")).output().unwrap();
             String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
         };

@@ -8,37 +8,37 @@ use serde_json::{Value, json};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{GroupId, ShareGroupHeartbeatRequest, TopicName};
 
-use crate::support::{Broker, Outcome, broker, thalweg, thalweg_with_input, unique};
+use crate::support::{Outcome, SharedBroker, broker, thalweg, thalweg_with_input, unique};
 use crate::wire::Client;
 
 /// How long a group may take to form on a busy machine.
 const FORMED_WITHIN: Duration = Duration::from_secs(60);
 
 /// A topic with two partitions of ten records each, with timestamps 1700000000000 to 1700000000009.
-fn topic_of_twenty(broker: &Broker, name: &str) -> String {
+fn topic_of_twenty(broker: &SharedBroker, name: &str) -> String {
     let topic = unique(name);
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "2", "-c", "retention.ms=-1"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "2", "-c", "retention.ms=-1"]).ok();
     let line = |n: i32| format!("{{\"value\":\"v{n}\",\"partition\":{},\"timestamp\":170000000000{}}}\n", n % 2, n / 2);
     let input: String = (0..20).map(line).collect();
-    thalweg_with_input(&broker.bootstrap, &["produce", &topic, "--json-lines"], input.as_bytes()).ok();
+    thalweg_with_input(broker.bootstrap(), &["produce", &topic, "--json-lines"], input.as_bytes()).ok();
     topic
 }
 
 /// A group that has read so many records of a topic and ended.
-fn group_that_read(broker: &Broker, topic: &str, records: &str) -> String {
+fn group_that_read(broker: &SharedBroker, topic: &str, records: &str) -> String {
     let group = unique("readers");
     let arguments = ["consume", topic, "--group", &group, "-n", records, "--timeout", "60"];
-    assert_eq!(thalweg(&broker.bootstrap, &arguments).ok().lines().count().to_string(), records);
+    assert_eq!(thalweg(broker.bootstrap(), &arguments).ok().lines().count().to_string(), records);
     group
 }
 
-fn reset(broker: &Broker, group: &str, more: &[&str]) -> Outcome {
-    thalweg(&broker.bootstrap, &[&["group", "reset-offsets", group][..], more].concat())
+fn reset(broker: &SharedBroker, group: &str, more: &[&str]) -> Outcome {
+    thalweg(broker.bootstrap(), &[&["group", "reset-offsets", group][..], more].concat())
 }
 
 /// Offsets of a group by partition, as `lag` shows them.
-fn committed(broker: &Broker, group: &str) -> Vec<Value> {
-    let lag = thalweg(&broker.bootstrap, &["group", "lag", group, "--json"]).json();
+fn committed(broker: &SharedBroker, group: &str) -> Vec<Value> {
+    let lag = thalweg(broker.bootstrap(), &["group", "lag", group, "--json"]).json();
     lag["groups"][0]["partitions"].as_array().unwrap().iter().map(|row| row["committed"].clone()).collect()
 }
 
@@ -46,10 +46,10 @@ fn committed(broker: &Broker, group: &str) -> Vec<Value> {
 struct Running(Child);
 
 impl Running {
-    fn start(broker: &Broker, topic: &str, group: &str) -> Self {
+    fn start(broker: &SharedBroker, topic: &str, group: &str) -> Self {
         let child = Command::new(env!("CARGO_BIN_EXE_thalweg"))
             .args(["consume", topic, "--group", group])
-            .env("THALWEG_BOOTSTRAP", &broker.bootstrap)
+            .env("THALWEG_BOOTSTRAP", broker.bootstrap())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -59,10 +59,10 @@ impl Running {
     }
 
     /// The group's description, once it has members that are at work.
-    fn described(&mut self, broker: &Broker, group: &str) -> Value {
+    fn described(&mut self, broker: &SharedBroker, group: &str) -> Value {
         let deadline = Instant::now() + FORMED_WITHIN;
         loop {
-            let outcome = thalweg(&broker.bootstrap, &["group", "describe", group, "--json"]);
+            let outcome = thalweg(broker.bootstrap(), &["group", "describe", group, "--json"]);
             if outcome.code == Some(0) && outcome.json()["groups"][0]["state"] == "Stable" {
                 return outcome.json()["groups"][0].clone();
             }
@@ -89,7 +89,7 @@ fn a_group_is_listed_described_measured_and_deleted() {
     let broker = broker();
     let topic = topic_of_twenty(&broker, "lives");
     let group = group_that_read(&broker, &topic, "5");
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
 
     let listed = run(&["group", "list", &group, "--json"]).json();
     let coordinator = listed["groups"][0]["coordinator"].clone();
@@ -159,14 +159,14 @@ fn offsets_go_where_they_are_told_to() {
 }
 
 /// A heartbeat of the only member of a share group, once the coordinator has loaded.
-fn share_beat(broker: &Broker, topic: &str, group: &str, epoch: i32) {
+fn share_beat(broker: &SharedBroker, topic: &str, group: &str, epoch: i32) {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let request = ShareGroupHeartbeatRequest::default()
         .with_group_id(GroupId(text(group)))
         .with_member_id(text("member"))
         .with_member_epoch(epoch)
         .with_subscribed_topic_names((epoch == 0).then(|| vec![TopicName(text(topic))]));
-    let mut client = Client::connect(&broker.bootstrap);
+    let mut client = Client::connect(broker.bootstrap());
     let deadline = Instant::now() + FORMED_WITHIN;
     loop {
         let answer = client.ask(1, &request);
@@ -195,10 +195,10 @@ fn share_groups_are_measured_and_moved() {
     assert_eq!(done["offsets"][0]["before"], Value::Null, "{done}");
     assert_eq!(committed(&broker, &group), [json!(4), json!(4)]);
     reset(&broker, &group, &["--shift-by", "3", "--topic", &format!("{topic}:1"), "--execute"]).ok();
-    let lag = thalweg(&broker.bootstrap, &["group", "lag", &group, "--json"]).json();
+    let lag = thalweg(broker.bootstrap(), &["group", "lag", &group, "--json"]).json();
     let lags = lag["groups"][0]["partitions"].as_array().unwrap().iter().map(|row| row["lag"].clone());
     assert_eq!((lags.collect::<Vec<_>>(), &lag["groups"][0]["lag"]), (vec![json!(6), json!(3)], &json!(9)));
-    assert!(thalweg(&broker.bootstrap, &["group", "lag"]).ok().contains(&group));
+    assert!(thalweg(broker.bootstrap(), &["group", "lag"]).ok().contains(&group));
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn offsets_come_back_from_a_file() {
     let broker = broker();
     let topic = topic_of_twenty(&broker, "file");
     let group = group_that_read(&broker, &topic, "20");
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let file = dir.path().join("offsets.csv");
     let path = file.to_str().unwrap();
 
@@ -238,11 +238,11 @@ fn a_group_that_is_in_use_keeps_its_offsets() {
 
     let refused = reset(&broker, &group, &["--to-earliest", "--topic", &topic, "--execute"]);
     assert!(refused.failed().contains("its state is Stable"), "{refused}");
-    let kept = thalweg(&broker.bootstrap, &["group", "delete", &group]);
+    let kept = thalweg(broker.bootstrap(), &["group", "delete", &group]);
     assert!(kept.failed().contains("NON_EMPTY_GROUP"), "{kept}");
-    let text = thalweg(&broker.bootstrap, &["group", "describe", &group]).ok();
+    let text = thalweg(broker.bootstrap(), &["group", "describe", &group]).ok();
     assert!(text.contains("1 member") && text.contains(&format!("{topic}:0,1")), "{text}");
-    let lag = thalweg(&broker.bootstrap, &["group", "lag", &group, "--json"]).json();
+    let lag = thalweg(broker.bootstrap(), &["group", "lag", &group, "--json"]).json();
     assert_eq!(lag["groups"][0]["partitions"][0]["member"], described["members"][0]["member"]);
 }
 
@@ -253,7 +253,7 @@ fn mistakes_say_what_is_wrong() {
     let group = group_that_read(&broker, &topic, "2");
     let typed = group.replacen("readers", "reders", 1);
     for command in ["describe", "lag", "delete"] {
-        let outcome = thalweg(&broker.bootstrap, &["group", command, &typed]);
+        let outcome = thalweg(broker.bootstrap(), &["group", command, &typed]);
         assert!(outcome.failed().contains(&format!("there is no group `{typed}`")), "{command}: {outcome}");
         assert!(outcome.stderr.contains(&format!("`{group}`")), "{command}: {outcome}");
     }

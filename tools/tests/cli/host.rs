@@ -1,5 +1,7 @@
 //! `thalweg host` on this machine. `ansible/tests` and `packaging/tests` tune a host and lower its limits.
 
+use thalweg_testkit::{SmallDisk, have};
+
 use crate::support::Operator;
 
 #[test]
@@ -17,4 +19,18 @@ fn a_data_directory_in_memory_gets_a_warning_with_a_remedy() {
         "{strict}"
     );
     assert_eq!(operator.run("host tune /dev/shm --dry-run --json").json()["dry_run"], true);
+}
+
+#[test]
+fn a_mount_point_with_a_space_is_found() {
+    if !have("mount-points", SmallDisk::NEEDS) {
+        return;
+    }
+    let operator = Operator::new(None);
+    let point = operator.path("fast disk");
+    std::fs::create_dir(&point).unwrap();
+    let _disk = SmallDisk::mount(&point, "size=1m");
+    operator.save("server.properties", "log.dirs=fast disk/data\n");
+    let report = operator.run("host check --settings server.properties");
+    assert!(report.ok().contains("fast disk/data: on tmpfs"), "{report}");
 }

@@ -106,8 +106,8 @@ fn paths_without_data_files_are_errors() {
 fn a_running_brokers_data_is_good() {
     let broker = broker();
     let topic = unique("verify");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "1"]).ok();
-    thalweg(&broker.bootstrap, &["produce", &topic, "a", "b", "c"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "1"]).ok();
+    thalweg(broker.bootstrap(), &["produce", &topic, "a", "b", "c"]).ok();
     // With a broker that runs elsewhere, its directory is not ours to know.
     let Some(dir) = broker.data_dir() else { return };
     let report = log(&["verify", dir.to_str().unwrap(), "--json"]).json();

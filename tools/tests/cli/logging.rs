@@ -2,7 +2,7 @@
 
 use std::io::{self, PipeReader, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
-use std::process::{Child, Command};
+use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,8 +11,9 @@ use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connector, text};
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
-use crate::support::{Nodes, PORTS, program, thalweg, thalweg_with_input};
+use crate::support::{thalweg, thalweg_with_input};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const HANDLERS: &str = "thalweg_broker::handlers";
@@ -26,8 +27,8 @@ fn await_that(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Node 1's lines with this message. Every complete line must be JSON.
-fn lines(nodes: &Nodes, message: &str) -> Vec<Value> {
-    let log = nodes.log(1);
+fn lines(nodes: &Cluster, message: &str) -> Vec<Value> {
+    let log = nodes.get(1).log();
     let all =
         log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(|line| serde_json::from_str(line).unwrap());
     all.filter(|line: &Value| line["message"].as_str().unwrap().contains(message)).collect()
@@ -59,22 +60,26 @@ fn alter(address: &str, loggers: &[String], validate_only: bool) -> i16 {
 #[test]
 fn a_cluster_logs_as_configured() {
     let first = ["thalweg.log.format=json", "thalweg.log.lines.per.second=1"].map(str::to_owned);
-    let mut nodes = Nodes::start_with::<2>(|node| if node == 1 { first.to_vec() } else { Vec::new() });
-    await_that("both nodes are up", || thalweg(&nodes.bootstrap, &["cluster", "health"]).code == Some(0));
-    let address = nodes.bootstrap.split(',').next().unwrap();
+    let mut nodes =
+        Cluster::start_with::<2>(
+            Options::default().cores(1),
+            |node| if node == 1 { first.to_vec() } else { Vec::new() },
+        );
+    await_that("both nodes are up", || thalweg(&nodes.bootstrap(), &["cluster", "health"]).code == Some(0));
+    let address = nodes.get(1).bootstrap();
     levels_change_and_expire(&nodes, address);
     debug_lines_name_their_partition(&nodes);
     floods_are_limited_and_counted(&nodes, address);
 
     assert!(lines(&nodes, "").iter().all(|line| line["node"] == 1));
-    assert!(nodes.log(2).contains(" this_node=2\n"));
+    assert!(nodes.get(2).log().contains(" this_node=2\n"));
 
-    nodes.kill(2);
-    let partly = thalweg(&nodes.bootstrap, &["log", "level", "set", "root", "warn"]);
+    nodes.node(2).kill9();
+    let partly = thalweg(&nodes.bootstrap(), &["log", "level", "set", "root", "warn"]);
     assert!(partly.failed().contains("node-2: ") && partly.text().contains("WARN"), "{partly}");
 }
 
-fn levels_change_and_expire(nodes: &Nodes, address: &str) {
+fn levels_change_and_expire(nodes: &Cluster, address: &str) {
     let level = |arguments: &[&str]| thalweg(address, &[&["log", "level"], arguments].concat());
     let warnings = || {
         send_empty_frame(address);
@@ -101,8 +106,8 @@ fn levels_change_and_expire(nodes: &Nodes, address: &str) {
 }
 
 /// The line's call site names only the Raft group.
-fn debug_lines_name_their_partition(nodes: &Nodes) {
-    let at = &nodes.bootstrap;
+fn debug_lines_name_their_partition(nodes: &Cluster) {
+    let at = &nodes.bootstrap();
     thalweg(at, &["log", "level", "set", "thalweg_storage", "debug", "--node", "1"]).ok();
     thalweg(at, &["topic", "create", "orders", "-p", "1", "-r", "2", "-c", "segment.bytes=1048576"]).ok();
     await_that("a segment is sealed", || {
@@ -111,13 +116,13 @@ fn debug_lines_name_their_partition(nodes: &Nodes) {
     });
     let line = &lines(nodes, "segment sealed")[0];
     assert!(line["topic"] == "orders" && line["partition"] == 0 && line["raft_group"].is_number(), "{line}");
-    assert!(!nodes.log(2).contains("DEBUG"));
+    assert!(!nodes.get(2).log().contains("DEBUG"));
 }
 
-fn floods_are_limited_and_counted(nodes: &Nodes, address: &str) {
+fn floods_are_limited_and_counted(nodes: &Cluster, address: &str) {
     let loggers: Vec<_> = (0..200).map(|number| format!("{HANDLERS}::flood{number}")).collect();
     assert_eq!(alter(address, &loggers, false), 0);
-    let written = nodes.log(1).matches("::flood").count() as u64;
+    let written = nodes.get(1).log().matches("::flood").count() as u64;
     assert!((1..200).contains(&written), "{written}");
     await_that("every line is written or counted", || {
         let reports = lines(nodes, "similar lines were suppressed");
@@ -126,59 +131,40 @@ fn floods_are_limited_and_counted(nodes: &Nodes, address: &str) {
     });
 }
 
-/// A broker whose stderr is a pipe.
-struct Piped {
-    child: Child,
-    address: String,
-    _dir: tempfile::TempDir,
+/// Starts a broker whose stderr is a pipe.
+fn piped(settings: &[&str]) -> (Broker, PipeReader) {
+    let mut broker = Broker::prepare(Options::default().cores(1).env("THALWEG_LOG", "info").settings(settings));
+    let (reader, writer) = io::pipe().unwrap();
+    broker.spawn_with(Stdio::null(), writer);
+    (broker, reader)
 }
 
-impl Piped {
-    fn start(settings: &[&str]) -> (Self, PipeReader) {
-        let mut command = Command::new(program::thalwegd(env!("CARGO_BIN_EXE_thalweg")));
-        let (dir, [port]) = (tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap(), program::free_ports(PORTS));
-        let address = format!("127.0.0.1:{port}");
-        let fixed =
-            ["node.id=1", "thalweg.cores=1", "thalweg.admin.listener=", &format!("listeners=PLAINTEXT://{address}")];
-        let (reader, writer) = io::pipe().unwrap();
-        command.args(fixed.iter().chain(settings).flat_map(|setting| ["--override", setting]));
-        let child = command.env_remove("THALWEG_LOG").current_dir(dir.path()).stderr(writer).spawn().unwrap();
-        (Self { child, address, _dir: dir }, reader)
-    }
-
-    /// Waits for the exit, and returns its code and the log.
-    fn finish(&mut self, stderr: PipeReader) -> (Option<i32>, String) {
-        let reading = thread::spawn(|| io::read_to_string(stderr).unwrap());
-        await_that("the broker exits", || self.child.try_wait().unwrap().is_some());
-        (self.child.wait().unwrap().code(), reading.join().unwrap())
-    }
-}
-
-impl Drop for Piped {
-    fn drop(&mut self) {
-        program::end(&mut self.child);
-    }
+/// Waits for the exit, and returns its code and the log.
+fn finish(broker: &mut Broker, stderr: PipeReader) -> (Option<i32>, String) {
+    let reading = thread::spawn(|| io::read_to_string(stderr).unwrap());
+    await_that("the broker exits", || !broker.is_running());
+    (broker.exit_code(), reading.join().unwrap())
 }
 
 #[test]
 fn a_blocked_stderr_stops_no_core_and_keeps_its_lines() {
-    let (mut broker, stderr) = Piped::start(&[]);
-    await_that("the broker serves", || thalweg(&broker.address, &["topic", "list"]).code == Some(0));
+    let (mut broker, stderr) = piped(&[]);
+    await_that("the broker serves", || thalweg(broker.bootstrap(), &["topic", "list"]).code == Some(0));
     // These lines are several times the capacity of a pipe.
     let loggers: Vec<_> = (0..200).map(|number| format!("{HANDLERS}::m{number:090}")).collect();
     for _ in 0..5 {
-        assert_eq!(alter(&broker.address, &loggers, false), 0);
+        assert_eq!(alter(broker.bootstrap(), &loggers, false), 0);
     }
-    assert!(Command::new("kill").arg(broker.child.id().to_string()).status().unwrap().success());
-    let (code, log) = broker.finish(stderr);
+    broker.signal(Signal::Term);
+    let (code, log) = finish(&mut broker, stderr);
     assert_eq!((code, log.matches("log level changed").count()), (Some(0), 1000));
     assert!(log.lines().last().unwrap().contains("INFO stopped"));
 }
 
 #[test]
 fn the_reason_for_an_exit_is_the_last_line() {
-    let (mut broker, stderr) = Piped::start(&["thalweg.log.format=json", "log.dirs=/dev/null/data"]);
-    let (code, log) = broker.finish(stderr);
+    let (mut broker, stderr) = piped(&["thalweg.log.format=json", "log.dirs=/dev/null/data"]);
+    let (code, log) = finish(&mut broker, stderr);
     let last: Value = serde_json::from_str(log.lines().last().unwrap()).unwrap();
     assert!(code == Some(1) && last["message"].as_str().unwrap().contains("/dev/null/data"), "{log}");
 }

@@ -4,8 +4,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, Options};
 
-use crate::support::{Nodes, Outcome, thalweg};
+use crate::support::{Outcome, thalweg};
 
 /// The report once it is `wanted`; the exit code says the same as it.
 pub(crate) fn await_health(bootstrap: &str, wanted: impl Fn(&Value) -> bool) -> Value {
@@ -25,8 +26,8 @@ pub(crate) fn await_health(bootstrap: &str, wanted: impl Fn(&Value) -> bool) -> 
 
 #[test]
 fn a_cluster_shows_its_members_and_what_is_wrong_when_one_is_gone() {
-    let mut nodes = Nodes::start::<3>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "spread", "-p", "3", "--replication-factor", "3"]).ok();
     let report = await_health(&bootstrap, |report| report["healthy"] == json!(true));
@@ -37,16 +38,17 @@ fn a_cluster_shows_its_members_and_what_is_wrong_when_one_is_gone() {
     };
     assert_eq!(of("id"), [1, 2, 3]);
     assert_eq!(of("up"), [true, true, true]);
+    assert_eq!(of("version"), [thalweg_version::VERSION; 3]);
     assert_eq!(of("replicas"), [3, 3, 3]);
     assert_eq!(of("controller").iter().filter(|role| **role == "leader").count(), 1);
     assert_eq!(of("controller").iter().filter(|role| **role == "voter").count(), 2);
     let join = run(&["cluster", "join-info", "--json"]).json();
     assert_eq!((&join["node_id"], &join["nodes"]), (&json!(4), &json!([1, 2, 3])));
-    assert_eq!(join["bootstrap_servers"], json!(nodes.rpc));
+    assert_eq!(join["bootstrap_servers"], json!(nodes.rpc.join(",")));
     assert_eq!(join["cluster_id"], members["cluster_id"]);
-    assert!(run(&["cluster", "join-info"]).ok().contains(&format!("bootstrap.servers={}", nodes.rpc)));
+    assert!(run(&["cluster", "join-info"]).ok().contains(&format!("bootstrap.servers={}", nodes.rpc.join(","))));
 
-    nodes.kill(2);
+    nodes.node(2).kill9();
     let report = await_health(&bootstrap, |report| {
         report["nodes_down"] == json!([2]) && report["without_leader"] == json!([]) && !report["controller"].is_null()
     });

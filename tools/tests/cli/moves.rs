@@ -1,19 +1,20 @@
 //! `reassign`, `elect`, `config diff` and `--watch` on three nodes.
 
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::members::await_health;
-use crate::support::{Nodes, Operator, Terminal, eventually, utf16};
+use crate::support::{Operator, Terminal, eventually, utf16};
 
-fn cluster() -> (Operator, Nodes) {
+fn cluster() -> (Operator, Cluster) {
     let settings = |node| {
         let all =
             ["thalweg.balance.enable=false", "auto.leader.rebalance.enable=false", "offsets.topic.num.partitions=1"];
         all.into_iter().chain((node == 2).then_some("num.partitions=7")).map(str::to_owned).collect()
     };
-    let nodes = Nodes::start_with::<3>(settings);
-    await_health(&nodes.bootstrap, |report| report["healthy"] == true && report["nodes"] == 3);
-    (Operator::new(Some(&nodes.bootstrap)), nodes)
+    let nodes = Cluster::start_with::<3>(Options::default().cores(1), settings);
+    await_health(&nodes.bootstrap(), |report| report["healthy"] == true && report["nodes"] == 3);
+    (Operator::new(Some(&nodes.bootstrap())), nodes)
 }
 
 /// One field of each partition.
@@ -128,7 +129,7 @@ fn watching_continues_while_nodes_fail() {
     let mut health = Terminal::start(&operator, "cluster health --watch --interval 0.1");
     lag.press("", "lag 2");
     health.press("", "all up");
-    nodes.kill(1);
+    nodes.node(1).kill9();
     health.press("", "NOT HEALTHY");
     run("produce orders c --timeout 50").ok();
     lag.press("", "lag 3");
@@ -137,7 +138,7 @@ fn watching_continues_while_nodes_fail() {
         terminal.finish();
     }
 
-    await_health(&nodes.bootstrap, |report| report["nodes_down"] == json!([1]));
+    await_health(&nodes.bootstrap(), |report| report["nodes_down"] == json!([1]));
     let script = r#"timeout 60 "$THALWEG" cluster health --watch --interval 0.1 --json | head -n 2"#;
     let piped = operator.command("bash").args(["-o", "pipefail", "-c", script]).output().unwrap();
     let lines = String::from_utf8_lossy(&piped.stdout);

@@ -1,17 +1,19 @@
 //! `thalweg node …`: decommission, maintenance and voters.
 
-use crate::support::{Nodes, thalweg};
+use thalweg_testkit::{Cluster, Options};
 
-fn partition_directories(nodes: &Nodes, node: usize, topic: &str) -> usize {
-    let names = std::fs::read_dir(nodes.data_dir(node)).unwrap();
+use crate::support::thalweg;
+
+fn partition_directories(nodes: &Cluster, node: usize, topic: &str) -> usize {
+    let names = std::fs::read_dir(nodes.get(node).data_dir()).unwrap();
     let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     names.filter(|name| name.starts_with(&format!("{topic}-")) && !name.ends_with("-delete")).count()
 }
 
 #[test]
 fn a_node_is_decommissioned_and_one_too_many_is_not() {
-    let mut nodes = Nodes::start::<4>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<4>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "spread", "-p", "4", "--replication-factor", "3"]).ok();
     run(&["topic", "create", "single", "-p", "4", "--replication-factor", "1"]).ok();
@@ -55,7 +57,7 @@ fn a_node_is_decommissioned_and_one_too_many_is_not() {
     run(&["node", "decommission", "4"]).ok();
     let refused = run(&["node", "forget", "4"]);
     assert!(refused.failed().contains("Broker ID 4 is running"), "{refused}");
-    nodes.kill(4);
+    nodes.node(4).kill9();
     let until = std::time::Instant::now() + std::time::Duration::from_secs(20);
     let forgotten = loop {
         // That it is down shows after a moment.
@@ -72,8 +74,8 @@ fn a_node_is_decommissioned_and_one_too_many_is_not() {
 
 #[test]
 fn one_that_died_and_voted_has_another_vote_in_its_place() {
-    let mut nodes = Nodes::start::<4>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<4>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     assert_eq!(run(&["node", "voter", "4"]).ok(), "node 4 is a voter; the voters are 1,2,3,4\n");
     assert_eq!(run(&["node", "voter", "4", "off"]).ok(), "node 4 is no voter; the voters are 1,2,3\n");
@@ -81,7 +83,7 @@ fn one_that_died_and_voted_has_another_vote_in_its_place() {
     run(&["topic", "create", "spread", "-p", "8", "--replication-factor", "3"]).ok();
     run(&["produce", "spread", "one", "two", "three"]).ok();
 
-    nodes.kill(2);
+    nodes.node(2).kill9();
     let until = std::time::Instant::now() + std::time::Duration::from_secs(20);
     // Each of the others, as any of them may be the one that decides.
     for other in bootstrap.split(',').enumerate().filter(|(at, _)| *at != 1).map(|(_, other)| other) {
@@ -107,8 +109,8 @@ fn one_that_died_and_voted_has_another_vote_in_its_place() {
 
 #[test]
 fn a_node_rests_and_the_load_is_spread_again_when_somebody_asks() {
-    let nodes = Nodes::start::<2>();
-    let run = |arguments: &[&str]| thalweg(&nodes.bootstrap, arguments);
+    let nodes = Cluster::start::<2>(Options::default().cores(1));
+    let run = |arguments: &[&str]| thalweg(&nodes.bootstrap(), arguments);
     run(&["topic", "create", "both", "-p", "4", "--replication-factor", "2"]).ok();
     assert_eq!(run(&["node", "maintenance", "2", "on"]).ok(), "node 2 is in maintenance and leads nothing\n");
     assert_eq!(run(&["--json", "node", "maintenance", "2"]).json()["state"], "maintenance");
@@ -133,13 +135,13 @@ fn a_node_rests_and_the_load_is_spread_again_when_somebody_asks() {
 
 #[test]
 fn what_cannot_leave_a_dead_node_is_named_and_holds_up_nothing() {
-    let mut nodes = Nodes::start::<4>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<4>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     // More pairs than may be on their way at once (`thalweg.balance.moves.max`).
     run(&["topic", "create", "pairs", "-p", "24", "--replication-factor", "2"]).ok();
     run(&["topic", "create", "whole", "-p", "4", "--replication-factor", "3"]).ok();
-    nodes.kill(4);
+    nodes.node(4).kill9();
     let asked = run(&["node", "decommission", "4"]);
     let said = asked.failed();
     assert!(said.contains("cannot leave node 4") && said.contains("pairs-") && !said.contains("whole-"), "{asked}");

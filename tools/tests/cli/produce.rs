@@ -7,25 +7,26 @@ use std::time::Duration;
 use rdkafka::config::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, Options, Signal};
 
 use crate::members::await_health;
-use crate::support::{Nodes, broker, finish, start, thalweg, thalweg_with_input, unique};
+use crate::support::{broker, finish, start, thalweg, thalweg_with_input, unique};
 
 #[test]
 fn every_compression_and_acks_comes_back_the_same() {
     let broker = broker();
     let topic = unique("codecs");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "1"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "1"]).ok();
     let codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
     for codec in codecs {
         let value = codec.repeat(1000);
-        let produced = thalweg(&broker.bootstrap, &["produce", &topic, &value, "-z", codec, "--json"]).json();
+        let produced = thalweg(broker.bootstrap(), &["produce", &topic, &value, "-z", codec, "--json"]).json();
         assert_eq!(produced["records"], 1, "{codec}");
     }
     for acks in ["all", "1", "0"] {
-        thalweg(&broker.bootstrap, &["produce", &topic, acks, "--acks", acks]).ok();
+        thalweg(broker.bootstrap(), &["produce", &topic, acks, "--acks", acks]).ok();
     }
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-n", "8"]).ok();
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-n", "8"]).ok();
     let expected: Vec<String> =
         codecs.iter().map(|codec| codec.repeat(1000)).chain(["all", "1", "0"].map(str::to_owned)).collect();
     assert_eq!(read.lines().collect::<Vec<_>>(), expected);
@@ -35,13 +36,13 @@ fn every_compression_and_acks_comes_back_the_same() {
 fn lines_carry_keys_headers_and_tombstones() {
     let broker = broker();
     let topic = unique("lines");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "1"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "1"]).ok();
     let arguments = ["produce", &topic, "-K", ":", "-H", "trace=1", "-H", "trace=2", "--empty-is-null"];
-    let produced = thalweg_with_input(&broker.bootstrap, &arguments, b"k1:v1\nk2:a:b\nk3:\n").ok();
+    let produced = thalweg_with_input(broker.bootstrap(), &arguments, b"k1:v1\nk2:a:b\nk3:\n").ok();
     assert_eq!(produced, format!("wrote 3 records to {topic}\n  partition 0: offsets 0 to 2\n"));
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "-f", "%o %k=%s %S [%h]\\n"]).ok();
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "-f", "%o %k=%s %S [%h]\\n"]).ok();
     assert_eq!(read, "0 k1=v1 2 [trace=1,trace=2]\n1 k2=a:b 3 [trace=1,trace=2]\n2 k3=NULL -1 [trace=1,trace=2]\n");
-    let no_separator = thalweg_with_input(&broker.bootstrap, &["produce", &topic, "-K", ":"], b"a:b\nnothing\n");
+    let no_separator = thalweg_with_input(broker.bootstrap(), &["produce", &topic, "-K", ":"], b"a:b\nnothing\n");
     assert!(no_separator.failed().contains("line 2: there is no key separator `:`"), "{no_separator}");
 }
 
@@ -49,16 +50,16 @@ fn lines_carry_keys_headers_and_tombstones() {
 fn a_file_of_bytes_is_one_record_and_comes_back() {
     let broker = broker();
     let topic = unique("whole");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "2"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "2"]).ok();
     let bytes: Vec<u8> = (0..=255).cycle().take(5000).collect();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), &bytes).unwrap();
     let path = file.path().to_str().unwrap();
-    thalweg(&broker.bootstrap, &["produce", &topic, "--whole", "-f", path, "-p", "1"]).ok();
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "-p", "1", "-f", "%s"]);
+    thalweg(broker.bootstrap(), &["produce", &topic, "--whole", "-f", path, "-p", "1"]).ok();
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "-p", "1", "-f", "%s"]);
     read.ok();
     assert!(read.stdout == bytes);
-    let hex = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "--bytes", "hex"]).ok();
+    let hex = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "--bytes", "hex"]).ok();
     assert!(hex.starts_with("000102") && hex.trim_end().len() == 10_000);
 }
 
@@ -67,16 +68,16 @@ fn what_consume_writes_as_json_produce_reads() {
     let broker = broker();
     let (from, to) = (unique("json-from"), unique("json-to"));
     // The records are old: retention would take them.
-    thalweg(&broker.bootstrap, &["topic", "create", &from, &to, "-p", "2", "-c", "retention.ms=-1"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &from, &to, "-p", "2", "-c", "retention.ms=-1"]).ok();
     let lines = [
         json!({"key": "k", "value": "v", "headers": [{"key": "h", "value": "1"}, {"key": "h", "value": null}], "partition": 1, "timestamp": 1_700_000_000_000_i64}),
         json!({"key_base64": "AP8=", "value": null, "headers": [], "partition": 0, "timestamp": 1_700_000_000_001_i64}),
     ];
     let input: String = lines.iter().map(|line| format!("{line}\n")).collect();
-    thalweg_with_input(&broker.bootstrap, &["produce", &from, "--json-lines"], input.as_bytes()).ok();
-    let first = thalweg(&broker.bootstrap, &["consume", &from, "-e", "--json"]);
-    thalweg_with_input(&broker.bootstrap, &["produce", &to, "--json-lines"], first.ok().as_bytes()).ok();
-    let mut copies = thalweg(&broker.bootstrap, &["consume", &to, "-e", "--json"]).json_lines();
+    thalweg_with_input(broker.bootstrap(), &["produce", &from, "--json-lines"], input.as_bytes()).ok();
+    let first = thalweg(broker.bootstrap(), &["consume", &from, "-e", "--json"]);
+    thalweg_with_input(broker.bootstrap(), &["produce", &to, "--json-lines"], first.ok().as_bytes()).ok();
+    let mut copies = thalweg(broker.bootstrap(), &["consume", &to, "-e", "--json"]).json_lines();
     copies.sort_by_key(|record| record["timestamp"].as_i64());
     assert_eq!(copies.len(), 2);
     for (copy, line) in copies.iter().zip(&lines) {
@@ -92,22 +93,23 @@ fn records_that_are_refused_fail_the_command() {
     let broker = broker();
     let topic = unique("refused");
     let settings = ["-c", "max.message.bytes=1000", "-c", "cleanup.policy=compact"];
-    thalweg(&broker.bootstrap, &[&["topic", "create", &topic, "-p", "1"][..], &settings].concat()).ok();
-    let large = thalweg(&broker.bootstrap, &["produce", &topic, &"x".repeat(5000), "-k", "k"]);
+    thalweg(broker.bootstrap(), &[&["topic", "create", &topic, "-p", "1"][..], &settings].concat()).ok();
+    let large = thalweg(broker.bootstrap(), &["produce", &topic, &"x".repeat(5000), "-k", "k"]);
     assert!(large.failed().contains("max.message.bytes=BYTES"), "{large}");
-    let keyless = thalweg(&broker.bootstrap, &["produce", &topic, "no key"]);
+    let keyless = thalweg(broker.bootstrap(), &["produce", &topic, "no key"]);
     assert!(keyless.failed().contains("a compacted topic takes only records with a key"), "{keyless}");
-    let partition = thalweg(&broker.bootstrap, &["produce", &topic, "x", "-p", "7"]);
+    let partition = thalweg(broker.bootstrap(), &["produce", &topic, "x", "-p", "7"]);
     assert!(partition.failed().contains("has no partition 7"), "{partition}");
-    let json = thalweg_with_input(&broker.bootstrap, &["produce", &topic, "--json-lines", "--json"], b"{\"valu\":1}\n");
+    let json =
+        thalweg_with_input(broker.bootstrap(), &["produce", &topic, "--json-lines", "--json"], b"{\"valu\":1}\n");
     let error: Value = serde_json::from_str(json.failed()).unwrap();
     assert!(error["error"]["message"].as_str().unwrap().contains("line 1: invalid JSON record"), "{json}");
 }
 
 #[test]
 fn a_killed_leader_causes_neither_loss_nor_duplicates() {
-    let mut nodes = Nodes::start::<3>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "t", "--replication-factor", "3"]).ok();
     await_health(&bootstrap, |report| report["healthy"] == json!(true));
@@ -123,11 +125,11 @@ fn a_killed_leader_causes_neither_loss_nor_duplicates() {
     let described = run(&["topic", "describe", "t", "--json"]).json();
     let leader = usize::try_from(described["topics"][0]["partitions"][0]["leader"].as_u64().unwrap()).unwrap();
     let followers = || (1..=3).filter(|node| *node != leader);
-    followers().for_each(|node| nodes.signal(node, "-STOP"));
+    followers().for_each(|node| nodes.get(node).signal(Signal::Stop));
     input.write_all(parts[1].as_bytes()).unwrap();
     thread::sleep(Duration::from_millis(200));
-    nodes.kill(leader);
-    followers().for_each(|node| nodes.signal(node, "-CONT"));
+    nodes.node(leader).kill9();
+    followers().for_each(|node| nodes.get(node).signal(Signal::Continue));
     input.write_all(parts[2].as_bytes()).unwrap();
     drop(input);
 
@@ -140,7 +142,7 @@ fn a_killed_leader_causes_neither_loss_nor_duplicates() {
 fn keys_go_to_the_same_partitions_as_with_librdkafka() {
     let broker = broker();
     let topic = unique("keys");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic, "-p", "7"]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "7"]).ok();
     let keys: Vec<String> = (0..20).map(|length| "é".repeat(length / 2) + &"k".repeat(length % 2)).collect();
     for (name, flags) in [
         ("murmur2_random", &[][..]),
@@ -148,14 +150,14 @@ fn keys_go_to_the_same_partitions_as_with_librdkafka() {
         ("fnv1a", &["-X", "partitioner=fnv1a"]),
     ] {
         let theirs: BaseProducer =
-            ClientConfig::new().set("bootstrap.servers", &broker.bootstrap).set("partitioner", name).create().unwrap();
+            ClientConfig::new().set("bootstrap.servers", broker.bootstrap()).set("partitioner", name).create().unwrap();
         keys.iter().for_each(|key| theirs.send(BaseRecord::to(&topic).key(key).payload(name)).unwrap());
         theirs.flush(Duration::from_secs(30)).unwrap();
         let lines: String = keys.iter().map(|key| format!("{key}:{name}\n")).collect();
-        thalweg_with_input(&broker.bootstrap, &[&["produce", &topic, "-K", ":"], flags].concat(), lines.as_bytes())
+        thalweg_with_input(broker.bootstrap(), &[&["produce", &topic, "-K", ":"], flags].concat(), lines.as_bytes())
             .ok();
     }
-    let read = thalweg(&broker.bootstrap, &["consume", &topic, "-e", "-f", "%s %k %p\\n"]).ok();
+    let read = thalweg(broker.bootstrap(), &["consume", &topic, "-e", "-f", "%s %k %p\\n"]).ok();
     let distinct: std::collections::BTreeSet<&str> = read.lines().collect();
     assert_eq!((read.lines().count(), distinct.len()), (120, 60), "{distinct:?}");
 }
@@ -163,7 +165,7 @@ fn keys_go_to_the_same_partitions_as_with_librdkafka() {
 #[test]
 fn the_gapless_guarantee_writes_nothing_after_a_refused_record() {
     let (broker, topic) = (broker(), unique("gapless"));
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     run(&["topic", "create", &topic, "-p", "1", "-c", "max.message.bytes=1000"]).ok();
     let properties = ["-X", "batch.num.messages=1", "-X", "enable.gapless.guarantee=true"];
     run(&[&["produce", &topic, "first", &"v".repeat(2000), "third", "fourth"][..], &properties].concat()).failed();

@@ -4,13 +4,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, Options};
 
-use crate::support::{Nodes, thalweg, thalweg_with_input};
+use crate::support::{thalweg, thalweg_with_input};
 
 #[test]
 fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
-    let mut nodes = Nodes::start::<3>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "pair", "--replication-factor", "2"]).ok();
     thalweg_with_input(&bootstrap, &["produce", "pair"], b"a\nb\nc\n").ok();
@@ -18,7 +19,7 @@ fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
     let topic = run(&["topic", "describe", "pair", "--json"]).json();
     let replicas = topic["topics"][0]["partitions"][0]["replicas"].as_array().unwrap().clone();
     let [lost, left] = [0, 1].map(|at| i32::try_from(replicas[at].as_i64().unwrap()).unwrap());
-    nodes.kill(usize::try_from(lost).unwrap());
+    nodes.node(usize::try_from(lost).unwrap()).kill9();
     let until = Instant::now() + Duration::from_secs(30);
     let report: Value = loop {
         let report = run(&["cluster", "recover", "pair:0", "--json"]);

@@ -4,15 +4,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_testkit::{Cluster, Options};
 
-use crate::support::{Nodes, thalweg, thalweg_with_input};
+use crate::support::{thalweg, thalweg_with_input};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn the_metadata_of_one_node_go_on_when_somebody_says_so_and_lost_nodes_follow() {
-    let mut nodes = Nodes::start::<3>();
-    let bootstrap = nodes.bootstrap.clone();
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     let recover = |arguments: &[&str]| run(&[&["cluster", "recover", "--metadata"], arguments].concat());
     run(&["topic", "create", "orders", "--replication-factor", "3"]).ok();
@@ -22,8 +23,8 @@ fn the_metadata_of_one_node_go_on_when_somebody_says_so_and_lost_nodes_follow() 
     assert_eq!(run(&["cluster", "recover", "--keep", "1"]).code, Some(2), "of what?");
     assert_eq!(recover(&["orders:0"]).code, Some(2), "one or the other");
 
-    nodes.kill(2);
-    nodes.kill(3);
+    nodes.node(2).kill9();
+    nodes.node(3).kill9();
     let until = Instant::now() + PATIENCE;
     let report: Value = loop {
         let report = recover(&["--json"]).json();
@@ -53,8 +54,8 @@ fn the_metadata_of_one_node_go_on_when_somebody_says_so_and_lost_nodes_follow() 
     assert_eq!(run(&["consume", "orders", "-e"]).ok(), "a\nb\n");
 
     // With the data and the votes that they had.
-    nodes.restart(2);
-    nodes.restart(3);
+    nodes.node(2).restart();
+    nodes.node(3).restart();
     let until = Instant::now() + PATIENCE;
     loop {
         let health = run(&["cluster", "health"]);

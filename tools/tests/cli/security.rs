@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use crate::certificates::{Authority, write};
-use crate::support::{Broker, Outcome, Secured, thalweg, thalweg_with_input};
+use thalweg_testkit::certificates::{Authority, write};
+use thalweg_testkit::{Broker, Options, Secured};
+
+use crate::support::{Outcome, thalweg, thalweg_with_input};
 use crate::tls_properties::KEYS;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -23,7 +25,7 @@ fn a_properties_file_says_who_asks() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
         "super.users=User:admin".to_owned(),
     ];
-    let broker = Broker::start_with("SASL_SSL", &settings);
+    let broker = Broker::start(Options::default().protocol("SASL_SSL").settings(&settings));
     let login = |user: &str, password: &str| {
         let text = format!(
             "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\nsasl.mechanism=PLAIN\n\
@@ -33,7 +35,7 @@ fn a_properties_file_says_who_asks() {
         write(dir.path(), &format!("{user}-{}.properties", password.len()), &text)
     };
     let run = |login: &Path, arguments: &[&str]| -> Outcome {
-        thalweg(&broker.bootstrap, &[&["--command-config", login.to_str().unwrap()], arguments].concat())
+        thalweg(broker.bootstrap(), &[&["--command-config", login.to_str().unwrap()], arguments].concat())
     };
     let (admin, guest, liar) = (login("admin", "top secret"), login("guest", "guest"), login("admin", "secret"));
     run(&admin, &["topic", "create", "orders"]).ok();
@@ -43,7 +45,7 @@ fn a_properties_file_says_who_asks() {
     assert!(refused.failed().contains("TOPIC_AUTHORIZATION_FAILED"), "{refused}");
     let refused = run(&liar, &["topic", "list"]);
     assert!(refused.failed().contains("`admin` cannot log in: Authentication failed"), "{refused}");
-    let refused = thalweg(&broker.bootstrap, &["topic", "list"]);
+    let refused = thalweg(broker.bootstrap(), &["topic", "list"]);
     assert!(refused.failed().contains("--command-config FILE"), "{refused}");
 
     run(&admin, &["produce", "orders", "boat"]).ok();
@@ -53,10 +55,10 @@ fn a_properties_file_says_who_asks() {
 #[test]
 fn records_travel_over_tls_with_scram() {
     let secured = Secured::new();
-    let broker = Broker::start_with("SASL_SSL", &secured.settings);
-    let login = secured.scram_login(&broker.bootstrap);
+    let broker = Broker::start(Options::default().protocol("SASL_SSL").settings(&secured.settings));
+    let login = secured.scram_login(broker.bootstrap());
     let run = |arguments: &[&str], input: &str| {
-        thalweg_with_input(&broker.bootstrap, &[&["--command-config", &login], arguments].concat(), input.as_bytes())
+        thalweg_with_input(broker.bootstrap(), &[&["--command-config", &login], arguments].concat(), input.as_bytes())
     };
     run(&["topic", "create", "orders"], "").ok();
     // Several batches, each larger than the buffers of TLS.
@@ -86,15 +88,18 @@ fn an_unsigned_bearer_token_names_the_user() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
         "super.users=User:admin".to_owned(),
     ];
-    let (broker, dir) = (Broker::start_with("SASL_PLAINTEXT", &settings), tempfile::tempdir().unwrap());
+    let (broker, dir) = (
+        Broker::start(Options::default().protocol("SASL_PLAINTEXT").settings(&settings)),
+        tempfile::tempdir().unwrap(),
+    );
     let common =
         ["security.protocol=sasl_plaintext", "sasl.mechanism=OAUTHBEARER", "enable.sasl.oauthbearer.unsecure.jwt=true"];
     let file = write(dir.path(), "admin", &format!("{}\nsasl.oauthbearer.config=principal=admin", common.join("\n")));
-    thalweg(&broker.bootstrap, &["topic", "create", "t", "--command-config", file.to_str().unwrap()]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", "t", "--command-config", file.to_str().unwrap()]).ok();
     let produce = |config: &str| {
         let config = format!("sasl.oauthbearer.config={config}");
         let common = common.map(|property| ["-X", property]);
-        thalweg(&broker.bootstrap, &[&["produce", "t", "v", "-X", &config], common.as_flattened()].concat())
+        thalweg(broker.bootstrap(), &[&["produce", "t", "v", "-X", &config], common.as_flattened()].concat())
     };
     produce("principal=admin scope=a,b lifeSeconds=600 extension_trace=1").ok();
     assert!(produce("principal=guest").failed().contains("TOPIC_AUTHORIZATION_FAILED"));

@@ -4,9 +4,10 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa, KeyIdMethod,
     KeyPair, RevokedCertParams, date_time_ymd,
 };
+use thalweg_testkit::certificates::write;
+use thalweg_testkit::{Broker, Options};
 
-use crate::certificates::write;
-use crate::support::{Broker, Outcome, thalweg};
+use crate::support::{Outcome, thalweg};
 
 /// One client key in several formats, written by openssl and keytool. The password is `secret`.
 pub(crate) const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/src/security/tls/testdata");
@@ -33,7 +34,8 @@ impl Setup {
         let store = format!("ssl.keystore.location={}", write(dir.path(), "broker.pem", &store).display());
         let settings: Vec<_> =
             [&["ssl.keystore.type=PEM", &store], more].concat().into_iter().map(String::from).collect();
-        let setup = Self { broker: Broker::start_with("SSL", &settings), authority, dir };
+        let setup =
+            Self { broker: Broker::start(Options::default().protocol("SSL").settings(&settings)), authority, dir };
         let identity = format!("ssl.keystore.location={KEYS}/keytool.p12\nssl.keystore.password=secret");
         setup.run_with_file(&identity, &["topic", "create", "t"]).ok();
         setup
@@ -47,7 +49,7 @@ impl Setup {
     fn run_with_file(&self, lines: &str, arguments: &[&str]) -> Outcome {
         let trust = self.file("ssl.ca.location", &self.authority.pem());
         let file = write(self.dir.path(), "client", &format!("security.protocol=SSL\n{trust}\n{lines}"));
-        thalweg(&self.broker.bootstrap, &[arguments, &["--command-config", file.to_str().unwrap()]].concat())
+        thalweg(self.broker.bootstrap(), &[arguments, &["--command-config", file.to_str().unwrap()]].concat())
     }
 
     fn produce(&self, properties: &[&str]) -> Outcome {
@@ -113,7 +115,7 @@ fn the_brokers_certificate_is_verified_as_configured() {
     write(setup.dir.path(), "5ed36f99.0", &setup.authority.pem());
     setup.produce(&[&directory]).ok();
 
-    let other_name = format!("bootstrap.servers=SSL://{}", setup.broker.bootstrap.replace("127.0.0.1", "localhost"));
+    let other_name = format!("bootstrap.servers=SSL://{}", setup.broker.bootstrap().replace("127.0.0.1", "localhost"));
     assert!(setup.produce(&[&other_name]).failed().contains("not valid for name"));
     setup.produce(&[&other_name, "ssl.endpoint.identification.algorithm=none"]).ok();
     setup.produce(&[&other_name, "security.protocol=plaintext"]).refused();

@@ -6,17 +6,19 @@ use std::time::Duration;
 use serde_json::Value;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connector, metadata};
+use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
 use crate::members::await_health;
-use crate::support::{Broker, Nodes, Operator, PATIENCE, Terminal, eventually, thalweg};
+use crate::support::{Operator, PATIENCE, Terminal, eventually, thalweg};
 
 /// A client id with the syntax of metrics and of terminals.
 const ODD_CLIENT: &str = "odd\"} 1\u{1b}[2J";
 
 /// The output of `top` while `load` repeats.
-fn top(nodes: &Nodes, arguments: &[&str], load: &impl Fn()) -> String {
+fn top(nodes: &Cluster, arguments: &[&str], load: &impl Fn()) -> String {
     thread::scope(|scope| {
-        let top = scope.spawn(|| thalweg(&nodes.bootstrap, &[&["top", "--interval", "0.4"], arguments].concat()).ok());
+        let top =
+            scope.spawn(|| thalweg(&nodes.bootstrap(), &[&["top", "--interval", "0.4"], arguments].concat()).ok());
         while !top.is_finished() {
             load();
             thread::sleep(Duration::from_millis(20));
@@ -26,7 +28,12 @@ fn top(nodes: &Nodes, arguments: &[&str], load: &impl Fn()) -> String {
 }
 
 /// The first row and the findings, once that row is `wanted`.
-fn await_row(nodes: &Nodes, arguments: &[&str], load: &impl Fn(), wanted: impl Fn(&Value) -> bool) -> (Value, String) {
+fn await_row(
+    nodes: &Cluster,
+    arguments: &[&str],
+    load: &impl Fn(),
+    wanted: impl Fn(&Value) -> bool,
+) -> (Value, String) {
     eventually(|| {
         let text = top(nodes, &[arguments, &["--json"]].concat(), load);
         let report: Value = serde_json::from_str(&text).unwrap();
@@ -45,9 +52,9 @@ fn views_find_lag_load_and_faults() {
         "offsets.topic.num.partitions=1",
         "group.initial.rebalance.delay.ms=0",
     ];
-    let mut nodes = Nodes::start_with::<3>(|_| settings.map(str::to_owned).into());
-    await_health(&nodes.bootstrap, |report| report["healthy"] == true && report["nodes"] == 3);
-    let run = |arguments: &[&str]| drop(thalweg(&nodes.bootstrap, arguments).ok());
+    let mut nodes = Cluster::start_with::<3>(Options::default().cores(1), |_| settings.map(str::to_owned).into());
+    await_health(&nodes.bootstrap(), |report| report["healthy"] == true && report["nodes"] == 3);
+    let run = |arguments: &[&str]| drop(thalweg(&nodes.bootstrap(), arguments).ok());
     run(&["topic", "create", "idle", "orders", "--replication-factor", "3"]);
     run(&["produce", "orders", "1", "2", "3", "4", "5"]);
     run(&["consume", "orders", "--group", "audit", "-n", "4"]);
@@ -61,7 +68,7 @@ fn views_find_lag_load_and_faults() {
     check_terminal(&mut nodes);
 }
 
-fn check_groups(nodes: &Nodes, produce: &impl Fn()) {
+fn check_groups(nodes: &Cluster, produce: &impl Fn()) {
     let (row, findings) =
         await_row(nodes, &["groups"], &|| (), |row| row["lag_records"] == 3 && row["trend"] == "steady");
     assert!(are_positive(&row, &["lag_seconds"]), "{row}");
@@ -72,18 +79,18 @@ fn check_groups(nodes: &Nodes, produce: &impl Fn()) {
     await_row(nodes, &["groups"], produce, |row| row["trend"] == "growing");
 }
 
-fn check_requests(nodes: &Nodes, produce: &impl Fn()) {
+fn check_requests(nodes: &Cluster, produce: &impl Fn()) {
     let (row, _) = await_row(nodes, &["requests"], produce, |row| row["api"] == "Produce");
     assert!(are_positive(&row, &["p50_seconds", "p99_seconds", "executed_seconds"]), "{row}");
     let signal_followers =
-        |signal| (1..=3).filter(|node| row["node"] != *node).for_each(|node| nodes.signal(node, signal));
-    let leader = nodes.bootstrap.split(',').nth(row["node"].as_u64().unwrap() as usize - 1).unwrap();
+        |signal| (1..=3).filter(|node| row["node"] != *node).for_each(|node| nodes.get(node).signal(signal));
+    let leader = nodes.get(row["node"].as_u64().unwrap()).bootstrap();
     let with_slow_followers = || {
-        signal_followers("-STOP");
+        signal_followers(Signal::Stop);
         thread::scope(|scope| {
             scope.spawn(|| thalweg(leader, &["produce", "orders", "x", "-X", "enable.idempotence=false"]));
             thread::sleep(Duration::from_millis(150));
-            signal_followers("-CONT");
+            signal_followers(Signal::Continue);
         });
     };
     let is_slow = |row: &Value| row["dominant_stage"] == "replicated" && row["api"] == "Produce";
@@ -91,7 +98,7 @@ fn check_requests(nodes: &Nodes, produce: &impl Fn()) {
     assert!(findings.contains("`replicated`: the node waits for its followers"), "{findings}");
 }
 
-fn check_traffic(nodes: &Nodes, produce: &impl Fn()) {
+fn check_traffic(nodes: &Cluster, produce: &impl Fn()) {
     let fields = ["produced_bytes_per_second", "produced_records_per_second", "size_bytes", "leaders"];
     let (row, _) = await_row(nodes, &["topics"], produce, |row| row["topic"] == "orders" && are_positive(row, &fields));
     let record_bytes = row[fields[0]].as_f64().unwrap() / row[fields[1]].as_f64().unwrap();
@@ -103,14 +110,17 @@ fn check_traffic(nodes: &Nodes, produce: &impl Fn()) {
     let fields = ["full_in_seconds", "used_ratio", "write_p99_seconds", "queue_depth", "written_bytes_per_second"];
     let (row, findings) = await_row(nodes, &["drives"], produce, |row| are_positive(row, &fields));
     let node = row["node"].as_u64().unwrap() as usize;
-    assert!(findings.contains(&format!("/{node}/data on node {node} fills first")), "{findings}");
+    assert!(
+        findings.contains(&format!("{} on node {node} fills first", nodes.get(node).data_dir().display())),
+        "{findings}"
+    );
 }
 
-fn check_clients(nodes: &Nodes) {
+fn check_clients(nodes: &Cluster) {
     let plaintext = Security::read(&Properties::parse(String::new(), "").unwrap()).unwrap();
     let connector = Connector { client_id: thalweg_client::text(ODD_CLIENT), ..Connector::new("test", plaintext) };
     let reconnect_and_fail = || {
-        let mut connection = connector.open(nodes.bootstrap.split(',').next().unwrap(), PATIENCE).unwrap();
+        let mut connection = connector.open(nodes.get(1).bootstrap(), PATIENCE).unwrap();
         connection.call(&metadata::request(Some(&["missing"]))).unwrap();
     };
     let fields = ["errors_per_second", "connects_per_second", "request_bytes_per_second", "response_bytes_per_second"];
@@ -124,14 +134,14 @@ fn check_clients(nodes: &Nodes) {
     assert!(!table.contains('\u{1b}'), "{table:?}");
 }
 
-fn check_terminal(nodes: &mut Nodes) {
-    let operator = Operator::new(Some(&nodes.bootstrap));
+fn check_terminal(nodes: &mut Cluster) {
+    let operator = Operator::new(Some(&nodes.bootstrap()));
     let mut terminal = Terminal::start(&operator, "top --interval 0.2");
     let mut press = |keys, expected| terminal.press(keys, expected);
     press("", "rows 1-3 of 3");
-    nodes.kill(1);
+    nodes.node(1).kill9();
     press("", "note: node 1 is down");
-    nodes.restart(1);
+    nodes.node(1).restart();
     press("", "note: node 1 restarted");
     for (key, expected) in
         [("2", "DescribeCluster"), ("\t", "orders"), ("4", "billing"), ("6", "/data"), (">", "by NODE")]
@@ -145,15 +155,15 @@ fn check_terminal(nodes: &mut Nodes) {
 #[test]
 fn invalid_arguments_and_a_missing_permission_are_explained() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let broker = Broker::start_with("PLAINTEXT", &[authorizer.to_owned()]);
+    let broker = Broker::start(Options::default().settings(&[authorizer.to_owned()]));
     for (arguments, message) in [
         (["top", "groups", "--sort", "p99"], "its columns are group, topic, lag"),
         (["top", "nodes", "--interval", "NaN"], "from 0.1 to 3600"),
         (["top", "nodes", "--limit", "0"], "--limit"),
     ] {
-        let outcome = thalweg(&broker.bootstrap, &arguments);
+        let outcome = thalweg(broker.bootstrap(), &arguments);
         assert!(outcome.refused().contains(message), "{outcome}");
     }
-    let denied = thalweg(&broker.bootstrap, &["top"]);
+    let denied = thalweg(broker.bootstrap(), &["top"]);
     assert!(denied.failed().contains("DescribeConfigs on the cluster"), "{denied}");
 }

@@ -7,7 +7,7 @@ use crate::support::{broker, thalweg, unique};
 #[test]
 fn a_topic_lives_from_create_to_delete() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let topic = unique("life");
 
     let created = run(&["topic", "create", &topic, "-p", "2", "-c", "retention.ms=3600000", "--json"]).json();
@@ -46,7 +46,7 @@ fn a_topic_lives_from_create_to_delete() {
 #[test]
 fn refusals_say_why_and_what_to_do() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let topic = unique("refusals");
     run(&["topic", "create", &topic]).ok();
 
@@ -69,7 +69,7 @@ fn refusals_say_why_and_what_to_do() {
 fn an_unknown_topic_is_met_with_those_of_a_similar_name() {
     let broker = broker();
     let topic = unique("similar");
-    thalweg(&broker.bootstrap, &["topic", "create", &topic]).ok();
+    thalweg(broker.bootstrap(), &["topic", "create", &topic]).ok();
     let typed = topic.replacen("similar", "simlar", 1);
     for command in [
         vec!["topic", "describe", &typed],
@@ -80,17 +80,17 @@ fn an_unknown_topic_is_met_with_those_of_a_similar_name() {
         vec!["produce", &typed, "value"],
         vec!["consume", &typed, "-e"],
     ] {
-        let outcome = thalweg(&broker.bootstrap, &command);
+        let outcome = thalweg(broker.bootstrap(), &command);
         assert!(outcome.failed().contains(&format!("there is no topic `{typed}`")), "{command:?}: {outcome}");
         assert!(outcome.stderr.contains(&format!("`{topic}`")), "{command:?}: {outcome}");
     }
-    assert!(thalweg(&broker.bootstrap, &["topic", "delete", &typed, "--if-exists"]).ok().contains("did not exist"));
+    assert!(thalweg(broker.bootstrap(), &["topic", "delete", &typed, "--if-exists"]).ok().contains("did not exist"));
 }
 
 #[test]
 fn validate_only_changes_nothing() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let topic = unique("validate");
     assert!(run(&["topic", "create", &topic, "--validate-only"]).ok().contains("could be created"));
     assert!(run(&["topic", "describe", &topic]).failed().contains("no topic"));

@@ -6,13 +6,13 @@ use rdkafka::config::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use serde_json::json;
 
-use crate::support::{Broker, broker, thalweg, unique};
+use crate::support::{SharedBroker, broker, thalweg, unique};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-fn producer(broker: &Broker, id: &str) -> BaseProducer {
+fn producer(broker: &SharedBroker, id: &str) -> BaseProducer {
     let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", &broker.bootstrap).set("transactional.id", id);
+    config.set("bootstrap.servers", broker.bootstrap()).set("transactional.id", id);
     let producer: BaseProducer = config.set("transaction.timeout.ms", "45000").create().unwrap();
     producer.init_transactions(PATIENCE).unwrap();
     producer
@@ -28,7 +28,7 @@ fn begin(producer: &BaseProducer, topic: &str) {
 #[test]
 fn transactions_are_listed_described_and_aborted() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let (topic, id) = (unique("txn"), unique("shop"));
     run(&["topic", "create", &topic, "-p", "2"]).ok();
     let producer = producer(&broker, &id);
@@ -68,7 +68,7 @@ fn transactions_are_listed_described_and_aborted() {
 #[test]
 fn a_transaction_is_ended_in_a_partition() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let (topic, id) = (unique("txn-marked"), unique("marked"));
     run(&["topic", "create", &topic, "-p", "1"]).ok();
     let producer = producer(&broker, &id);
@@ -95,7 +95,7 @@ fn a_transaction_is_ended_in_a_partition() {
 #[test]
 fn what_is_not_there_is_said() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments);
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     let id = unique("nobody");
     assert!(run(&["txn", "describe", &id]).failed().contains("TRANSACTIONAL_ID_NOT_FOUND"));
     assert!(run(&["txn", "abort", &id]).failed().contains("TRANSACTIONAL_ID_NOT_FOUND"));
@@ -110,7 +110,7 @@ fn what_is_not_there_is_said() {
 #[test]
 fn consume_hides_aborted_and_open_transactions() {
     let broker = broker();
-    let run = |arguments: &[&str]| thalweg(&broker.bootstrap, arguments).ok();
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments).ok();
     let topic = unique("isolation");
     run(&["topic", "create", &topic, "-p", "1"]);
     let producer = producer(&broker, &topic);

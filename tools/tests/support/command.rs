@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::running::Running;
+use thalweg_testkit::Running;
 
 /// No command of these tests has a reason to take this long.
 const TIME_MAX: Duration = Duration::from_secs(60);

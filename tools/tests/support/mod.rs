@@ -1,25 +1,16 @@
-//! Test support: brokers and the `thalweg` binary.
+//! Test support: the `thalweg` binary, as an operator runs it.
 
-mod broker;
-mod cluster;
 mod command;
-mod failing_drive;
 mod operator;
-pub(crate) mod program;
-mod running;
-mod secured;
+mod shared_broker;
 mod terminal;
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub(crate) use broker::{Broker, PORTS, broker, unique};
-pub(crate) use cluster::Nodes;
 pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
-pub(crate) use failing_drive::FailingDrive;
 pub(crate) use operator::{Operator, utf16};
-pub(crate) use running::Running;
-pub(crate) use secured::Secured;
+pub(crate) use shared_broker::{SharedBroker, broker, unique};
 pub(crate) use terminal::Terminal;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

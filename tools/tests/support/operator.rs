@@ -5,7 +5,9 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::{Outcome, Running, finish};
+use thalweg_testkit::Running;
+
+use super::{Outcome, finish};
 
 pub(crate) struct Operator {
     home: tempfile::TempDir,
@@ -15,7 +17,7 @@ pub(crate) struct Operator {
 
 impl Operator {
     pub(crate) fn new(bootstrap: Option<&str>) -> Self {
-        let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let home = thalweg_testkit::scratch_dir();
         Self { home, bootstrap: bootstrap.map(str::to_owned) }
     }
 

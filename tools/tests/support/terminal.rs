@@ -3,7 +3,9 @@
 use std::fs;
 use std::io::Write as _;
 
-use super::{Operator, PATIENCE, Running, eventually};
+use thalweg_testkit::Running;
+
+use super::{Operator, PATIENCE, eventually};
 
 pub(crate) struct Terminal {
     running: Running,

@@ -55,9 +55,10 @@
         fail_msg: "{{ ['The broker would not start with these settings:'] + __thalweg_opinion.stderr_lines }}"
         quiet: true
 
-# 0 is a broker that serves, not one that is still on its way: see ../templates/thalweg.service.j2.
+# 0 is a broker that serves, not one that is still on its way.
 - name: Look whether the broker serves
-  ansible.builtin.command: systemctl status thalweg.service --lines=0
+  ansible.builtin.command:
+    argv: "{{ __thalweg_status }}"
   register: __thalweg_state
   changed_when: false
   check_mode: false

@@ -46,7 +46,7 @@
     label: "{{ item.item }}"
   when: "'DISTURBED' in item.stdout | default('')"
 
-# The first release lacks this command, and prints nothing. The limits are this shell's, and the unit has its own.
+# 0.1.0 lacks this command, and prints nothing. The limits are this shell's, and the unit has its own.
 - name: Check the host
   ansible.builtin.command: "{{ __thalweg_release_dir }}/thalweg host check --json {{ thalweg_data_dirs | join(' ') }}"
   register: __thalweg_host

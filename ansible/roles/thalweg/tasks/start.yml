@@ -14,7 +14,8 @@
   when: not ansible_check_mode
   block:
     - name: Look whether it serves
-      ansible.builtin.command: systemctl status thalweg.service --lines=0
+      ansible.builtin.command:
+        argv: "{{ __thalweg_status }}"
       register: __thalweg_state
       changed_when: false
       until: __thalweg_state.rc == 0 or __thalweg_state.stdout is search('[(]auto-restart|failed [(]Result')

@@ -56,3 +56,9 @@ __thalweg_wanted: "{{ [__thalweg_server_text, __thalweg_secret_text, __thalweg_u
 __thalweg_hosts: "{{ groups['thalweg'] | default(ansible_play_hosts_all) }}"
 # A host that can be asked in place of this one.
 __thalweg_other: "{{ groups['thalweg'] | difference([inventory_hostname]) | first }}"
+
+# Like `systemctl status`, but exits with 3 until the broker serves: see ../templates/thalweg.service.j2.
+__thalweg_status:
+  - sh
+  - -c
+  - systemctl status thalweg.service --lines=0 && if [ -e /run/thalweg/starting ]; then exit 3; fi

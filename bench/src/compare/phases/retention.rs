@@ -141,13 +141,7 @@ fn write_zeros(image: &Path, mib: u64) -> Result<()> {
 
 /// The loop device behind a mounted directory.
 fn device_of(mounted: &Path) -> Result<String> {
-    let mounted = mounted.canonicalize()?;
-    let mounts = std::fs::read_to_string("/proc/self/mounts")?;
-    let fields = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
-    let found = fields.into_iter().find_map(|fields| match fields.as_slice() {
-        [device, place, ..] if Path::new(place) == mounted => Some((*device).to_owned()),
-        _ => None,
-    });
+    let found = thalweg_host::Mount::of(mounted)?.map(|mount| mount.source.display().to_string());
     found.with_context(|| format!("{} is not among the mounted file systems", mounted.display()))
 }
 

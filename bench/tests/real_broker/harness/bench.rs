@@ -4,12 +4,12 @@ use std::fmt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::{BENCH, running};
+use crate::BENCH;
 
 /// No run of these tests has a reason to take this long.
 const TIME_MAX: Duration = Duration::from_secs(240);
 
-pub(crate) struct Running(running::Running);
+pub(crate) struct Running(thalweg_testkit::Running);
 
 pub(crate) struct Outcome {
     pub(crate) code: Option<i32>,
@@ -18,7 +18,7 @@ pub(crate) struct Outcome {
 }
 
 pub(crate) fn start(arguments: &[&str]) -> Running {
-    Running(running::Running::start(Command::new(BENCH).args(arguments).stdin(Stdio::null())))
+    Running(thalweg_testkit::Running::start(Command::new(BENCH).args(arguments).stdin(Stdio::null())))
 }
 
 impl Running {

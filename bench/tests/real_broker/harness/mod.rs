@@ -1,9 +1,17 @@
-//! The test harness: a real broker, a fault-injecting proxy and the command line.
+//! Test support: the command line, a fault-injecting proxy and the broker's settings.
 
 mod bench;
-mod broker;
 mod proxy;
 
 pub(crate) use bench::{Outcome, Running, start};
-pub(crate) use broker::{Broker, free_ports};
 pub(crate) use proxy::{Fault, Proxy};
+use thalweg_testkit::Options;
+
+/// With these, a short run goes through rolling, checkpoints and recycling.
+pub(crate) fn small_files() -> Options {
+    Options::default()
+        .property("log.segment.bytes", 1 << 20)
+        .property("thalweg.wal.file.bytes", 4 << 20)
+        .property("thalweg.wal.files.max", 3)
+        .property("thalweg.wal.block.bytes", 64 << 10)
+}

@@ -19,6 +19,7 @@ use super::listeners::{HostPort, invalid};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::{Detail, MonitoringSettings};
+use super::relations::memory_bytes_min;
 use super::transactions::TransactionSettings;
 use super::value::{InvalidValue, Value};
 use super::{TopicConfig, listeners, tables};
@@ -74,7 +75,7 @@ impl Config {
             log_cleaner: CleanerConfig {
                 enable: from.boolean("log.cleaner.enable")?,
                 backoff: from.millis("log.cleaner.backoff.ms")?,
-                dedupe_buffer_size: from.size("log.cleaner.dedupe.buffer.size")?,
+                dedupe_buffer_size: from.dedupe_buffer_bytes(&machine)?,
                 io_buffer_size: from.size("log.cleaner.io.buffer.size")?,
                 io_buffer_load_factor: from.double("log.cleaner.io.buffer.load.factor")?,
                 io_max_bytes_per_second: from.double("log.cleaner.io.max.bytes.per.second")?,
@@ -155,18 +156,9 @@ impl Config {
     }
 }
 
-/// The default memory budget.
-const MEMORY_PER_CORE_BYTES: usize = 256 * 1024 * 1024;
-
 /// The values of `replica.selector.class`.
 const LEADER_SELECTOR: &str = "org.apache.kafka.common.replica.LeaderSelector";
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-
-/// Divisor of the process's available memory for the default read cache.
-const READ_CACHE_SHARE: usize = 8;
-
-/// Divisor of the process's available memory for the default state budget.
-const STATE_MEMORY_SHARE: usize = 8;
 
 /// The default if no value is configured or measured.
 const WAL_WRITES_IN_FLIGHT: usize = 4;
@@ -436,7 +428,7 @@ impl Reader<'_> {
     fn cores(&self, machine: &Machine) -> Built<usize> {
         match self.value("thalweg.cores")? {
             Some(Value::Integer(cores)) => Ok(usize::try_from(cores).unwrap_or(1)),
-            _ => Ok(machine.cpus.max(1)),
+            _ => Ok(machine.resources.default_cores()),
         }
     }
 
@@ -457,18 +449,29 @@ impl Reader<'_> {
     fn memory_bytes(&self, machine: &Machine) -> Built<usize> {
         match self.optional_size("thalweg.memory.bytes")? {
             Some(bytes) => Ok(bytes),
-            None => Ok(self.cores(machine)?.saturating_mul(MEMORY_PER_CORE_BYTES)),
+            None => {
+                let cores = self.cores(machine)?;
+                Ok(machine
+                    .default_memory_bytes(cores)
+                    .max(memory_bytes_min(cores, self.size("thalweg.wal.block.bytes")?)))
+            }
         }
     }
 
     fn state_memory_bytes(&self, machine: &Machine) -> Built<usize> {
         let own = self.optional_size("thalweg.state.memory.bytes")?;
         let same = self.optional_size("thalweg.memory.bytes")?;
-        Ok(own.or(same).unwrap_or(machine.memory_bytes / STATE_MEMORY_SHARE))
+        Ok(own.or(same).unwrap_or(machine.default_state_memory_bytes()))
     }
 
     fn read_cache_bytes(&self, machine: &Machine) -> Built<usize> {
-        Ok(self.optional_size("thalweg.read.cache.bytes")?.unwrap_or(machine.memory_bytes / READ_CACHE_SHARE))
+        Ok(self.optional_size("thalweg.read.cache.bytes")?.unwrap_or(machine.default_read_cache_bytes()))
+    }
+
+    fn dedupe_buffer_bytes(&self, machine: &Machine) -> Built<usize> {
+        let name = "log.cleaner.dedupe.buffer.size";
+        let bytes = self.size(name)?;
+        Ok(if self.layers.is_set(name) { bytes } else { bytes.min(machine.default_dedupe_buffer_max_bytes()) })
     }
 
     /// `node.id`, or its older name.

@@ -1,17 +1,20 @@
 //! Loads a [`Config`] from the properties file and the command line's overrides.
 
-use std::collections::{BTreeMap, HashMap};
+mod shell_syntax;
+
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use self::shell_syntax::ShellSyntax;
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides};
 use super::machine::Machine;
 use super::nearest::nearest;
 use super::properties::{self, Origin};
-use super::schema::Use;
+use super::schema::{Use, ValueKind};
 use super::scope::{Scope, find, is_kept_apart, why_not_apart};
 use super::tables;
 
@@ -30,17 +33,18 @@ pub struct Loaded {
     pub warnings: Vec<Warning>,
 }
 
-/// A setting that is accepted but has no effect.
+/// A setting that is accepted, but has no effect or is probably misspelt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Warning {
     pub origin: Origin,
     pub key: String,
-    pub reason: String,
+    /// Continues a sentence that begins with the key.
+    pub problem: String,
 }
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} has no effect: {}", self.origin, self.key, self.reason)
+        write!(f, "{}: {} {}", self.origin, self.key, self.problem)
     }
 }
 
@@ -114,9 +118,9 @@ impl Config {
         let settings = last_of_each(settings, &mut warnings);
         for setting in settings.values() {
             match judge(setting) {
-                Ok(None) => {}
-                Ok(Some(reason)) => warnings.push(setting.warn(reason)),
-                Err(message) => mistakes.push(Mistake { origin: Some(setting.origin.clone()), message }),
+                Ok(None) => warnings.extend(setting.shell_syntax().map(|syntax| setting.warn(syntax.to_string()))),
+                Ok(Some(reason)) => warnings.push(setting.warn(format!("has no effect: {reason}"))),
+                Err(message) => mistakes.push(setting.mistake(message)),
             }
         }
         if !mistakes.is_empty() {
@@ -171,15 +175,25 @@ fn last_of_each(settings: Vec<Setting>, warnings: &mut Vec<Warning>) -> BTreeMap
         if let Some(earlier) = earlier
             && setting.origin != Origin::Override
         {
-            warnings.push(earlier.warn(format!("it is set again at {}", setting.origin)));
+            warnings.push(earlier.warn(format!("has no effect: it is set again at {}", setting.origin)));
         }
     }
     last
 }
 
 impl Setting {
-    fn warn(&self, reason: impl Into<String>) -> Warning {
-        Warning { origin: self.origin.clone(), key: self.key.clone(), reason: reason.into() }
+    fn warn(&self, problem: String) -> Warning {
+        Warning { origin: self.origin.clone(), key: self.key.clone(), problem }
+    }
+
+    fn mistake(&self, message: String) -> Mistake {
+        let cause = self.shell_syntax().map(|syntax| format!("; {} {syntax}", self.key)).unwrap_or_default();
+        Mistake { origin: Some(self.origin.clone()), message: message + &cause }
+    }
+
+    fn shell_syntax(&self) -> Option<ShellSyntax> {
+        let is_list = find(&self.key).is_some_and(|(key, _)| key.kind == ValueKind::List);
+        if is_list { self.value.split(',').find_map(ShellSyntax::find) } else { ShellSyntax::find(&self.value) }
     }
 }
 
@@ -246,11 +260,12 @@ fn build(settings: &BTreeMap<String, Setting>, machine: Machine) -> Result<Confi
         None => (setting.key.clone(), setting),
     });
     let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).collect();
-    let origins: HashMap<&str, &Origin> = settings.values().map(|it| (it.key.as_str(), &it.origin)).collect();
     let layers = BrokerLayers { fixed: Arc::new(fixed), ..BrokerLayers::default() };
     let mistake = |name: &str, message: String| {
-        let origin = origins.get(name).map(|origin| (*origin).clone());
-        ConfigError::Invalid(vec![Mistake { origin, message }])
+        ConfigError::Invalid(vec![match settings.get(name) {
+            Some(setting) => setting.mistake(message),
+            None => Mistake { origin: None, message },
+        }])
     };
     let config = Config::build(layers, machine).map_err(|invalid| mistake(&invalid.name, invalid.to_string()))?;
     let relations = super::relations::check(&config).map_err(|invalid| mistake(&invalid.name, invalid.to_string()));

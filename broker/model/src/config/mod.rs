@@ -37,7 +37,7 @@ pub mod value;
 pub use broker::{Config, ReplicationFactor};
 pub use layers::{BrokerLayers, Overrides, Source};
 pub use listeners::{HostPort, Listener};
-pub use load::{ConfigError, Loaded, Mistake, Warning};
+pub use load::{ConfigError, Loaded, Mistake, ShellSyntax, Warning};
 pub use machine::Machine;
 pub use tables::TopicConfig;
 pub use topic::CompressionType;

@@ -15,6 +15,8 @@ Without a file, a single node listens on 127.0.0.1:9092, stores its data in `./t
 127.0.0.1:9644. `group.initial.rebalance.delay.ms` is then 0, as in the file that Kafka ships.
 
 - An unknown key or an invalid value prevents startup. The error gives its location and the expected value.
+- Quotes, `~`, `$NAME` and a trailing `# comment` are part of a value, and cause a warning. A directory with such a name
+  is used if it exists, and is never created.
 - *No effect* marks a Kafka key that is accepted but ignored. If it is set, the node logs the reason once.
 - *Refused* marks a key that would be unsafe to ignore. Only its default, an empty value or `false` is accepted.
 - *Update* shows how a value can be changed: `cluster-wide` at run time for one broker or all, `per-broker` at run time

@@ -169,8 +169,13 @@ fn several_nodes(config: &Config) -> Result<(), InvalidValue> {
     Ok(())
 }
 
+/// The lowest `thalweg.memory.bytes` that works.
+pub(super) fn memory_bytes_min(cores: usize, wal_block_bytes: usize) -> usize {
+    cores.saturating_mul(wal_block_bytes).saturating_mul(8)
+}
+
 fn memory(config: &Config) -> Result<(), InvalidValue> {
-    let least = config.cores.saturating_mul(config.wal_block_bytes).saturating_mul(8);
+    let least = memory_bytes_min(config.cores, config.wal_block_bytes);
     if config.memory_bytes >= least {
         return Ok(());
     }

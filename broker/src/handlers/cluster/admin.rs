@@ -9,7 +9,7 @@ use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeDuty, NodeState};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
 
 use super::diagnostics;
@@ -90,6 +90,10 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
                 is_owed_vote: broker.is_owed_vote,
                 damaged: if broker.node_id == me { damaged } else { 0 },
                 dead_drives: if broker.node_id == me { dead_drives } else { 0 },
+                build: (broker.node_id == me).then(|| Build {
+                    version: thalweg_version::VERSION.to_owned(),
+                    commit: thalweg_version::COMMIT.to_owned(),
+                }),
             };
             Ok(AdminReply::Nodes(image.brokers.values().map(duty).collect()))
         }

@@ -109,6 +109,12 @@ impl Listeners {
         self.clients.iter().flatten().for_each(|listener| listener.renew(layers));
         self.nodes.iter().for_each(|nodes| nodes.renew(layers));
     }
+
+    /// Like [`Self::renew`] with the settings in use, but reads all files, whatever their times and lengths.
+    pub(crate) fn reload(&self) {
+        self.clients.iter().flatten().for_each(Renewed::reload);
+        self.nodes.iter().for_each(Renewed::reload);
+    }
 }
 
 impl ListenerTls {

@@ -1,6 +1,6 @@
 //! A TLS configuration that is rebuilt when its settings or files change.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::SystemTime;
 
 use thalweg_model::config::BrokerLayers;
@@ -18,6 +18,8 @@ pub(super) struct Renewed<T> {
     make: Make<T>,
     /// Read once for each new connection, never while one is served.
     current: RwLock<Made<T>>,
+    /// Held while a configuration is built, so that SIGHUP cannot undo a concurrent change of the settings.
+    renewing: Mutex<()>,
 }
 
 /// The current configuration and its inputs.
@@ -51,7 +53,7 @@ impl<T> Renewed<T> {
         let from = Source::read(layers, listener, protocol)?;
         let tls = Arc::new(make(&from.settings)?);
         let current = RwLock::new(Made { from, tls, refused: None });
-        Ok(Self { listener: listener.to_owned(), protocol, make: Box::new(make), current })
+        Ok(Self { listener: listener.to_owned(), protocol, make: Box::new(make), current, renewing: Mutex::default() })
     }
 
     /// The configuration for new connections.
@@ -61,20 +63,29 @@ impl<T> Renewed<T> {
 
     /// Reloads changed settings and files. Blocks. An error is logged and leaves the configuration unchanged.
     pub(super) fn renew(&self, layers: &BrokerLayers) {
-        if let Err(error) = self.try_renew(layers) {
-            let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-            if current.refused.as_ref() != Some(&error) {
-                tracing::error!("new connections keep the previous TLS settings: {error}");
-                current.refused = Some(error);
+        let _renewing = self.renewing.lock().unwrap_or_else(PoisonError::into_inner);
+        let renewed = Source::read(layers, &self.listener, self.protocol).and_then(|from| {
+            let is_same = self.current.read().unwrap_or_else(PoisonError::into_inner).from == from;
+            if is_same { Ok(()) } else { self.replace(from) }
+        });
+        if let Err(error) = renewed {
+            let before = self.current.write().unwrap_or_else(PoisonError::into_inner).refused.replace(error.clone());
+            if before.as_ref() != Some(&error) {
+                report(&error);
             }
         }
     }
 
-    fn try_renew(&self, layers: &BrokerLayers) -> Result<(), TlsError> {
-        let from = Source::read(layers, &self.listener, self.protocol)?;
-        if self.current.read().unwrap_or_else(PoisonError::into_inner).from == from {
-            return Ok(());
+    /// Reloads the files of the settings in use, even if they look unchanged. Otherwise like [`Self::renew`].
+    pub(super) fn reload(&self) {
+        let _renewing = self.renewing.lock().unwrap_or_else(PoisonError::into_inner);
+        let settings = self.current.read().unwrap_or_else(PoisonError::into_inner).from.settings.clone();
+        if let Err(error) = self.replace(Source::of(settings)) {
+            report(&error);
         }
+    }
+
+    fn replace(&self, from: Source) -> Result<(), TlsError> {
         let tls = Arc::new((self.make)(&from.settings)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Made { from, tls, refused: None };
         tracing::info!(listener = self.listener, "new connections get the new TLS settings");
@@ -82,15 +93,22 @@ impl<T> Renewed<T> {
     }
 }
 
+fn report(error: &TlsError) {
+    tracing::error!("new connections keep the previous TLS settings: {error}");
+}
+
 impl Source {
-    /// Runs before the files are read, so the next check detects a concurrent change.
     fn read(layers: &BrokerLayers, listener: &str, protocol: SecurityProtocol) -> Result<Self, TlsError> {
-        let settings = TlsSettings::of_listener(layers, listener, protocol)?;
+        TlsSettings::of_listener(layers, listener, protocol).map(Self::of)
+    }
+
+    /// Runs before the files are read, so the next check detects a concurrent change.
+    fn of(settings: TlsSettings) -> Self {
         let state = |path| {
             let metadata = std::fs::metadata(path).ok()?;
             Some(FileState { changed: metadata.modified().ok(), length: metadata.len() })
         };
         let files = settings.files().map(state).collect();
-        Ok(Self { settings, files })
+        Self { settings, files }
     }
 }

@@ -15,11 +15,11 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::{CreateTopicsRequest, FindCoordinatorRequest, create_topics_request};
 use thalweg_protocol::{Decodable, HeaderVersion, Request, StrBytes};
+use thalweg_testkit::{Broker, Options};
 use uuid::Uuid;
 
 use crate::jvm::{Jars, start_kafka_with};
 use crate::suite::log_path;
-use crate::support::{Broker, Options};
 use crate::wire::{Client, PATIENCE};
 
 /// One partition each, so that there is one segment to read; and assignments as soon as they can be made.
@@ -139,7 +139,7 @@ fn of_thalweg(jars: &Jars) -> String {
 }
 
 fn of_kafka(jars: &Jars) -> String {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let mut settings: String = SETTINGS.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
     settings += "share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n";
     let (kafka, bootstrap) = start_kafka_with(jars, dir.path(), &settings);

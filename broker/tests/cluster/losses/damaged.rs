@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 use thalweg_protocol::messages::{ElectLeadersRequest, TopicName};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, replicas};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const SEGMENT_BYTES: usize = 1 << 20;

@@ -4,10 +4,11 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use thalweg_testkit::{Cluster, Options};
+
 use crate::cluster::client::{create_topic, leader, producer, read, send};
 use crate::cluster::losses::damaged::lead;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
-use crate::support::{Cluster, Options};
 
 /// On both cores.
 const TOPICS: [&str; 4] = ["a", "b", "c", "d"];

@@ -4,11 +4,12 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
+use thalweg_testkit::SmallDisk;
+use thalweg_testkit::{Broker, Cluster, Options};
+
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::losses::wiped::votes_owed;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic, replicas};
-use crate::small_disk::SmallDisk;
-use crate::support::{Broker, Cluster, Options};
 
 const SHARED: [&str; 4] = ["shared-a", "shared-b", "shared-c", "shared-d"];
 /// Of these node 1 has the only replica.
@@ -17,10 +18,10 @@ const SIZE: &str = "size=200m";
 
 #[test]
 fn a_node_goes_on_without_a_drive_and_takes_it_back() {
-    if !crate::toolchain::have_root("dead-drive") {
+    if !thalweg_testkit::have("dead-drive", SmallDisk::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let drive = SmallDisk::mount(dir.path(), SIZE);
     // The first directory has the core's write-ahead log.
     let options = Options::default().cores(1).property("log.segment.bytes", 1 << 20);
@@ -86,7 +87,7 @@ fn a_node_goes_on_without_a_drive_and_takes_it_back() {
 /// of core 0, which has the cluster's metadata.
 #[test]
 fn a_dead_write_ahead_log_costs_only_the_replicas_that_were_in_it() {
-    if !crate::toolchain::have_root("dead-log") {
+    if !thalweg_testkit::have("dead-log", SmallDisk::NEEDS) {
         return;
     }
     for dies_first in [false, true] {
@@ -95,7 +96,7 @@ fn a_dead_write_ahead_log_costs_only_the_replicas_that_were_in_it() {
 }
 
 fn lose_a_write_ahead_log(dies_first: bool) {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let drive = SmallDisk::mount(dir.path(), SIZE);
     let options = Options::default().cores(2).property("log.segment.bytes", 1 << 20);
     let mut cluster = Cluster::prepare::<3>(options.property("thalweg.balance.enable", false));

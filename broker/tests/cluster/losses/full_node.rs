@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_testkit::SmallDisk;
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::asker::string;
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic, replicas};
-use crate::small_disk::SmallDisk;
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "grows";
@@ -19,10 +19,10 @@ const TOPIC_CONFIG: i8 = 2;
 
 #[test]
 fn a_node_without_room_leads_nothing_until_there_is_some() {
-    if !crate::toolchain::have_root("full-node") {
+    if !thalweg_testkit::have("full-node", SmallDisk::NEEDS) {
         return;
     }
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = thalweg_testkit::scratch_dir();
     let _small = SmallDisk::mount(dir.path(), &format!("size={DISK_BYTES}"));
     let options = Options::default()
         .cores(1)

@@ -7,10 +7,10 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 use thalweg_protocol::messages::{ElectLeadersRequest, TopicName};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 const ASKED: &str = "asked";

@@ -5,12 +5,12 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::admin::{AdminReply, AdminRequest, MetadataReport};
+use thalweg_testkit::{Broker, Cluster, Options, Signal, Target, send as signal};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::maintenance::ask;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::cluster::quorum::await_quorum;
-use crate::support::{Broker, Cluster, Options, Signal, Target, send as signal};
 
 const ALONE: &str = "alone";
 const SHARED: &str = "shared";

@@ -12,10 +12,10 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::produce_response::PartitionProduceResponse;
 use thalweg_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 use thalweg_protocol::records::BatchBuilder;
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::fenced::{await_metadata, ids, name, partitions};
-use crate::support::{Cluster, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "cut";

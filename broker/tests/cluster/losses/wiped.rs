@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::maintenance::ask;
 use crate::cluster::moves::reassign::{TOPIC, await_replicas, directory};
-use crate::support::{Broker, Cluster, Options};
 
 #[test]
 fn a_wiped_node_is_in_sync_again_and_another_may_go() {

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, MoveReason, NodeShare, NodeState, PlannedMove};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send, write_while};
 use crate::cluster::fenced::{await_metadata, ids, partitions};
 use crate::cluster::moves::maintenance::{ask, set_state};
-use crate::support::{Cluster, Options};
 
 const TOPIC: &str = "shared";
 const PARTITIONS: i32 = 12;

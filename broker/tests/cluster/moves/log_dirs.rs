@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use thalweg_protocol::messages::DescribeLogDirsRequest;
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::fenced::{await_metadata, partitions};
-use crate::support::{Cluster, Options};
 use crate::wire::Client;
 
 const TOPIC: &str = "spread";

@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{API_KEY, AdminReply, AdminRequest, NodeDuty, NodeState, VERSION};
+use thalweg_protocol::admin::{API_KEY, AdminReply, AdminRequest, Build, NodeDuty, NodeState, VERSION};
 use thalweg_protocol::messages::{BrokerId, MetadataResponse};
+use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, read, write_while};
 use crate::cluster::fenced::{await_metadata, ids, partitions};
 use crate::cluster::leaders::{PREFERRED, PREFERRED_LEADER_NOT_AVAILABLE, elect};
 use crate::cluster::quorum::await_quorum;
-use crate::support::{Cluster, Options};
 use crate::wire::{Client, Reply, frame};
 
 const TOPIC: &str = "led";
@@ -86,6 +86,10 @@ fn a_node_in_maintenance_leads_nothing_and_stays_in_sync_until_it_is_over() {
             is_owed_vote: false,
             damaged: 0,
             dead_drives: 0,
+            build: Some(Build {
+                version: thalweg_version::VERSION.to_owned(),
+                commit: thalweg_version::COMMIT.to_owned(),
+            }),
         };
         let AdminReply::Nodes(duties) = ask(&nodes[usize::try_from(resting).unwrap() - 1], &AdminRequest::Nodes) else {
             panic!("no nodes");

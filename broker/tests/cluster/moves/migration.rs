@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use rdkafka::producer::FutureProducer;
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
 use crate::cluster::losses::damaged::lead;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
-use crate::support::{Broker, Cluster, Options};
 
 /// Groups 1 to 3: the first and the last are on core 1.
 const TOPICS: [&str; 3] = ["a", "b", "c"];

@@ -11,9 +11,9 @@ use thalweg_protocol::messages::list_partition_reassignments_response::OngoingPa
 use thalweg_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest, TopicName,
 };
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read, send, write_while};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 pub(crate) const TOPIC: &str = "moved";

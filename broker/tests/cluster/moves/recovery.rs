@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, send};
 use crate::cluster::moves::reassign::{TOPIC, await_replicas, reassign, under_way};
-use crate::support::{Broker, Cluster, Options};
 use crate::wire::Client;
 
 pub(crate) const TOPIC_RESOURCE: i8 = 2;

@@ -9,12 +9,12 @@ use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::producer::{BaseProducer, FutureProducer, FutureRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read};
 use crate::cluster::moves::reassign::{
     TOPIC, await_replicas, await_replicas_of, directory, reassign, reassign_topic, replicas,
 };
-use crate::support::{Broker, Cluster, Options};
 
 const TAKING_IN: &str = "receiving a partition's segments";
 const INSTALLED: &str = "installing shipped segments; replication continues after them";

@@ -44,6 +44,8 @@ pub(crate) struct Health {
     refusing_writes: BTreeSet<RefusingPartition>,
     /// Whoever reaches these can become a node. The cluster works all the same.
     nodes_open_to_strangers: Vec<i32>,
+    /// The nodes that are up, by version. Several versions are healthy: a rolling upgrade waits for health at each step.
+    versions: BTreeMap<String, Vec<i32>>,
 }
 
 pub(super) fn run(global: &Global, repeat: Repeat) -> Result<(), Failure> {
@@ -96,7 +98,12 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     let nodes_with_damage: Vec<i32> = with(|duty| duty.damaged > 0);
     let nodes_with_dead_drives: Vec<i32> = with(|duty| duty.dead_drives > 0);
     let refusing_writes: BTreeSet<_> = up.iter().flat_map(|node| cluster.refusing_of(*node)).collect();
+    let mut versions: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for (node, build) in own.into_iter().filter_map(|duty| Some((duty.node, duty.build?))) {
+        versions.entry(build.version).or_default().push(node);
+    }
     Ok(Health {
+        versions,
         nodes_open_to_strangers: strangers::open_nodes(cluster, up.into_iter()),
         healthy: nodes_down.is_empty()
             && nodes_full.is_empty()
@@ -147,14 +154,24 @@ fn text_of(health: &Health) -> String {
         ),
     };
     format!(
-        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{open}",
+        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{}{open}",
         health.nodes,
         nodes.join("; "),
         health.partitions,
         named(&health.without_leader),
         named(&health.under_replicated),
         refusing_lines(&health.refusing_writes),
+        versions_line(&health.versions),
     )
+}
+
+/// Empty unless the versions differ.
+fn versions_line(versions: &BTreeMap<String, Vec<i32>>) -> String {
+    if versions.len() < 2 {
+        return String::new();
+    }
+    let each = versions.iter().map(|(version, nodes)| format!("{} on {}", version.escape_debug(), commas(nodes)));
+    format!("versions differ   {}: finish the upgrade (docs/cluster.md)\n", each.collect::<Vec<_>>().join("; "))
 }
 
 /// A line for each reason.

@@ -30,6 +30,9 @@ struct Member {
     controller_lag: Option<i64>,
     leads: usize,
     replicas: usize,
+    /// `null` for a node that is down, or is not Thalweg.
+    version: Option<String>,
+    commit: Option<String>,
 }
 
 pub(super) fn run(global: &Global) -> Result<(), Failure> {
@@ -50,6 +53,8 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Members, Failure> {
         let observer = quorum.as_ref().and_then(|of| of.observers.iter().find(|one| one.replica_id == id));
         let leads_quorum = quorum.as_ref().is_some_and(|of| of.leader_id == id);
         let end = quorum.as_ref().map_or(0, |of| of.high_watermark);
+        let build = if broker.is_fenced { None } else { cluster.duty_of(id.0).and_then(|duty| duty.build) };
+        let (version, commit) = build.map(|build| (build.version, build.commit)).unzip();
         Member {
             id: id.0,
             address: join(&broker.host, broker.port),
@@ -65,6 +70,8 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Members, Failure> {
             controller_lag: voter.or(observer).map(|one| end.saturating_sub(one.log_end_offset).max(0)),
             leads: partitions.iter().filter(|one| one.leader_id == id).count(),
             replicas: partitions.iter().filter(|one| one.replica_nodes.contains(&id)).count(),
+            version,
+            commit,
         }
     });
     Ok(Members { cluster_id, members: members.collect() })
@@ -77,7 +84,8 @@ fn standing(member: &Member) -> String {
 }
 
 fn text_of(members: &Members) -> String {
-    let mut table = Table::new(["node", "address", "rack", "state", "controller", "lag", "leads", "replicas"]);
+    let mut table =
+        Table::new(["node", "address", "rack", "state", "controller", "lag", "leads", "replicas", "version"]);
     for member in &members.members {
         table.row([
             member.id.to_string(),
@@ -88,6 +96,7 @@ fn text_of(members: &Members) -> String {
             or_dash(member.controller_lag.as_ref()),
             member.leads.to_string(),
             member.replicas.to_string(),
+            or_dash(member.version.as_ref()),
         ]);
     }
     table.render()

@@ -13,11 +13,11 @@ use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
     CreateAclsRequest, CreateDelegationTokenRequest, DeleteAclsRequest, ExpireDelegationTokenRequest, MetadataRequest,
 };
+use thalweg_testkit::certificates::{Authority, write};
+use thalweg_testkit::{Broker, Cluster, Options, Secured};
 
 use super::changes::replacement;
 use super::{PATIENCE, assert_has, connect, deletion, events, eventually, parse, run};
-use crate::certificates::{Authority, write};
-use crate::support::{Broker, Nodes, Secured};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -36,8 +36,9 @@ fn acl(principal: &str, name: &str, [resource_type, operation, permission]: [i8;
 fn logins_denials_and_credentials_are_recorded_without_secrets() {
     let secured = Secured::new();
     let more = [AUTHORIZER, "super.users=User:admin", "delegation.token.secret.key=secret"].map(str::to_owned);
-    let broker = Broker::start_with("SASL_SSL", &[&secured.settings[..], &more].concat());
-    let at = &broker.bootstrap;
+    let broker =
+        Broker::start(Options::default().protocol("SASL_SSL").settings(&[&secured.settings[..], &more].concat()));
+    let at = broker.bootstrap();
     let alice = secured.scram_login(at);
     let dir = Path::new(&alice).parent().unwrap();
     for user in ["admin", "alice"] {
@@ -105,11 +106,11 @@ fn certificate_logins_are_recorded() {
     };
     let mut settings = stores(authority.vouch_for("server").pem(), "server");
     settings.push("ssl.client.auth=required".to_owned());
-    let broker = Broker::start_with("SSL", &settings);
-    run(&broker.bootstrap, &format!("topic list {}", login(&Authority::new("other"), "eve"))).failed();
+    let broker = Broker::start(Options::default().protocol("SSL").settings(&settings));
+    run(broker.bootstrap(), &format!("topic list {}", login(&Authority::new("other"), "eve"))).failed();
     let bob = login(&authority, "bob");
-    eventually(|| !events(&broker.bootstrap, &format!("{bob} --action login.tls --failed")).is_empty());
-    let logins = events(&broker.bootstrap, &format!("{bob} --action login.tls"));
+    eventually(|| !events(broker.bootstrap(), &format!("{bob} --action login.tls --failed")).is_empty());
+    let logins = events(broker.bootstrap(), &format!("{bob} --action login.tls"));
     assert!(logins.iter().any(|login| login.result == "OK" && login.resource.contains("CN=bob")), "{logins:#?}");
 }
 
@@ -128,8 +129,8 @@ fn a_flood_and_a_failing_drive_lose_no_change_and_count_the_rest() {
         "thalweg.audit.file.bytes=1000000",
         "thalweg.audit.files.max=3",
     ];
-    let mut nodes = Nodes::start_with::<1>(|_| settings.map(str::to_owned).to_vec());
-    let (at, dir) = (&nodes.bootstrap.clone(), nodes.data_dir(1).join("thalweg/audit"));
+    let mut nodes = Cluster::start_with::<1>(Options::default().cores(1), |_| settings.map(str::to_owned).to_vec());
+    let (at, dir) = (&nodes.bootstrap(), nodes.get(1).data_dir().join("thalweg/audit"));
     let mut client = connect(at, "x".repeat(5_000).leak());
     let mut deny = acl("User:*", "no-", [2, 2, 2]);
     deny.creations[0].resource_pattern_type = 4;
@@ -154,15 +155,15 @@ fn a_flood_and_a_failing_drive_lose_no_change_and_count_the_rest() {
     assert!(!dir.join("access-00000001.jsonl").exists());
 
     // A line that a crash tore does not damage the next one.
-    nodes.kill(1);
+    nodes.node(1).kill9();
     fs::File::options().append(true).open(dir.join("changes-00000001.jsonl")).unwrap().write_all(b"{\"ti").unwrap();
-    nodes.restart(1);
+    nodes.node(1).restart();
     assert_eq!(total(events(at, "--action node.start")), 2);
 
     // Repeats are folded, and a clean stop writes their count.
     let mut client = connect(at, "retrying");
     (0..50).for_each(|_| describe(&mut client, std::iter::once("no-again".to_owned())));
-    nodes.stop(1);
+    nodes.node(1).stop();
     let files: String =
         fs::read_dir(&dir).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     let repeats: Vec<Event> = files.lines().filter(|line| line.contains("no-again")).flat_map(parse).collect();

@@ -15,9 +15,9 @@ use thalweg_protocol::messages::{
     DeleteRecordsRequest, ElectLeadersRequest, GroupId, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
+use thalweg_testkit::{Broker, Options};
 
 use super::{assert_has, connect, events, run, summaries};
-use crate::support::Broker;
 
 pub(super) fn truncation(topic: &str) -> DeleteRecordsRequest {
     let all = DeleteRecordsPartition::default().with_offset(-1);
@@ -35,8 +35,8 @@ pub(super) fn replacement(kind: i8, name: &str, settings: &[(&str, &str)]) -> Al
 #[test]
 fn changes_are_recorded_and_routine_requests_are_not() {
     let settings = ["node.id=1", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"];
-    let broker = Broker::start_with("PLAINTEXT", &settings.map(str::to_owned));
-    let (at, mut client) = (&broker.bootstrap, connect(&broker.bootstrap, "test"));
+    let broker = Broker::start(Options::default().settings(&settings));
+    let (at, mut client) = (broker.bootstrap(), connect(broker.bootstrap(), "test"));
     run(at, "topic create t -p 1 -c retention.ms=9000000").ok();
     run(at, "produce t boat").ok();
     groups(at, &mut client);

@@ -47,7 +47,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Interval at which each core checks for logs to compact."
     "log.cleaner.dedupe.buffer.size": Long = Is("134217728"), Any, Medium, ClusterWide, Used;
         "Memory for compaction's key maps, divided among the cores. A partition whose keys exceed one core's \
-         share needs several passes."
+         share needs several passes. If unset, it is at most a sixteenth of the memory available to the \
+         process."
     "log.cleaner.io.buffer.size": Int = Is("524288"), AtLeast(0), Medium, ClusterWide, Used;
         "Memory for compaction's write buffers, divided among the cores."
     "log.cleaner.io.buffer.load.factor": Double = Is("0.9"), Any, Medium, ClusterWide, Used;

@@ -8,7 +8,7 @@ use crate::config::schema::{ConfigKey, keys};
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.cores": Int = Unset, Between(1, 1024), High, ReadOnly, Used;
         "Number of cores. A core is a thread with its own replicas and connections. If unset, one per CPU \
-         available to the process."
+         available to the process, but at most one per 128 MiB of its memory."
     "thalweg.cpu.pin": Boolean = Is("false"), Any, High, ReadOnly, Used;
         "Whether each core is pinned to a CPU. Enable it only on dedicated CPUs: a pinned core that shares its \
          CPU has much higher tail latency."
@@ -46,7 +46,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          are suppressed and counted. 0 disables the limit."
     "thalweg.memory.bytes": Long = Unset, AtLeast(67_108_864), High, ReadOnly, Used;
         "Memory budget for in-flight requests and in-memory records, across all cores. While it is exhausted, \
-         the broker stops reading from connections. If unset, 256 MiB per core."
+         the broker stops reading from connections. If unset, 256 MiB per core, but at most a quarter of \
+         the memory available to the process."
     "thalweg.state.memory.bytes": Long = Unset, AtLeast(16_777_216), High, ReadOnly, Used;
         "Memory budget for client state, across all cores: group members, committed offsets, transactional ids, \
          idempotent producers, sessions and waiting requests. While it is exhausted, requests that need more are \

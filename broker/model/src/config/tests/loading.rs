@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{config, load, machine};
-use crate::config::{Config, ConfigError, HostPort, Machine};
+use super::{config, load, machine, machine_with};
+use crate::config::{Config, ConfigError, HostPort};
 
 /// The `server.properties` that Kafka 4 ships for its quick start, without its comments.
 const SHIPPED: &str = "\
@@ -66,16 +66,53 @@ fn nothing_at_all_is_one_node_on_loopback() {
 #[test]
 fn nothing_at_all_suits_machines_of_any_size() {
     for cpus in [1, 2, 96, 1024] {
-        let machine = Machine { cpus, ..machine() };
-        let config = Config::from_text("", "", &[], machine).unwrap().config;
+        let config = Config::from_text("", "", &[], machine_with(cpus, 1 << 40)).unwrap().config;
         assert_eq!((config.cores, config.memory_bytes >> 20), (cpus, cpus * 256));
         assert_eq!(
             (config.read_cache_bytes, config.state_memory_bytes),
-            (4 << 30, 4 << 30),
+            (128 << 30, 128 << 30),
             "an eighth of the machine's"
         );
         assert!(config.request_memory_bytes_per_core(cpus) >= 64 << 20);
         assert!(config.unwritten_bytes_max_per_core() >= config.wal_block_bytes);
+    }
+}
+
+#[test]
+fn default_cores_and_budgets_fit_a_small_memory() {
+    let chosen = |memory_mib: usize, text: &str| {
+        let config = Config::from_text("", text, &[], machine_with(8, memory_mib << 20)).unwrap().config;
+        let cleaner = config.log_cleaner.dedupe_buffer_size;
+        let budgets = [config.memory_bytes, config.state_memory_bytes, config.read_cache_bytes, cleaner];
+        (config.cores, budgets.map(|bytes| bytes >> 20))
+    };
+    assert_eq!(chosen(8192, ""), (8, [2048, 1024, 1024, 128]));
+    assert_eq!(chosen(512, ""), (4, [128, 64, 64, 32]));
+    assert_eq!(chosen(512, "thalweg.cores=8"), (8, [128, 64, 64, 32]));
+    assert_eq!(chosen(64, ""), (1, [16, 8, 8, 4]));
+    assert_eq!(chosen(512, "thalweg.cores=32\nlog.cleaner.dedupe.buffer.size=104857600"), (32, [256, 64, 64, 100]));
+}
+
+#[test]
+fn shell_syntax_in_a_value_is_named_without_the_value() {
+    let warnings = |text: &str| load(text).unwrap().warnings.iter().map(ToString::to_string).collect::<Vec<_>>();
+    for (text, expected) in [
+        ("log.dirs=\"/data\"", "log.dirs has quotes"),
+        ("log.dirs=/a, ~/data", "log.dirs has a tilde"),
+        ("log.dirs=$HOME/data", "log.dirs has a variable"),
+        ("log.dirs=/data # nvme", "log.dirs has a comment"),
+        ("ssl.keystore.password='data'", "ssl.keystore.password has quotes"),
+    ] {
+        let [warning] = &warnings(text)[..] else { panic!("{text}") };
+        assert!(
+            warning.starts_with(&format!("server.properties:1: {expected}")) && !warning.contains("data"),
+            "{warning}"
+        );
+    }
+    assert_eq!(warnings("log.dirs=/data#1,/o'brien/~x\nssl.keystore.password=a,\"b #c\"d"), [""; 0]);
+    for text in ["num.partitions=3 # a few", "listeners=PLAINTEXT://:9092 # clients"] {
+        let error = load(text).unwrap_err().to_string();
+        assert!(error.contains("has a comment"), "{error}");
     }
 }
 

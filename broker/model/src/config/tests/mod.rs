@@ -11,11 +11,18 @@ mod topics;
 
 use std::sync::Arc;
 
+use thalweg_host::{Allowance, Resources};
+
 use super::{BrokerLayers, Config, ConfigError, Loaded, Machine, Overrides};
 
 fn machine() -> Machine {
-    let host_name = "tide.example".to_owned();
-    Machine { cpus: 4, memory_bytes: 32 << 30, host_name, wal_writes_in_flight: None, open_files: None }
+    machine_with(4, 32 << 30)
+}
+
+fn machine_with(cpus: usize, memory_bytes: usize) -> Machine {
+    let [cpus, memory_bytes] = [cpus, memory_bytes].map(|amount| Allowance { amount, set_by: "host" });
+    let (resources, host_name) = (Resources { cpus, memory_bytes }, "tide.example".to_owned());
+    Machine { resources, host_name, wal_writes_in_flight: None, open_files: None }
 }
 
 /// Reads `text` as `server.properties`.

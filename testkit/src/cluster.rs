@@ -1,6 +1,6 @@
 //! Several `thalwegd` processes on loopback that form one cluster.
 
-use super::{Broker, Options, free_ports};
+use crate::{Broker, Options, free_ports};
 
 /// Nodes 1, 2, 3, ...: `nodes[0]` is node 1.
 #[derive(Debug)]
@@ -16,7 +16,15 @@ pub struct Cluster {
 impl Cluster {
     /// `N` nodes that found a cluster; returns when all are ready.
     pub fn start<const N: usize>(options: Options) -> Self {
+        Self::start_with::<N>(options, |_| Vec::new())
+    }
+
+    /// The same with further settings for each node id, as `key=value`.
+    pub fn start_with<const N: usize>(options: Options, more: impl Fn(usize) -> Vec<String>) -> Self {
         let mut cluster = Self::prepare::<N>(options);
+        for (id, node) in (1..).zip(&mut cluster.nodes) {
+            *node.options_mut() = node.options_mut().clone().settings(&more(id));
+        }
         cluster.nodes.iter_mut().for_each(Broker::spawn);
         cluster.await_ready();
         cluster
@@ -64,8 +72,16 @@ impl Cluster {
     }
 
     /// The node of this id.
-    pub fn node(&mut self, id: i32) -> &mut Broker {
-        let at = usize::try_from(id - 1).unwrap();
-        &mut self.nodes[at]
+    pub fn node(&mut self, id: impl TryInto<usize>) -> &mut Broker {
+        &mut self.nodes[index_of(id)]
     }
+
+    /// Like [`Self::node`], for reading.
+    pub fn get(&self, id: impl TryInto<usize>) -> &Broker {
+        &self.nodes[index_of(id)]
+    }
+}
+
+fn index_of(id: impl TryInto<usize>) -> usize {
+    id.try_into().ok().expect("a node id") - 1
 }

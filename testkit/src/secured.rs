@@ -1,4 +1,4 @@
-//! The settings of a SASL_SSL broker, and a SCRAM login for it. The tests of `bench` include this file too.
+//! The settings of a SASL_SSL broker, and a SCRAM login for it.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,13 +14,14 @@ use crate::certificates::{Authority, write};
 const PATIENCE: Duration = Duration::from_secs(30);
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
-pub(crate) struct Secured {
-    pub(crate) settings: Vec<String>,
+pub struct Secured {
+    pub settings: Vec<String>,
     dir: tempfile::TempDir,
 }
 
 impl Secured {
-    pub(crate) fn new() -> Self {
+    #[expect(clippy::new_without_default, reason = "it writes files")]
+    pub fn new() -> Self {
         let (authority, dir) = (Authority::new("authority"), tempfile::tempdir().unwrap());
         write(dir.path(), "authority.pem", authority.pem());
         let store = write(dir.path(), "server.pem", &authority.vouch_for("server").pem());
@@ -37,7 +38,7 @@ impl Secured {
     }
 
     /// Creates the SCRAM user `alice` and returns the path of her properties file.
-    pub(crate) fn scram_login(&self, bootstrap: &str) -> String {
+    pub fn scram_login(&self, bootstrap: &str) -> String {
         let open = |file: &str| {
             let security = Security::read(&Properties::load(file.as_ref())?)?;
             Connector::new("test", security).open(bootstrap, PATIENCE)

@@ -6,18 +6,22 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::Need;
+
 const SIZE: &str = "300M";
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Mounting needs root.
-pub(crate) struct FailingDrive {
+pub struct FailingDrive {
     image: PathBuf,
     mounted: PathBuf,
 }
 
 impl FailingDrive {
+    pub const NEEDS: &[Need] =
+        &[Need::Mounts, Need::Writable("/dev/loop-control"), Need::tool(&["mkfs.ext4", "-V"], "e2fsprogs")];
+
     /// On `dir/drive`.
-    pub(crate) fn mount(dir: &Path) -> Self {
+    pub fn mount(dir: &Path) -> Self {
         let drive = Self { image: dir.join("image"), mounted: dir.join("drive") };
         fs::create_dir(&drive.mounted).unwrap();
         run("truncate", &[Path::new("-s"), Path::new(SIZE), &drive.image]);
@@ -31,12 +35,12 @@ impl FailingDrive {
         run("mount", &[Path::new("-o"), Path::new("loop,errors=remount-ro"), &self.image, &self.mounted]);
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.mounted
     }
 
     /// Every write and sync fails from here on.
-    pub(crate) fn fail(&self) {
+    pub fn fail(&self) {
         let mounts = fs::read_to_string("/proc/mounts").unwrap();
         let mut mounts = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
         let own = mounts.find(|fields| Path::new(fields[1]) == self.mounted).unwrap();
@@ -45,7 +49,7 @@ impl FailingDrive {
     }
 
     /// It works again, with what was synced. Nobody may use it.
-    pub(crate) fn mend(&self) {
+    pub fn mend(&self) {
         let until = Instant::now() + PATIENCE;
         // The kernel closes the files of a process a moment after its end.
         while !Command::new("umount").arg(&self.mounted).output().unwrap().status.success() {

@@ -1,25 +1,25 @@
-//! A program whose output is gathered while it runs. The tests of `bench` include this file too.
+//! A program whose output is gathered while it runs.
 
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-pub(crate) struct Running {
-    pub(crate) child: Child,
+pub struct Running {
+    pub child: Child,
     stdout: JoinHandle<Vec<u8>>,
     stderr: JoinHandle<Vec<u8>>,
 }
 
-pub(crate) struct Ended {
+pub struct Ended {
     /// `None` when it had to be killed.
-    pub(crate) status: Option<ExitStatus>,
-    pub(crate) stdout: Vec<u8>,
-    pub(crate) stderr: String,
+    pub status: Option<ExitStatus>,
+    pub stdout: Vec<u8>,
+    pub stderr: String,
 }
 
 impl Running {
-    pub(crate) fn start(command: &mut Command) -> Self {
+    pub fn start(command: &mut Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let stdout = drain(child.stdout.take().unwrap());
         let stderr = drain(child.stderr.take().unwrap());
@@ -27,7 +27,7 @@ impl Running {
     }
 
     /// Kills what has not ended by then.
-    pub(crate) fn wait(mut self, time_max: Duration) -> Ended {
+    pub fn wait(mut self, time_max: Duration) -> Ended {
         let deadline = Instant::now() + time_max;
         let status = loop {
             if let Some(status) = self.child.try_wait().unwrap() {

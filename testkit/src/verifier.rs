@@ -1,40 +1,35 @@
-//! `thalweg-bench verify` beside whatever happens to the hosts: it writes records that name themselves, reads them back, and judges.
+//! `thalweg-bench verify` beside a test's faults: it writes records that name themselves, and reads them back.
 
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::programs::built;
-use crate::support::{Signal, Target, send, tail};
-use crate::writers::{PATIENCE, TOPIC, await_records};
+use crate::{Program, Signal, Target, scratch_dir, send, tail};
 
 /// Records per second: hosts share two CPUs here, and what counts is what happens to each of them.
 const RATE: &str = "1500";
 /// It reads everything again in the end.
-const JUDGED_WITHIN: Duration = Duration::from_secs(120);
+const JUDGED_WITHIN: Duration = Duration::from_secs(180);
 
 /// A run that goes on until it is asked for its verdict.
-pub(crate) struct Judge {
+pub struct Verifier {
     child: Child,
     folder: tempfile::TempDir,
 }
 
-impl Judge {
-    /// Writes to the topic, which is there, idempotently and with acks=all. What is to happen to the cluster happens after its first records.
-    pub(crate) fn watches(bootstrap: &str) -> Self {
-        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+impl Verifier {
+    /// Writes to an existing topic, idempotently and with acks=all.
+    pub fn start(bootstrap: &str, topic: &str) -> Self {
+        let folder = scratch_dir();
         let file = |name| std::fs::File::create(folder.path().join(name)).unwrap();
-        let child = Command::new(program())
-            .args(["verify", "--bootstrap", bootstrap, "--topic", TOPIC, "--idempotent", "--json", "--keys"])
+        let child = Command::new(Program::Bench.path())
+            .args(["verify", "--bootstrap", bootstrap, "--topic", topic, "--idempotent", "--json", "--keys"])
             .args(["--producers", "2", "--rate", RATE, "--read-every-s", "2", "--duration", "600"])
             .stdin(Stdio::null())
             .stdout(file("verdict"))
             .stderr(file("log"))
             .spawn()
             .expect("thalweg-bench");
-        let judge = Self { child, folder };
-        await_records(bootstrap);
-        judge
+        Self { child, folder }
     }
 
     fn said(&self, name: &str) -> String {
@@ -42,9 +37,9 @@ impl Judge {
     }
 
     /// Ends the writing and panics unless every record is where it was acknowledged, once, and in order.
-    pub(crate) fn verdict(mut self) {
+    pub fn verdict(mut self) {
         send(Signal::Term, Target::Process(self.child.id()));
-        let until = Instant::now() + PATIENCE + JUDGED_WITHIN;
+        let until = Instant::now() + JUDGED_WITHIN;
         let status = loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 break status;
@@ -59,14 +54,10 @@ impl Judge {
     }
 }
 
-impl Drop for Judge {
+impl Drop for Verifier {
     fn drop(&mut self) {
         // A test that failed does not wait for it.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-pub(crate) fn program() -> PathBuf {
-    built("thalweg-bench", "thalweg-bench")
 }

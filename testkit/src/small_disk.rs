@@ -1,19 +1,23 @@
-//! A small memory file system, for drives that fill up. Mounting needs root.
+//! A small memory file system, for drives that fill up.
 
 use std::path::Path;
 use std::process::Command;
 
+use crate::Need;
+
 /// Unmounted when it is dropped.
-pub(crate) struct SmallDisk<'a>(&'a Path);
+pub struct SmallDisk<'a>(&'a Path);
 
 impl<'a> SmallDisk<'a> {
+    pub const NEEDS: &'static [Need] = &[Need::Mounts];
+
     /// `options` are those of tmpfs.
-    pub(crate) fn mount(dir: &'a Path, options: &str) -> Self {
+    pub fn mount(dir: &'a Path, options: &str) -> Self {
         mount(&["-t", "tmpfs", "-o", options, "none"], dir);
         Self(dir)
     }
 
-    pub(crate) fn remount(&self, options: &str) {
+    pub fn remount(&self, options: &str) {
         mount(&["-o", options], self.0);
     }
 }

@@ -1,68 +1,11 @@
 //! One `thalwegd` process.
 
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{Signal, Target, free_ports, get, send};
-
-/// How a broker is started; `Options::default()` is two cores and nothing else.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// `thalweg.cores`.
-    pub cores: usize,
-    /// More `--override key=value`, in this order. They come last, so they win.
-    pub properties: Vec<(String, String)>,
-    /// More environment.
-    pub env: Vec<(String, String)>,
-    /// How long the broker may take until `GET /ready` answers 200.
-    pub ready_within: Duration,
-    /// How long it may take to exit after SIGTERM.
-    pub stop_within: Duration,
-    /// How many data directories `log.dirs` names.
-    pub log_dirs: usize,
-    /// Where it runs, if not here.
-    pub host: Option<Host>,
-}
-
-/// A network namespace, and the address that a broker has there.
-#[derive(Debug, Clone)]
-pub struct Host {
-    pub namespace: String,
-    pub address: String,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            cores: 2,
-            properties: Vec::new(),
-            env: Vec::new(),
-            ready_within: Duration::from_secs(30),
-            stop_within: Duration::from_secs(30),
-            log_dirs: 1,
-            host: None,
-        }
-    }
-}
-
-impl Options {
-    pub fn property(mut self, key: &str, value: impl ToString) -> Self {
-        self.properties.push((key.to_owned(), value.to_string()));
-        self
-    }
-
-    pub fn cores(mut self, cores: usize) -> Self {
-        self.cores = cores;
-        self
-    }
-
-    pub fn env(mut self, key: &str, value: impl ToString) -> Self {
-        self.env.push((key.to_owned(), value.to_string()));
-        self
-    }
-}
+use crate::{Options, Program, Signal, Target, free_ports, get, scratch_dir, send};
 
 /// Why a broker did not become ready. Each carries the end of its log.
 #[derive(Debug)]
@@ -99,6 +42,7 @@ pub struct Broker {
 /// Ports are found by looking, so another process can take one before the broker binds it; then others are tried.
 const PORT_ATTEMPTS_MAX: usize = 3;
 const POLL: Duration = Duration::from_millis(5);
+const LOG_POLL: Duration = Duration::from_millis(20);
 const LOG_TAIL_LINES: usize = 60;
 
 impl Broker {
@@ -124,11 +68,7 @@ impl Broker {
     /// The directory and the ports, and no process yet: [`Broker::restart`] starts it. For tests that put something
     /// into the data directory first.
     pub fn prepare(options: Options) -> Self {
-        // Under the target directory, because that is on a real file system: `/tmp` may be one without direct I/O.
-        let dir = tempfile::Builder::new()
-            .prefix("broker-")
-            .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
-            .expect("a temporary directory");
+        let dir = scratch_dir();
         let path = dir.path().to_path_buf();
         let mut broker =
             Self { options, dir: Some(dir), path, bootstrap: String::new(), admin: String::new(), child: None };
@@ -137,9 +77,9 @@ impl Broker {
     }
 
     fn take_ports(&mut self) {
-        if let Some(host) = &self.options.host {
-            self.bootstrap = format!("{}:9092", host.address);
-            self.admin = format!("{}:9644", host.address);
+        if let Some(address) = &self.options.address {
+            self.bootstrap = format!("{address}:9092");
+            self.admin = format!("{address}:9644");
             return;
         }
         let [kafka, admin] = free_ports();
@@ -181,6 +121,20 @@ impl Broker {
         }
     }
 
+    /// Waits until its log has this text.
+    pub fn await_log(&self, text: &str) {
+        let deadline = Instant::now() + self.options.ready_within;
+        while !self.log().contains(text) {
+            assert!(Instant::now() < deadline, "the log lacks {text:?}; its end:\n{}", self.log_tail());
+            std::thread::sleep(LOG_POLL);
+        }
+    }
+
+    /// Its working directory, which holds its log and its data directories.
+    pub fn dir(&self) -> &Path {
+        &self.path
+    }
+
     /// The data directories, in the order of `log.dirs`.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
         (0..self.options.log_dirs).map(|n| self.path.join(format!("data-{n}"))).collect()
@@ -212,6 +166,15 @@ impl Broker {
 
     pub fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+    }
+
+    /// The exit code of a process that has ended by itself.
+    pub fn exit_code(&mut self) -> Option<i32> {
+        self.child.as_mut()?.try_wait().expect("wait")?.code()
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        send(signal, Target::Process(self.pid()));
     }
 
     /// To change properties between a stop and a restart.
@@ -248,7 +211,7 @@ impl Broker {
 
     /// SIGTERM, and the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
-        send(Signal::Term, Target::Process(self.pid()));
+        self.signal(Signal::Term);
         let deadline = Instant::now() + self.options.stop_within;
         loop {
             let child = self.child.as_mut().expect("a running broker");
@@ -275,10 +238,14 @@ impl Broker {
 
     /// Starts the process and waits for nothing: one of several that become ready together.
     pub fn spawn(&mut self) {
-        self.kill9();
         let log = File::options().create(true).append(true).open(self.log_path()).expect("the log file");
-        let child = self.command().stdout(log.try_clone().expect("dup")).stderr(log).spawn().expect("thalwegd");
-        self.child = Some(child);
+        self.spawn_with(log.try_clone().expect("dup"), log);
+    }
+
+    /// Like [`Broker::spawn`], with its output elsewhere than in [`Broker::log`].
+    pub fn spawn_with(&mut self, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) {
+        self.kill9();
+        self.child = Some(self.command().stdout(stdout).stderr(stderr).spawn().expect("thalwegd"));
     }
 
     /// Waits until `GET /ready` answers 200; kills the broker if that takes too long.
@@ -290,27 +257,21 @@ impl Broker {
         result
     }
 
-    fn command(&self) -> Command {
+    /// The command that starts it.
+    pub fn command(&self) -> Command {
+        let Options { program, wrapper, protocol, cores, properties, .. } = &self.options;
         let log_dirs: Vec<_> = self.log_dirs().iter().map(|dir| dir.display().to_string()).collect();
-        let fixed = [
-            ("listeners".to_owned(), format!("PLAINTEXT://{}", self.bootstrap)),
-            ("log.dirs".to_owned(), log_dirs.join(",")),
-            ("thalweg.admin.listener".to_owned(), self.admin.clone()),
-            ("thalweg.cores".to_owned(), self.options.cores.to_string()),
+        let mut settings = vec![
+            format!("listeners={protocol}://{}", self.bootstrap),
+            format!("log.dirs={}", log_dirs.join(",")),
+            format!("thalweg.admin.listener={}", self.admin),
         ];
-        let program = env!("CARGO_BIN_EXE_thalwegd");
-        let mut command = match &self.options.host {
-            // It becomes the broker: the process id is the broker's.
-            Some(host) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", &host.namespace, program]);
-                command
-            }
-            None => Command::new(program),
-        };
-        for (key, value) in fixed.iter().chain(&self.options.properties) {
-            command.arg("--override").arg(format!("{key}={value}"));
-        }
+        settings.extend(cores.map(|cores| format!("thalweg.cores={cores}")));
+        settings.extend(properties.iter().map(|(key, value)| format!("{key}={value}")));
+        let program = program.as_deref().unwrap_or_else(|| Program::Broker.path());
+        let mut words = wrapper.iter().map(Path::new).chain([program]);
+        let mut command = Command::new(words.next().unwrap());
+        command.args(words).args(settings.iter().flat_map(|setting| ["--override", setting]));
         command.current_dir(&self.path).stdin(Stdio::null());
         command.envs(self.options.env.iter().map(|(key, value)| (key, value)));
         command

@@ -1,0 +1,101 @@
+# What .ci/run and .ci/full share: their environment, and running suites with a report of their times.
+# shellcheck shell=bash
+cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
+. .ci/cache.sh
+
+# With CI=true, a suite that cannot run fails instead of being skipped.
+export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
+# Clippy compiles the workspace's crates, which saves a separate `cargo clippy` build.
+export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/clippy.sh
+# Low optimisation halves the build time of the C libraries. librdkafka reads only CFLAGS and CXXFLAGS.
+export CFLAGS=${CFLAGS:--O0 -g0} CXXFLAGS=${CXXFLAGS:--O0 -g0} HOST_CFLAGS=${HOST_CFLAGS:--O1 -g0}
+# Most tests wait for brokers.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 3))}
+# With these, a test would rewrite its expectations, test another program, or do less.
+unset THALWEG_WRITE_DOCS THALWEG_WRITE_ANSWERS THALWEG_REWRITE RAFT_SCRIPTS_REWRITE THALWEG_TEST_BOOTSTRAP THALWEG_TEST_ACLS \
+  THALWEG_TEST_PROGRAMS SIMULATION_SEEDS SIMULATION_SECONDS RAFT_SEEDS DIRECT_SEEDS
+
+die() { echo "$*" >&2; exit 2; }
+
+# read_options ARGUMENT…: handles `--releases DIR`, and leaves the other arguments in `operands`.
+read_options() {
+  operands=()
+  while [ $# -gt 0 ]; do
+    case $1 in
+      --releases)
+        [ -d "${2:-}" ] || die '--releases needs a folder with a folder for each release'
+        THALWEG_RELEASES=$(realpath "$2")
+        export THALWEG_RELEASES
+        shift
+        ;;
+      *) operands+=("$1") ;;
+    esac
+    shift
+  done
+}
+
+logs=$(mktemp --directory)
+declare -A running
+
+# timed NAME BUDGET COMMAND…: runs the command, and notes its time and its result. BUDGET is in seconds on two cores.
+timed() {
+  local began=$SECONDS status
+  # In a subshell of its own, because errexit is ignored in the left side of `||`.
+  set +e
+  (set -e; "${@:3}")
+  status=$?
+  set -e
+  echo "$1 $((SECONDS - began)) $2 $status" >> "$logs/times"
+}
+
+has_failed() { awk '$4 != 0 { failed = 1 } END { exit !failed }' "$logs/times"; }
+
+# suite NAME BUDGET COMMAND…: a failure does not stop the later suites.
+suite() {
+  printf '\n== %s (at %d s)\n' "$1" "$SECONDS"
+  timed "$@"
+}
+
+# beside NAME BUDGET COMMAND…: a suite in the background, in its own process group because Cargo does not kill its children.
+beside() {
+  set -m
+  timed "$@" < /dev/null > "$logs/$1" 2>&1 &
+  running[$1]=$!
+  set +m
+}
+
+# await: waits for the suites in the background, and prints their output.
+await() {
+  local name
+  for name in "${!running[@]}"; do
+    wait "${running[$name]}"
+    unset "running[$name]"
+    printf '\n== %s (at %d s)\n' "$name" "$SECONDS"
+    cat "$logs/$name"
+  done
+}
+
+# finish BUDGET: prints each suite's time beside its budget, and exits with 1 if one failed. Time fails nothing.
+finish() {
+  local status=0
+  ! has_failed || status=1
+  echo "all $SECONDS $1 $status" >> "$logs/times"
+  awk 'BEGIN { printf "\n%-14s %7s %7s\n", "suite", "time", "budget" }
+    { printf "%-14s %4d:%02d %4d:%02d  %s%s\n", $1, $2 / 60, $2 % 60, $3 / 60, $3 % 60, $4 ? "FAILED" : "ok", ($2 > $3 ? ", over budget" : "") }' "$logs/times"
+  exit "$status"
+}
+
+clean_up() {
+  local group
+  for group in "${running[@]}"; do kill -- "-$group" 2> /dev/null || true; done
+  rm -rf "$logs"
+}
+trap clean_up EXIT
+
+install_tools() {
+  rustup --quiet component add rustfmt clippy
+  bash .ci/toolchains.sh
+}
+
+# Benchmarks are built for their lints.
+build() { cargo test --profile ci --workspace --all-targets --no-run; }

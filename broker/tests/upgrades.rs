@@ -1,0 +1,113 @@
+//! The released programs beside this checkout's: their data, a rolling upgrade, and scripts written for them.
+//!
+//! The releases are in `../shared/releases`, or in the folder that `THALWEG_RELEASES` names. Each is a folder with
+//! `thalwegd` and `thalweg`, plain or as `.xz`.
+
+mod data;
+mod rolling;
+mod scripts;
+
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use thalweg_testkit::{Broker, Options, Program, Running, note_no_input, repository, target_dir};
+
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// A folder with both programs.
+#[derive(Debug)]
+struct Release {
+    version: String,
+    folder: PathBuf,
+}
+
+/// The result of a line of shell.
+#[derive(Debug)]
+struct Ran {
+    code: Option<i32>,
+    stdout: String,
+    stderr: String,
+}
+
+/// Runs a test for each release. Without the default folder there are none, which the run's closing lines say.
+fn for_each_release(test: impl Fn(&Release)) {
+    static RELEASES: OnceLock<Vec<Release>> = OnceLock::new();
+    let named = std::env::var_os("THALWEG_RELEASES").map(|folder| repository().join(folder));
+    let Some(folder) = named.or_else(|| Some(repository().join("../shared/releases")).filter(|it| it.exists())) else {
+        return note_no_input("upgrades", "without released programs, whose folder THALWEG_RELEASES names");
+    };
+    let releases = RELEASES.get_or_init(|| {
+        let entries = fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
+        entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).map(|it| Release::unpack(&it)).collect()
+    });
+    assert!(!releases.is_empty(), "{} has no release", folder.display());
+    for release in releases {
+        eprintln!("release {}", release.version);
+        test(release);
+    }
+}
+
+impl Release {
+    fn current() -> Self {
+        let folder = Program::CommandLine.path().parent().unwrap().to_owned();
+        Self { version: thalweg_version::VERSION.to_owned(), folder }
+    }
+
+    fn unpack(source: &Path) -> Self {
+        let name = source.file_name().unwrap();
+        let folder = target_dir().join("releases").join(name);
+        fs::create_dir_all(&folder).unwrap();
+        for program in ["thalwegd", "thalweg"] {
+            let plain = source.join(program);
+            // Another test run may be executing the file, so it is replaced, not overwritten.
+            let draft = folder.join(format!("{program}-{}", std::process::id()));
+            let packed = if plain.exists() { plain } else { plain.with_extension("xz") };
+            // With `--force`, xz copies a file that is not compressed.
+            let mut xz = Command::new("xz");
+            xz.args(["--decompress", "--stdout", "--force"]).arg(&packed).stdout(File::create(&draft).unwrap());
+            assert!(xz.status().is_ok_and(|status| status.success()), "{xz:?} failed");
+            drop(xz);
+            fs::set_permissions(&draft, fs::Permissions::from_mode(0o755)).unwrap();
+            fs::rename(draft, folder.join(program)).unwrap();
+        }
+        let mut release = Self { version: "0.2.0".to_owned(), folder };
+        // That release prints the version of the one before it.
+        if name != "766b0a0" {
+            let printed = release.run(&release.folder, "", "thalwegd --version").stdout;
+            release.version = printed.split_whitespace().nth(1).unwrap().to_owned();
+        }
+        release
+    }
+
+    fn options(&self) -> Options {
+        let options = Options { program: Some(self.folder.join("thalwegd")), ..Options::default() };
+        options.property("group.initial.rebalance.delay.ms", 0).property("offsets.topic.num.partitions", 2)
+    }
+
+    /// Runs a line of shell in `dir`, with this release's programs on the path.
+    fn run(&self, dir: &Path, bootstrap: &str, line: &str) -> Ran {
+        let mut bash = Command::new("bash");
+        bash.args(["-o", "pipefail", "-c", line]).current_dir(dir).stdin(Stdio::null()).env_clear();
+        bash.env("PATH", format!("{}:/usr/bin:/bin", self.folder.display())).env("HOME", dir);
+        let ended = Running::start(bash.env("THALWEG_BOOTSTRAP", bootstrap)).wait(COMMAND_TIME_MAX);
+        let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
+        Ran { code: ended.status.and_then(|status| status.code()), stdout, stderr: ended.stderr }
+    }
+
+    /// The output of a line that must succeed.
+    fn ok(&self, broker: &Broker, line: &str) -> String {
+        let ran = self.run(broker.dir(), broker.bootstrap(), line);
+        assert_eq!(ran.code, Some(0), "{} `{line}`: {}", self.version, ran.stderr);
+        ran.stdout
+    }
+}
+
+/// Starts a stopped node with this checkout's program.
+fn upgrade(node: &mut Broker) {
+    node.options_mut().program = None;
+    node.restart();
+}

@@ -1,0 +1,49 @@
+//! Three nodes of each release are upgraded as docs/cluster.md says, while `thalweg-bench verify` writes and reads.
+
+use serde_json::{Value, json};
+use thalweg_model::metadata::KnownLevels;
+use thalweg_testkit::{Cluster, Verifier};
+
+use super::{Release, for_each_release, upgrade};
+use crate::cluster::client::create_topic;
+use crate::metrics::page::eventually;
+
+/// The text of `cluster health`, once it exits with 0 and further records have arrived.
+fn await_health(cluster: &Cluster) -> String {
+    let produced = || cluster.nodes.iter().map(|node| node.metric("thalweg_produced_batches_total")).sum::<u64>();
+    let before = produced();
+    eventually(|| {
+        let ran = Release::current().run(cluster.get(1).dir(), &cluster.bootstrap(), "thalweg cluster health");
+        if ran.code == Some(0) && produced() > before + 50 { Ok(ran.stdout) } else { Err(format!("{ran:?}")) }
+    })
+}
+
+fn versions(cluster: &Cluster, asked: usize) -> Value {
+    let members = Release::current().ok(cluster.get(asked), "thalweg cluster members --json");
+    let members: Value = serde_json::from_str(&members).unwrap();
+    members["members"].as_array().unwrap().iter().map(|member| member["version"].clone()).collect()
+}
+
+#[test]
+fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
+    for_each_release(|release| {
+        let (old, new) = (&release.version, thalweg_version::VERSION);
+        let mut cluster = Cluster::start::<3>(release.options().cores(1));
+        create_topic(&cluster.bootstrap(), "verified", 6, 3);
+        let verifier = Verifier::start(&cluster.bootstrap(), "verified");
+        assert!(!await_health(&cluster).contains("versions differ"));
+        for node in 1..=3 {
+            cluster.node(node).stop();
+            upgrade(cluster.node(node));
+            let health = await_health(&cluster);
+            assert_eq!(health.contains("versions differ"), node < 3 && old != new, "{health}");
+            let expected = json!([1, 2, 3].map(|other| if other <= node { new } else { old }));
+            for asked in [1, 3] {
+                eventually(|| Some(versions(&cluster, asked)).filter(|it| *it == expected).ok_or(health.clone()));
+            }
+        }
+        let level = format!("the cluster is at level {}", KnownLevels::OURS.newest);
+        cluster.nodes.iter().for_each(|node| node.await_log(&level));
+        verifier.verdict();
+    });
+}

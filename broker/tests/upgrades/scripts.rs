@@ -1,0 +1,122 @@
+//! A script written for a release keeps working: its commands, options, exit codes, JSON fields, settings and metrics.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use thalweg_testkit::Broker;
+
+use super::{Ran, Release, for_each_release};
+
+/// A line of `script.txt`.
+struct Step {
+    code: i32,
+    comparison: &'static str,
+    line: &'static str,
+}
+
+/// The steps that a release has the commands for.
+fn steps(release: &Release) -> Vec<Step> {
+    let numbers = |version: &str| version.split('.').map(|number| number.parse::<u32>().unwrap()).collect::<Vec<_>>();
+    let lines = include_str!("script.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let is_later =
+        |line: &str| line.strip_prefix("from ").is_some_and(|from| numbers(from) > numbers(&release.version));
+    let steps = lines.take_while(|line| !is_later(line)).filter(|line| !line.starts_with("from ")).map(|line| {
+        let [code, comparison, line] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        Step { code: code.parse().unwrap(), comparison, line }
+    });
+    steps.collect()
+}
+
+/// Runs the steps with one release's command line against a fresh broker of another.
+fn play(steps: &[Step], commands: &Release, server: &Release) -> (Vec<Ran>, Broker) {
+    let options = server.options().property("super.users", "User:ANONYMOUS");
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let broker = Broker::start(options.property("authorizer.class.name", authorizer));
+    let results = steps.iter().map(|Step { code, line, .. }| {
+        let ran = commands.run(broker.dir(), broker.bootstrap(), line);
+        assert_eq!(ran.code, Some(*code), "thalweg {}, thalwegd {}: {line}: {ran:?}", commands.version, server.version);
+        ran
+    });
+    (results.collect(), broker)
+}
+
+/// Each field's path and type, over all JSON documents of an output.
+fn fields(output: &str) -> BTreeSet<String> {
+    fn walk(path: &str, value: &Value, found: &mut BTreeSet<String>) {
+        let kind = match value {
+            Value::Object(fields) => {
+                return fields.iter().for_each(|(key, it)| walk(&format!("{path}.{key}"), it, found));
+            }
+            Value::Array(items) => return items.iter().for_each(|item| walk(&format!("{path}[]"), item, found)),
+            Value::Null => return,
+            Value::Bool(_) => "boolean",
+            Value::Number(_) => "number",
+            Value::String(_) => "string",
+        };
+        found.insert(format!("{path}: {kind}"));
+    }
+    let mut found = BTreeSet::new();
+    serde_json::Deserializer::from_str(output).into_iter().for_each(|value| walk("", &value.unwrap(), &mut found));
+    found
+}
+
+fn assert_kept(what: &str, before: &BTreeSet<String>, now: &BTreeSet<String>) {
+    assert!(!before.is_empty(), "{what}: the release has none");
+    assert_eq!(before.difference(now).collect::<Vec<_>>(), [""; 0], "{what}: these are gone");
+}
+
+fn metric_names(broker: &Broker) -> BTreeSet<String> {
+    let page = broker.admin_get("/metrics").unwrap().1;
+    page.lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.split(['{', ' ']).next())
+        .map(str::to_owned)
+        .collect()
+}
+
+fn setting_names(broker: &Broker) -> BTreeSet<String> {
+    let tables =
+        Release::current().ok(broker, "thalweg config get broker 1 --all && thalweg config get topic orders --all");
+    tables.lines().filter_map(|row| row.split(' ').next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn an_old_script_gets_the_same_results() {
+    for_each_release(|release| {
+        let (steps, current) = (steps(release), Release::current());
+        let (expected, old_broker) = play(&steps, release, release);
+        for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
+            let (results, broker) = play(&steps, commands, server);
+            for ((step, expected), found) in steps.iter().zip(&expected).zip(results) {
+                let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);
+                match step.comparison {
+                    "text" => assert_eq!(found.stdout, expected.stdout, "{what}"),
+                    "json" => assert_kept(&what, &fields(&expected.stdout), &fields(&found.stdout)),
+                    other => assert_eq!(other, "code", "{what}"),
+                }
+            }
+            assert_kept("metrics", &metric_names(&old_broker), &metric_names(&broker));
+            assert_kept("settings", &setting_names(&old_broker), &setting_names(&broker));
+        }
+    });
+}
+
+/// Each command and each of its options, as `--help` lists them.
+fn usage(release: &Release, command: &str) -> BTreeSet<String> {
+    let help = release.run(&release.folder, "", &format!("{command} --help")).stdout;
+    let option_lines = help.lines().filter(|line| line.trim_start().starts_with('-') && !line.starts_with("        "));
+    let options = option_lines.flat_map(|line| line.split_whitespace().take_while(|word| word.starts_with('-')));
+    let mut found: BTreeSet<_> = options.map(|option| format!("{command} {}", option.trim_end_matches(','))).collect();
+    let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    for name in commands.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help") {
+        found.extend(usage(release, &format!("{command} {name}")));
+    }
+    found
+}
+
+#[test]
+fn every_released_command_and_option_exists() {
+    for_each_release(|release| {
+        assert_kept("options", &usage(release, "thalweg"), &usage(&Release::current(), "thalweg"))
+    });
+}
