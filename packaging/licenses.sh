@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 host=$(rustc --version --verbose | sed -n 's/^host: //p')
 dirs=$(cargo metadata --locked --format-version 1 --filter-platform "$host" | grep --only-matching '"manifest_path":"[^"]*"' \
   | sed 's/^"manifest_path":"//; s,/Cargo.toml"$,,')
-crates=$(cargo tree --locked --edges normal,no-proc-macro --prefix none --format '{p} {l}' | sed 's/ (\*)$//' | grep --invert-match '^thalweg-' | sort --unique)
+crates=$(cargo tree --locked --edges normal,no-proc-macro --prefix none --format '{p} {l}' | sed 's/ (\*)$//' | grep --invert-match --extended-regexp '^(thalweg-|$)' | sort --unique)
 
 while read -r name version license; do
   dir=$(grep --fixed-strings --max-count=1 "/$name-${version#v}" <<< "$dirs")
