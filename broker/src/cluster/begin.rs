@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
+use thalweg_reactor::join_all;
 
 use super::forming::{Decision, Hello, decide};
 use super::identity::ClusterIdentity;

@@ -7,7 +7,6 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_AT_ONCE_MAX, PEER_ANSWER_TIME_MAX};
@@ -15,7 +14,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::within;
+use thalweg_reactor::{join_all, within};
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;

@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, PEER_ANSWER_TIME_MAX};
 use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo, Topic};
@@ -18,6 +17,7 @@ use thalweg_protocol::admin::{LeftReplica, Leftover};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{MEMBERS_MAX, Member, MemberChange, MembershipChange, node_id, raft_id};
 use thalweg_raft_types::{GroupId, Term};
+use thalweg_reactor::join_all;
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;

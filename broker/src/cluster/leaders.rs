@@ -14,7 +14,7 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::{ClusterImage, Leader, Topic};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::Signal;
+use thalweg_reactor::{Signal, join_all};
 
 use super::question::{LeaderNotice, Question, Reply};
 use crate::cores::Core;
@@ -102,7 +102,7 @@ impl Core {
                 let core = Rc::clone(&self);
                 async move { core.tell_leaders(node, groups).await }
             });
-            futures::future::join_all(told).await;
+            join_all(told).await;
         }
     }
 

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use thalweg_model::CoreId;
 use thalweg_model::limits::{
@@ -21,6 +20,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_raft::node_id;
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};
+use thalweg_reactor::join_all;
 use thalweg_storage::log::read_entries;
 
 use super::generation::PROMISE_TIME;

@@ -8,11 +8,10 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures::future::join_all;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX, REMOVAL_RETRY_INTERVAL};
 use thalweg_model::metadata::Generation;
-use thalweg_reactor::unblock;
+use thalweg_reactor::{join_all, unblock};
 
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};

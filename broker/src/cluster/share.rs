@@ -4,14 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future;
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, StrBytes};
-use thalweg_reactor::sleep;
+use thalweg_reactor::{join_all, sleep};
 use uuid::Uuid;
 
 use super::question::{Question, Reply};
@@ -180,7 +179,7 @@ impl Core {
 
     async fn ask_all_of_shares(self: &Rc<Self>, question: &ShareQuestion) -> Vec<Result<ShareReply, ErrorCode>> {
         let nodes = self.other_nodes().into_iter().filter(|node| !self.peers.is_down(*node));
-        future::join_all(nodes.map(|node| self.ask_of_shares(node, question.clone()))).await
+        join_all(nodes.map(|node| self.ask_of_shares(node, question.clone()))).await
     }
 
     async fn ask_of_shares(self: &Rc<Self>, node: NodeId, question: ShareQuestion) -> Result<ShareReply, ErrorCode> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use futures::future;
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::CoreId;
@@ -12,6 +11,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use super::question::{Question, Reply};
 use crate::coordination::TxnMarker;
@@ -98,10 +98,10 @@ impl Core {
                     let core = Rc::clone(&core);
                     async move { (slot, core.end_transaction(group, marker, version).await) }
                 });
-                future::join_all(ends).await
+                join_all(ends).await
             })
         });
-        for (slot, ended) in future::join_all(written).await.into_iter().flatten().flatten() {
+        for (slot, ended) in join_all(written).await.into_iter().flatten().flatten() {
             if let Some(code) = codes.get_mut(slot) {
                 *code = ended.err().unwrap_or(ErrorCode::None);
             }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchView;
 use thalweg_raft::{node_id, raft_id};
+use thalweg_reactor::join_all;
 use thalweg_storage::log::LogRef;
 
 use super::quorum::{Look, QuorumState};
@@ -82,7 +83,7 @@ impl Core {
                     async {}
                 })
             });
-            futures::future::join_all(handed).await;
+            join_all(handed).await;
             self.shared.metrics.brokers.set(image.brokers.len() as u64);
             let lost_votes = image.brokers.values().filter(|broker| broker.is_owed_vote).count();
             self.shared.metrics.metadata_lost_votes.set(lost_votes as u64);

@@ -14,6 +14,7 @@ use thalweg_model::metadata::{ClusterImage, Command, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use super::markers::TxnMarker;
 use super::shards::Kind;
@@ -127,7 +128,7 @@ impl Core {
                 partitions.into_iter().map(|(_, partition)| partition).zip(answers).collect(),
             );
         });
-        future::join(future::join_all(reports), future::join_all(elsewhere)).await;
+        future::join(join_all(reports), join_all(elsewhere)).await;
     }
 
     fn report_marked(self: &Rc<Self>, hosted: &Rc<Hosted<TransactionShard>>, marking: &Marking, marked: Vec<Marked>) {
@@ -231,5 +232,5 @@ async fn write_on_owner(
         let core = Rc::clone(&core);
         async move { (partition, core.end_transaction(group, marker, version).await) }
     });
-    future::join_all(written).await
+    join_all(written).await
 }

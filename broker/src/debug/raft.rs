@@ -3,11 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use serde_json::{Value, json};
 use thalweg_raft::node_id;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{within, yield_now};
+use thalweg_reactor::{join_all, within, yield_now};
 
 use crate::cores::Core;
 

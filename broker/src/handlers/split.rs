@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use futures::future;
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use super::topics;
 use crate::cores::Core;
@@ -57,10 +57,10 @@ where
                 let answer = execute(Rc::clone(&core), group, question);
                 async move { (slot, answer.await) }
             });
-            future::join_all(running).await
+            join_all(running).await
         })
     });
-    for (slot, answer) in future::join_all(parts).await.into_iter().flatten().flatten() {
+    for (slot, answer) in join_all(parts).await.into_iter().flatten().flatten() {
         if let Some(place) = answers.get_mut(slot) {
             *place = Some(answer);
         }

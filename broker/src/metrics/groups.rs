@@ -5,12 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use thalweg_coordinator::group::{GroupShard, GroupSummary, OFFSETS_TOPIC};
 use thalweg_model::config::monitoring::Detail;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::{NodeId, PartitionIndex};
-use thalweg_reactor::yield_now;
+use thalweg_reactor::{join_all, yield_now};
 
 use super::series::Label;
 use super::{Backlog, Metric, Position, Series};

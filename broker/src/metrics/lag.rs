@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::yield_now;
+use thalweg_reactor::{join_all, yield_now};
 use thalweg_storage::log::{LogRef, read};
 
 use super::per_core::ITEMS_PER_STEP;

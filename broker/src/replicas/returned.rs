@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join_all;
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{forget_returned, want_returned, with_returned};

@@ -197,15 +197,19 @@ pub fn spawn<F: Future + 'static>(future: F) -> Task<F::Output>
 where
     F::Output: 'static,
 {
+    spawn_boxed(Box::pin(future))
+}
+
+/// Generic only over the output: a task's own code is large, and would be compiled again for each type of future.
+fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> {
     let local = Local::current();
     let mut alive = local.alive.borrow_mut();
     let place = alive.vacant_entry();
     let done = Alive(place.key());
-    // One type for all futures of one output: a task's own code is large, and would be compiled again for each future.
-    let future: Pin<Box<dyn Future<Output = F::Output>>> = Box::pin(async move {
+    let future = async move {
         let _done = done;
         future.await
-    });
+    };
     let inbox = Arc::clone(&local.inbox);
     let (task, handle) = async_task::spawn_local(future, move |task| schedule(&inbox, task));
     place.insert(task.waker());

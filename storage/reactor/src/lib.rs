@@ -15,6 +15,7 @@ mod buffer;
 mod executor;
 mod file;
 mod histogram;
+mod join;
 mod load;
 mod ops;
 pub mod queue;
@@ -29,6 +30,7 @@ pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};
 pub use self::file::File;
 pub use self::histogram::Histogram;
+pub use self::join::join_all;
 pub use self::load::{Load, load};
 pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;
@@ -37,5 +39,7 @@ pub use self::timer::{sleep, within};
 
 /// Runs what may block on a thread of its own, and gives its result back to the caller's core.
 pub async fn unblock<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    // Boxed, so that the task is compiled once for each type of result.
+    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
     blocking::unblock(work).await
 }

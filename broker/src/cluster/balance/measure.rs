@@ -5,7 +5,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::rc::Rc;
 
-use futures::future::{join_all, ready};
+use futures::future::ready;
+
+use thalweg_reactor::join_all;
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
 use crate::controller::GROUP;

@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 pub use loads::{NodeLoad, Space};
 pub use placement::Placer;
 use thalweg_model::limits::{
@@ -26,7 +25,7 @@ use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command, Parti
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Signal, within};
+use thalweg_reactor::{Signal, join_all, within};
 
 use self::loads::Loads;
 use self::plan::{Aims, Host, Move, Placed, Situation, plan};

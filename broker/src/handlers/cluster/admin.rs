@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::future::{join_all, ready};
+use futures::future::ready;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeState};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_reactor::join_all;
 
 use super::diagnostics;
 use crate::audit;

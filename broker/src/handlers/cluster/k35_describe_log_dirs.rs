@@ -19,6 +19,7 @@ use thalweg_protocol::messages::describe_log_dirs_response::{
 };
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 
 use crate::dispatch::Context;
 use crate::handlers::topics;
@@ -43,7 +44,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.log_sizes())));
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
         context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).collect();
-    for size in future::join_all(sizes).await.into_iter().flatten().flatten() {
+    for size in join_all(sizes).await.into_iter().flatten().flatten() {
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(size.topic.clone(), size.partition.0))) {
             note(&mut by_dir, size);
         }

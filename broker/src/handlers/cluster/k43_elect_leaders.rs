@@ -13,7 +13,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_model::security::acl::Operation;
@@ -22,6 +21,7 @@ use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, Replic
 use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use crate::cluster::Election;
 use crate::cores::Core;

@@ -6,7 +6,6 @@
 //! - v8 several groups (KIP-709)
 //! - v9 members of the consumer protocol, v10 topics by id (both KIP-848)
 
-use futures::future;
 use thalweg_coordinator::group::{Response, wire};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::{Operation, ResourceType};
@@ -17,6 +16,7 @@ use thalweg_protocol::messages::offset_fetch_response::{
 };
 use thalweg_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
 use crate::dispatch::Context;
@@ -45,7 +45,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
             }
         }
     });
-    let mut answers = future::join_all(answers).await;
+    let mut answers = join_all(answers).await;
     let image = context.core.image();
     for (answer, refused) in answers.iter_mut().zip(refused).filter(|(answer, _)| answer.error_code == 0) {
         // A request for all topics omits those that the client may not describe.

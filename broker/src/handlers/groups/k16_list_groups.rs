@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use futures::future;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
@@ -13,6 +12,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 use thalweg_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -28,7 +28,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> List
         },
     );
     let mut listed = Vec::new();
-    for part in future::join_all(parts).await {
+    for part in join_all(parts).await {
         match part.unwrap_or(Err(ErrorCode::NotCoordinator)) {
             Ok(groups) => listed.extend(groups),
             Err(code) => return ListGroupsResponse::default().with_error_code(code.code()),

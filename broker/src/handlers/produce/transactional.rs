@@ -18,6 +18,7 @@ use thalweg_protocol::messages::{ProduceResponse, TopicName, TransactionalId};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerId, StrBytes};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use super::k00_produce::{Item, Items, items_of};
 use crate::cores::Core;
@@ -129,7 +130,7 @@ async fn begin(context: &Context, response: &mut ProduceResponse, items: &mut It
         let begun = context.core.on(owner, move |core| future::ready(begin_here(&core, wanted)));
         async move { (owner, begun.await.unwrap_or_default()) }
     });
-    let begun: Vec<_> = future::join_all(parts).await;
+    let begun: Vec<_> = join_all(parts).await;
     let mut asked = Vec::new();
     for (owner, begun) in begun {
         for (slot, guard) in begun {

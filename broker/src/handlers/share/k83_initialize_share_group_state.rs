@@ -2,11 +2,11 @@
 //!
 //! Behaviour: initializes or resets share-partitions. An existing share-partition rejects an older state epoch.
 
-use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::initialize_share_group_state_response::{InitializeStateResult, PartitionResult};
 use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
+use thalweg_reactor::join_all;
 
 use super::state;
 use crate::dispatch::Context;

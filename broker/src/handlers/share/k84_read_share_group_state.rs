@@ -3,13 +3,13 @@
 //! Behaviour: returns the stored state of share-partitions, and fences writes from leader epochs older than the
 //! request's.
 
-use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, partition as kept};
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_response::{PartitionResult, ReadStateResult, StateBatch};
 use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
+use thalweg_reactor::join_all;
 
 use super::state;
 use crate::dispatch::Context;

@@ -5,13 +5,13 @@
 //! Version notes:
 //! - v1 the count of records after the start offset whose delivery is complete (KIP-1226)
 
-use futures::future::join_all;
 use thalweg_coordinator::share::partition::StateChange;
 use thalweg_coordinator::share::{Ask, partition as kept};
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::write_share_group_state_request::StateBatch;
 use thalweg_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
+use thalweg_reactor::join_all;
 
 use super::state;
 use crate::dispatch::Context;

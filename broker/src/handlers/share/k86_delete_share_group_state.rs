@@ -2,11 +2,11 @@
 //!
 //! Behaviour: deletes the state of share-partitions. A share-partition without state counts as deleted.
 
-use futures::future::join_all;
 use thalweg_coordinator::share::Ask;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use thalweg_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
+use thalweg_reactor::join_all;
 
 use super::state;
 use crate::dispatch::Context;

@@ -5,12 +5,12 @@
 //! Version notes:
 //! - v1 the count of records after the start offset whose delivery is complete (KIP-1226)
 
-use futures::future::join_all;
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_summary_response::{PartitionResult, ReadStateSummaryResult};
 use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
+use thalweg_reactor::join_all;
 
 use super::state;
 use crate::dispatch::Context;

@@ -8,7 +8,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -18,6 +17,7 @@ use thalweg_protocol::messages::describe_share_group_offsets_response::{
 };
 use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 
 use super::session::TopicIndex;
 use crate::cluster::share::Kept;
@@ -47,7 +47,7 @@ pub(crate) async fn handle(
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let groups = request.groups.into_iter().map(|group| describe(&context, group));
-    DescribeShareGroupOffsetsResponse::default().with_groups(future::join_all(groups).await)
+    DescribeShareGroupOffsetsResponse::default().with_groups(join_all(groups).await)
 }
 
 async fn describe(

@@ -3,7 +3,6 @@
 //! Behaviour: sets the start offsets of an empty group and discards the delivery state of those partitions. An unknown
 //! group is created, so that its first member starts at the given offsets.
 
-use futures::future::join_all;
 use thalweg_coordinator::share::{Ask, StateKey};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -12,6 +11,7 @@ use thalweg_protocol::messages::alter_share_group_offsets_response::{
 };
 use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 use uuid::Uuid;
 
 use crate::dispatch::Context;

@@ -2,12 +2,12 @@
 //!
 //! Behaviour: deletes an empty group's state for the given topics. The group starts over if it reads them again.
 
-use futures::future::join_all;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 
 use super::k91_alter_share_group_offsets::check;
 use crate::dispatch::Context;

@@ -28,7 +28,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
 use thalweg_coordinator::share::partition::Acknowledgement;
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, ShareStateShard, StateKey};
@@ -38,7 +37,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, TimestampMs};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::within;
+use thalweg_reactor::{join_all, within};
 
 use self::session::{Member, TopicIndex};
 use super::{coordinators, groups, topics};
@@ -115,7 +114,7 @@ pub async fn acknowledge(
             (partition, result.err().unwrap_or(ErrorCode::None))
         }
     });
-    future::join_all(answers).await
+    join_all(answers).await
 }
 
 async fn acknowledge_here(
@@ -155,7 +154,7 @@ pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicInde
         let member = member.clone();
         core.on(core.owner(group), move |core| release_here(core, group, member))
     });
-    future::join_all(released).await;
+    join_all(released).await;
 }
 
 async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
@@ -204,7 +203,7 @@ pub async fn states_here(core: &Rc<Core>, group: &StrBytes) -> Result<Vec<Kept>,
         core.on(owner, move |core| states_of(core, shards, group))
     });
     let mut all = Vec::new();
-    for part in future::join_all(parts).await {
+    for part in join_all(parts).await {
         all.extend(part.unwrap_or(Err(ErrorCode::NotCoordinator))?);
     }
     Ok(all)
@@ -232,7 +231,7 @@ pub async fn begin(context: &Context, group: &StrBytes, partitions: Vec<TopicInd
         let key = StateKey { group: group.clone(), topic, partition };
         context.core.share_state(&key, Ask::Begin).await.map(|_| (topic, partition))
     });
-    let begun = within(BEGIN_TIME_MAX, future::join_all(asked)).await;
+    let begun = within(BEGIN_TIME_MAX, join_all(asked)).await;
     note_begun(context, group, begun.into_iter().flatten().flatten().collect(), false).await;
 }
 
@@ -274,7 +273,7 @@ pub async fn forget_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::
         let group = group.clone();
         core.on(owner, move |core| forget_in(core, shards, group, topic))
     });
-    for part in future::join_all(parts).await {
+    for part in join_all(parts).await {
         part.unwrap_or(Err(ErrorCode::NotCoordinator))?;
     }
     Ok(())
@@ -325,7 +324,7 @@ pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i
         };
         of.into_iter().zip(ends).filter(|(_, end)| *end >= 0).collect::<Vec<_>>()
     });
-    future::join_all(asked).await.into_iter().flatten().collect()
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// The high watermarks on this node; -1 for a partition that it does not lead.
@@ -342,5 +341,5 @@ pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
             end.await.ok().flatten().unwrap_or(-1)
         }
     });
-    future::join_all(ends).await
+    join_all(ends).await
 }

@@ -4,7 +4,6 @@
 
 use std::rc::Rc;
 
-use futures::future;
 use thalweg_coordinator::transaction::{Described, TopicPartition, TransactionShard};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -13,6 +12,7 @@ use thalweg_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
 };
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::join_all;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -22,7 +22,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let described = request.transactional_ids.into_iter().map(|id| one(&context, id));
-    DescribeTransactionsResponse::default().with_transaction_states(future::join_all(described).await)
+    DescribeTransactionsResponse::default().with_transaction_states(join_all(described).await)
 }
 
 async fn one(context: &Context, id: TransactionalId) -> TransactionState {

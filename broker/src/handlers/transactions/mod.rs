@@ -18,7 +18,6 @@ pub mod verification;
 
 use std::rc::Rc;
 
-use futures::future;
 use thalweg_coordinator::ReplyToken;
 use thalweg_coordinator::transaction::{
     Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
@@ -27,6 +26,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 
 use super::coordinators;
 use crate::cluster::transactions::Vouching;
@@ -154,7 +154,7 @@ where
         context.core.on(owner, move |core| read_here(core, shards, read))
     });
     let mut all = Vec::new();
-    for part in future::join_all(parts).await {
+    for part in join_all(parts).await {
         all.extend(part.unwrap_or(Err(ErrorCode::NotCoordinator))?);
     }
     Ok(all)
