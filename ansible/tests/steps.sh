@@ -196,7 +196,8 @@ began=$(now)
 play change site.yml --extra-vars "thalweg_release=$second thalweg_rack=z"
 stopped_since "$began" 1 2 3
 [ "$(on 1 thalweg cluster members | awk '$3 == "z"' | wc -l)" -eq 3 ] || fail 'the changed setting is not in force'
-[[ $(on 1 thalweg cluster health) != *strangers* ]] || fail 'strangers can still join'
+health=$(on 1 thalweg cluster health)
+[[ $health != *strangers* ]] || fail 'strangers can still join'
 nodes_secret=$(on 1 cat /etc/thalweg/nodes.secret)
 [ "${#nodes_secret}" -eq 64 ] || fail 'there is no secret'
 for host in 1 2 3; do

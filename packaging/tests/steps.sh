@@ -94,7 +94,8 @@ step 'partitions leave a host, and a group starts again'
 refuses 'select other topics with --topic' as 1 'thalweg reassign plan --from 3'
 says '4 moves done' as 1 'thalweg reassign start --from 3 --topic orders --topic payments --throttle 10MiB'
 on 3 systemctl stop thalweg
-[ -z "$(as 1 "$consume")" ] || fail 'the group reads its records twice'
+again=$(as 1 "$consume")
+[ -z "$again" ] || fail 'the group reads its records twice'
 as 1 'thalweg group reset-offsets billing --topic orders --to-earliest --execute'
 says $'1\t{"id":"1","item":"boat"}' as 1 "$consume"
 pass
