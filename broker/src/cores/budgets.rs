@@ -37,7 +37,7 @@ impl Budgets {
     pub(super) fn new(config: &Config, cores: usize) -> Self {
         let request_bytes = config.request_memory_bytes_per_core(cores);
         Self {
-            requests: Budget::new(request_bytes * 5 / 8),
+            requests: Budget::new(request_bytes / 8 * 5),
             small_requests: Budget::new(request_bytes / 8),
             large_requests: Budget::new(request_bytes / 4),
             unauthenticated: Budget::new(STRANGERS_MEMORY_BYTES),

@@ -95,6 +95,12 @@ fn a_directory_and_a_port_in_use() {
 }
 
 #[test]
+fn the_largest_values_overflow_nothing() {
+    let keys = ["thalweg.memory.bytes", "leader.imbalance.check.interval.seconds"];
+    Broker::start(keys.iter().fold(Options::default().cores(1), |options, key| options.property(key, i64::MAX))).stop();
+}
+
+#[test]
 fn too_few_open_files() {
     let log = refusal(&mut Broker::prepare(Options::default().after_shell("ulimit -n 100")));
     assert!(

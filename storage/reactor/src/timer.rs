@@ -42,9 +42,12 @@ impl Timers {
     }
 }
 
+/// A century. Settings allow times that an `Instant` cannot hold.
+const SLEEP_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
 /// Resolves after `time`.
 pub fn sleep(time: Duration) -> impl Future<Output = ()> {
-    Sleep { due: Instant::now() + time, registered: None }
+    Sleep { due: Instant::now() + time.min(SLEEP_MAX), registered: None }
 }
 
 /// What the future gave, or `None` if it took longer than `limit`. Costs no timer where the future is ready at once.
