@@ -37,7 +37,7 @@ cp --archive "${CARGO_HOME:-$HOME/.cargo}"/registry/{cache,index} "$root/opt/car
 [ ! -f "${CARGO_HOME:-$HOME/.cargo}/config.toml" ] || cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" "$root/opt/cargo/"
 git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --create | tar --extract --directory "$root/home/tester/thalweg"
 chroot "$root" useradd --home-dir /home/tester tester
-command=$(sed -n 's/^\(cargo test [^#]*\).*/\1/p' README.md)
+command=$(sed -n 's/^\(cargo test [^#]*[^# ]\).*/\1/p' README.md)
 
 # test_as USER HOME
 test_as() {

@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use thalweg_testkit::{Broker, ControlGroup, Need, Options, Program, StartError, have, skip};
+use thalweg_testkit::{Broker, ControlGroup, Need, Options, Program, have, skip};
 
 fn with_small_logs() -> Options {
     Options::default().property("thalweg.wal.file.bytes", 4 << 20).property("thalweg.wal.files.max", 3)
@@ -26,14 +26,14 @@ fn many_cores_start_with_the_usual_locked_memory() {
     }
 }
 
+/// Many kernels do not count rings as locked memory, so a filter supplies the error of those that do.
 #[test]
-fn too_little_locked_memory_is_explained_by_a_kernel_that_counts_rings() {
-    // Linux 5.12 to 6.13 does not count them.
-    if let Err(error) = Broker::try_start(with_locked_kib(64, Options::default())) {
-        let StartError::Exited { status, log } = error else { panic!("{error}") };
-        assert_eq!(status.code(), Some(1), "{log}");
-        assert!(log.contains("locked memory is 64 KiB, and 2 core(s) need 192; raise it with `ulimit -l`"), "{log}");
-    }
+fn a_lack_of_locked_memory_is_explained() {
+    let broker = Broker::prepare(with_locked_kib(64, Options::default()));
+    let output = fail_call(&mut broker.command(), libc::SYS_io_uring_setup, libc::ENOMEM).output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{log}");
+    assert!(log.contains("locked memory is 64 KiB, and 2 core(s) need 192; raise it with `ulimit -l`"), "{log}");
 }
 
 #[test]
@@ -69,14 +69,14 @@ fn a_quota_of_cpu_time_sets_the_number_of_cores() {
     broker.await_log("cores=1 memory_mib=256 ");
 }
 
-/// Makes a system call of the command fail with EPERM, as the default profiles of Docker and Podman do.
+/// Makes a system call of the command fail, as the default profiles of Docker and Podman do.
 #[expect(unsafe_code, reason = "seccomp has no safe interface")]
-fn deny(command: &mut Command, call: libc::c_long) -> &mut Command {
+fn fail_call(command: &mut Command, call: libc::c_long, error: libc::c_int) -> &mut Command {
     let step = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
     let mut steps = [
         step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
         step(libc::BPF_JMP | libc::BPF_JEQ, 1, call as u32),
-        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32),
+        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ERRNO | error as u32),
         step(libc::BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
     ];
     let install = move || {
@@ -99,7 +99,7 @@ fn the_start_and_both_checks_fail_under_a_seccomp_filter() {
         check.arg("--check");
         host.args(["host", "check"]).arg(broker.dir());
         for mut command in [start, check, host] {
-            let output = deny(&mut command, call).output().unwrap();
+            let output = fail_call(&mut command, call, libc::EPERM).output().unwrap();
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert_eq!(output.status.code(), Some(1), "{command:?}: {text}");
             assert!(text.contains("has a seccomp filter") && text.contains("allow io_uring_setup"), "{text}");

@@ -23,7 +23,7 @@ const SUBMISSIONS_MAX: u32 = 256;
 /// Completions that find room at once; the kernel keeps more for later.
 const COMPLETIONS_MAX: u32 = 4096;
 
-/// The memory of one ring, rounded up. Linux 5.11 and some recent kernels count it as locked, for each user.
+/// The memory of one ring, rounded up. Some kernels count it as locked, for each user.
 pub const RING_LOCKED_BYTES: u64 = 96 * 1024;
 /// The kernel frees a closed ring's memory late, also that of a killed process. So ENOMEM is retried for a second.
 const NO_MEMORY_RETRIES: usize = 20;
