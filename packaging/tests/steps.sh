@@ -135,7 +135,7 @@ await in_image topic create greetings || fail "the image does not serve: $(< "$w
 in_image produce greetings hello
 says hello in_image consume greetings -e
 # Without root certificates the client stops before it connects.
-refuses 'no TLS with' in_image topic list --timeout 2 -X security.protocol=ssl
+refuses 'no TLS with' in_image consume greetings -e --timeout 2 -X security.protocol=ssl
 pass
 
 summary
