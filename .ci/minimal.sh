@@ -36,6 +36,8 @@ mount --bind --read-only "$(rustc --print sysroot)" "$root/opt/rust"
 cp --archive "${CARGO_HOME:-$HOME/.cargo}"/registry/{cache,index} "$root/opt/cargo/registry/"
 [ ! -f "${CARGO_HOME:-$HOME/.cargo}/config.toml" ] || cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" "$root/opt/cargo/"
 git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --create | tar --extract --directory "$root/home/tester/thalweg"
+# Debian's installer and container runtimes write this file.
+echo '127.0.0.1 localhost' > "$root/etc/hosts"
 chroot "$root" useradd --home-dir /home/tester tester
 command=$(sed -n 's/^\(cargo test [^#]*[^# ]\).*/\1/p' README.md)
 
