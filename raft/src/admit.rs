@@ -4,7 +4,7 @@ use raft::StateRole;
 use thalweg_raft_types::{EntryKind, LogEntry, Term};
 
 use crate::group::Group;
-use crate::group::beginning::is_of_beginner;
+use crate::group::replacement::is_progress_reset_request;
 use crate::membership::MembershipChange;
 use crate::message::{PeerMessage, PeerMessageKind};
 
@@ -15,9 +15,9 @@ pub(crate) enum Admission {
     /// Harmless and of no use: late, or not to be acted on now.
     Drop,
     /// It is about a log that an earlier replica of this node had: its leader is to hear that this one begins.
-    Begin,
+    RequestProgressReset,
     /// The follower that says it begins, and has nothing of what was acknowledged in its name.
-    Begins,
+    ResetProgress,
 }
 
 impl Group {
@@ -39,8 +39,8 @@ impl Group {
             return Err("its payload does not match its kind");
         }
         let is_refused = match message.kind {
-            K::Vote | K::PreVote => !self.may_elect(message.index, message.log_term),
-            K::TimeoutNow => !self.may_stand(),
+            K::Vote | K::PreVote => !self.may_vote_for(message.index, message.log_term),
+            K::TimeoutNow => !self.may_campaign(),
             _ => false,
         };
         if is_refused {
@@ -48,8 +48,8 @@ impl Group {
         }
         let current = message.term.0 >= raft.term;
         match message.kind {
-            K::Heartbeat if current && message.commit.0 > raft.raft_log.last_index() => match self.is_mute() {
-                true => Ok(Admission::Begin),
+            K::Heartbeat if current && message.commit.0 > raft.raft_log.last_index() => match self.may_lack_entries() {
+                true => Ok(Admission::RequestProgressReset),
                 false => Err("it commits what this node acknowledged but no longer has"),
             },
             K::AppendResponse => self.admit_append_response(message),
@@ -71,8 +71,8 @@ impl Group {
         if raft.state != StateRole::Leader || message.term.0 != raft.term {
             return Ok(Admission::Step);
         }
-        if is_of_beginner(message) {
-            return Ok(Admission::Begins);
+        if is_progress_reset_request(message) {
+            return Ok(Admission::ResetProgress);
         }
         if !message.reject && message.index.0 > raft.raft_log.last_index() {
             return Err("it acknowledges entries that were never sent");

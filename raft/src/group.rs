@@ -2,12 +2,12 @@
 //! `group/rest.rs`, who follows a leader that is gone in `group/succession.rs`, replicas in the place of earlier ones in `group/beginning.rs`,
 //! one that goes on without the others in `group/alone.rs`.
 
-mod alone;
-pub(crate) mod beginning;
+mod failover;
 mod flow;
 mod open;
-pub(crate) mod rest;
-mod succession;
+pub(crate) mod quiesce;
+pub(crate) mod replacement;
+mod sole_voter;
 
 use std::collections::VecDeque;
 
@@ -33,22 +33,22 @@ pub(crate) struct Group {
     /// A commit index that is surely found again after a crash.
     durable_commit: u64,
     /// Changes of members since the last ready.
-    new_members: Vec<(RaftIndex, Membership)>,
+    membership_changes: Vec<(RaftIndex, Membership)>,
     /// Messages whose promises are kept now; they leave with the next ready.
     released: Vec<PeerMessage>,
     /// Elections that this node began; the timeouts differ between them.
-    attempts: u64,
+    election_attempts: u64,
     /// The last membership change that was applied: a snapshot from before it would carry the wrong members.
     membership_index: u64,
-    last_told: (StateRole, u64, u64),
+    reported_role: (StateRole, u64, u64),
     /// The term and the vote in the last hard state that was handed out.
-    promised: (Term, u64),
+    term_and_vote: (Term, u64),
     /// See [`crate::GroupRestore::votes_from`].
     votes_from: u64,
-    remembers: u64,
+    lost_log_term: u64,
     unreadable: Option<(RaftIndex, Term)>,
-    rest: rest::Rest,
-    succession: succession::Succession,
+    quiescence: quiesce::Quiescence,
+    failover: failover::Failover,
     pub(crate) is_dirty: bool,
 }
 
@@ -104,71 +104,71 @@ impl Group {
     }
 
     /// Whether this replica may lack what it, or an earlier one, acknowledged: it must not be elected.
-    pub(crate) fn is_mute(&self) -> bool {
+    pub(crate) fn may_lack_entries(&self) -> bool {
         let log = &self.node.raft.raft_log;
-        log.committed < self.votes_from && !self.has_what_was_lost(RaftIndex(log.last_index()), Term(log.last_term()))
+        log.committed < self.votes_from && !self.covers_lost_log(RaftIndex(log.last_index()), Term(log.last_term()))
     }
 
-    pub(crate) fn may_stand(&self) -> bool {
+    pub(crate) fn may_campaign(&self) -> bool {
         let raft = &self.node.raft;
         let blocks_followers = self.unreadable.is_some_and(|(index, term)| {
             raft.raft_log.committed < index.0 && raft.raft_log.match_term(index.0, term.0) && !raft.prs().is_singleton()
         });
-        !self.is_mute() && !blocks_followers
+        !self.may_lack_entries() && !blocks_followers
     }
 
     /// Whether a candidate has all that this replica may have acknowledged. Who does not know that votes for nobody.
-    pub(crate) fn may_elect(&self, last: RaftIndex, last_term: Term) -> bool {
-        !self.is_mute() || self.has_what_was_lost(last, last_term)
+    pub(crate) fn may_vote_for(&self, last: RaftIndex, last_term: Term) -> bool {
+        !self.may_lack_entries() || self.covers_lost_log(last, last_term)
     }
 
     /// Whether a log with this end has all that this replica acknowledged before it lost its own. That need not be committed: after the
     /// leader's end only an election commits it, and this may be the only replica that can win one.
-    fn has_what_was_lost(&self, last: RaftIndex, last_term: Term) -> bool {
-        self.remembers > 0 && (last_term.0, last.0) >= (self.remembers, self.votes_from)
+    fn covers_lost_log(&self, last: RaftIndex, last_term: Term) -> bool {
+        self.lost_log_term > 0 && (last_term.0, last.0) >= (self.lost_log_term, self.votes_from)
     }
 
     /// A leader with nobody to lead has no heartbeat to send and no quorum to lose: ten thousand of them cost nothing. Nor do groups
     /// that rest.
     pub(crate) fn needs_ticks(&self) -> bool {
-        !self.is_asleep() && (!self.is_leader() || self.node.raft.prs().iter().nth(1).is_some())
+        !self.is_quiescent() && (!self.is_leader() || self.node.raft.prs().iter().nth(1).is_some())
     }
 
     pub(crate) fn has_work(&self) -> bool {
         self.node.has_ready()
             || !self.released.is_empty()
-            || !self.new_members.is_empty()
-            || self.node.store().has_asked()
+            || !self.membership_changes.is_empty()
+            || self.node.store().has_requests()
     }
 
     /// One tick of the clock.
     pub(crate) fn tick(&mut self) {
-        if !self.may_stand() {
+        if !self.may_campaign() {
             self.node.raft.election_elapsed += 1;
-            return self.tick_rest();
+            return self.tick_quiescence();
         }
         if !self.is_leader() && !self.log_is_persisted() {
             // A node that is still writing does not stand for election: its vote request would wait for the device
             // anyway, and a single voter would lead at once, over entries that may not survive.
             return;
         }
-        self.forget_succession();
+        self.cancel_failover_if_led();
         self.node.tick();
         if !self.is_leader() && self.node.raft.election_elapsed == 0 {
-            self.attempts += 1;
-            self.stands_again();
+            self.election_attempts += 1;
+            self.schedule_failover_retry();
         }
-        self.tick_rest();
+        self.tick_quiescence();
     }
 
     /// What must hold again after the library did anything.
-    pub(crate) fn settle(&mut self, timeouts: ElectionTimeouts) {
+    pub(crate) fn restore_invariants(&mut self, timeouts: ElectionTimeouts) {
         let raft = &mut self.node.raft;
-        let ticks = timeouts.ticks(self.id, raft.term, self.attempts);
+        let ticks = timeouts.ticks(self.id, raft.term, self.election_attempts);
         if raft.randomized_election_timeout() != ticks {
             raft.set_randomized_election_timeout(ticks);
         }
-        self.settle_succession();
+        self.apply_failover_delay();
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader {
             // tikv/raft-rs#557: 0.7.0 may leave the next index to send at or below what is known to match.

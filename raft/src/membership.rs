@@ -57,15 +57,19 @@ impl Membership {
     /// both a voter and a learner.
     pub fn check(&self) -> Result<(), MessageError> {
         for ids in [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next] {
-            let twice = ids.iter().enumerate().any(|(at, id)| ids.iter().skip(at + 1).any(|other| other == id));
-            if ids.len() > MEMBERS_MAX || twice || ids.contains(&0) {
+            let has_duplicate = ids.iter().enumerate().any(|(at, id)| ids.iter().skip(at + 1).any(|other| other == id));
+            if ids.len() > MEMBERS_MAX || has_duplicate || ids.contains(&0) {
                 return Err(MessageError::Range("members"));
             }
         }
         let votes = |id: &u64| self.voters.contains(id) || self.voters_outgoing.contains(id);
-        let unfit_next = self.learners_next.iter().any(|id| !self.voters_outgoing.contains(id));
-        let stray_joint = self.voters_outgoing.is_empty() && self.auto_leave;
-        if self.voters.is_empty() || self.learners.iter().any(votes) || unfit_next || stray_joint {
+        let invalid_learners_next = self.learners_next.iter().any(|id| !self.voters_outgoing.contains(id));
+        let auto_leave_without_joint = self.voters_outgoing.is_empty() && self.auto_leave;
+        if self.voters.is_empty()
+            || self.learners.iter().any(votes)
+            || invalid_learners_next
+            || auto_leave_without_joint
+        {
             return Err(MessageError::Range("members"));
         }
         Ok(())
@@ -95,11 +99,11 @@ impl Membership {
             }
             (0..count).map(|_| reader.u64()).collect::<Result<Vec<_>, _>>()
         };
-        let made =
+        let membership =
             Self { voters: list()?, learners: list()?, voters_outgoing: list()?, learners_next: list()?, auto_leave };
         reader.end()?;
-        made.check()?;
-        Ok(made)
+        membership.check()?;
+        Ok(membership)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::config::{GroupRestore, RaftConfig, raft_id};
 use crate::convert;
 use crate::error::{ProposeError, RaftError};
 use crate::group::Group;
-use crate::group::rest::is_about_rest;
+use crate::group::quiesce::is_quiesce_message;
 use crate::membership::{Member, Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerSnapshot};
 use crate::ready::{GroupReady, GroupStatus, ReadyNumber};
@@ -33,7 +33,7 @@ pub struct MultiRaft {
     /// Nodes that are known to be there, by their Raft ids. Without them nobody rests.
     up: BTreeSet<u64>,
     /// What replicas said that were closed.
-    parting: Vec<GroupReady>,
+    closing_readies: Vec<GroupReady>,
 }
 
 impl MultiRaft {
@@ -46,7 +46,7 @@ impl MultiRaft {
             dirty: Vec::new(),
             ticking: BTreeSet::new(),
             up: BTreeSet::new(),
-            parting: Vec::new(),
+            closing_readies: Vec::new(),
         }
     }
 
@@ -64,8 +64,9 @@ impl MultiRaft {
     /// to know to go on without it.
     pub fn close(&mut self, group: GroupId) {
         if let Some(it) = self.groups.remove(&group) {
-            let messages = it.parting();
-            self.parting.extend((!messages.is_empty()).then(|| GroupReady { messages, ..GroupReady::empty(group) }));
+            let messages = it.closing_heartbeats();
+            self.closing_readies
+                .extend((!messages.is_empty()).then(|| GroupReady { messages, ..GroupReady::empty(group) }));
         }
         self.ticking.remove(&group);
         self.dirty.retain(|dirty| *dirty != group);
@@ -77,22 +78,22 @@ impl MultiRaft {
 
     /// Stands for election now. A single voter is leader when this returns.
     pub fn campaign(&mut self, group: GroupId) -> Result<(), RaftError> {
-        let stood = self.with(group, |it| {
+        let campaigned = self.with(group, |it| {
             if !it.log_is_persisted() {
                 return Err(RaftError::Unpersisted { group });
             }
-            if !it.may_stand() {
+            if !it.may_campaign() {
                 return Err(RaftError::Mute { group });
             }
             it.node.campaign().map_err(|error| library(group, &error))
         })?;
-        stood.and_then(|()| self.with(group, |_| ()))
+        campaigned.and_then(|()| self.with(group, |_| ()))
     }
 
     /// Has this replica decide without the others from now on: they are gone for good. They are given back, and must be removed by a
     /// [`Self::propose_membership`] as soon as this node leads, or they are members again at the next start. `None` if it must be tried again.
     pub fn go_on_alone(&mut self, group: GroupId, beyond: Term) -> Result<Option<Vec<u64>>, RaftError> {
-        self.with(group, |it| it.go_on_alone(beyond))
+        self.with(group, |it| it.force_sole_voter(beyond))
     }
 
     /// Appends a batch at the end of the log that this node leads, without copying it, and says where.
@@ -153,26 +154,26 @@ impl MultiRaft {
     pub fn step(&mut self, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         self.with(group, |it| match it.admit(&message) {
             Ok(Admission::Drop) => Ok(()),
-            Ok(Admission::Begin) => {
-                it.say_it_begins(&message);
+            Ok(Admission::RequestProgressReset) => {
+                it.request_progress_reset(&message);
                 Ok(())
             }
-            Ok(Admission::Begins) => {
-                it.begin_with(message.from);
+            Ok(Admission::ResetProgress) => {
+                it.reset_progress(message.from);
                 it.woken_by(message.from);
                 Ok(())
             }
             Err(reason) => Err(RaftError::BadMessage { group, from: message.from, reason }),
             Ok(Admission::Step) => {
                 let PeerMessage { kind, from, term, index, commit, .. } = message;
-                let about_rest = is_about_rest(&message);
+                let is_quiesce = is_quiesce_message(&message);
                 match it.node.step(convert::library_message(message)) {
                     // A response from a node that was removed; a message that was overtaken.
                     Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
                     Err(error) => return Err(library(group, &error)),
                 }
-                if about_rest {
-                    it.heard_of_rest(kind, from, term, index.0, commit.0);
+                if is_quiesce {
+                    it.record_quiesce_message(kind, from, term, index.0, commit.0);
                 } else {
                     it.woken_by(from);
                 }
@@ -186,12 +187,12 @@ impl MultiRaft {
     pub fn tick(&mut self) -> bool {
         let ticking: Vec<_> = self.ticking.iter().copied().collect();
         // Not those that are left: one that just became a leader with nobody to lead has something to do, and ticks no more.
-        let is_any = !ticking.is_empty();
+        let any_ticked = !ticking.is_empty();
         for group in ticking {
             // A group in `ticking` is open: `close` removes it from both.
             let _ = self.with(group, Group::tick);
         }
-        is_any
+        any_ticked
     }
 
     /// Groups whose clock runs.
@@ -201,7 +202,7 @@ impl MultiRaft {
 
     /// Whether this replica rests: it neither ticks nor sends until something happens.
     pub fn rests(&self, group: GroupId) -> bool {
-        self.groups.get(&group).is_some_and(|it| it.is_asleep())
+        self.groups.get(&group).is_some_and(|it| it.is_quiescent())
     }
 
     pub fn status(&self, group: GroupId) -> Option<GroupStatus> {
@@ -225,13 +226,13 @@ impl MultiRaft {
 
     /// Whether `take_ready` would give something.
     pub fn has_ready(&self) -> bool {
-        !self.dirty.is_empty() || !self.parting.is_empty()
+        !self.dirty.is_empty() || !self.closing_readies.is_empty()
     }
 
     /// Every dirty group's effects, one for each. Acting on them can make more: call again until there are none.
     pub fn take_ready(&mut self) -> Vec<GroupReady> {
         let dirty = mem::take(&mut self.dirty);
-        let mut readies = mem::take(&mut self.parting);
+        let mut readies = mem::take(&mut self.closing_readies);
         // Exactly: they are large, and mostly one.
         readies.reserve_exact(dirty.len());
         for group in dirty {
@@ -319,7 +320,7 @@ impl MultiRaft {
     pub fn unreachable(&mut self, group: GroupId, peer: u64) {
         let _closed_meanwhile = self.with(group, |it| {
             it.node.report_unreachable(peer);
-            it.wake_all();
+            it.wake_group();
         });
     }
 
@@ -330,11 +331,11 @@ impl MultiRaft {
 
     /// Something that this node said may not have arrived: nobody relies on its silence.
     pub fn missed(&mut self, node: u64) {
-        let with_it = |it: &Group| it.status().leader == Some(node) || it.is_leader() && it.has_member(node);
-        let concerned = self.groups.iter().filter(|(_, it)| it.is_asleep() && with_it(it));
-        let concerned: Vec<GroupId> = concerned.map(|(group, _)| *group).collect();
-        for group in concerned {
-            let _open = self.with(group, Group::wake_all);
+        let involves_node = |it: &Group| it.status().leader == Some(node) || it.is_leader() && it.has_member(node);
+        let affected = self.groups.iter().filter(|(_, it)| it.is_quiescent() && involves_node(it));
+        let affected: Vec<GroupId> = affected.map(|(group, _)| *group).collect();
+        for group in affected {
+            let _open = self.with(group, Group::wake_group);
         }
     }
 
@@ -342,14 +343,14 @@ impl MultiRaft {
     /// a replica there rests.
     pub fn node_down(&mut self, node: u64) {
         self.up.remove(&node);
-        let with_it = self.groups.iter().filter(|(_, it)| it.is_leader() && it.has_member(node));
-        let with_it: Vec<GroupId> = with_it.map(|(group, _)| *group).collect();
-        for group in with_it {
+        let led_here = self.groups.iter().filter(|(_, it)| it.is_leader() && it.has_member(node));
+        let led_here: Vec<GroupId> = led_here.map(|(group, _)| *group).collect();
+        for group in led_here {
             let _open = self.with(group, Group::wake);
         }
-        let led = self.groups.iter().filter(|(_, it)| !it.is_leader() && it.status().leader == Some(node));
-        let led: Vec<GroupId> = led.map(|(group, _)| *group).collect();
-        for group in led {
+        let led_there = self.groups.iter().filter(|(_, it)| !it.is_leader() && it.status().leader == Some(node));
+        let led_there: Vec<GroupId> = led_there.map(|(group, _)| *group).collect();
+        for group in led_there {
             let _open = self.with(group, Group::leader_down);
         }
     }
@@ -370,8 +371,8 @@ impl MultiRaft {
     fn with<R>(&mut self, group: GroupId, act: impl FnOnce(&mut Group) -> R) -> Result<R, RaftError> {
         let it = self.groups.get_mut(&group).ok_or(RaftError::UnknownGroup(group))?;
         let result = act(it);
-        it.settle(self.timeouts);
-        it.settle_rest(&self.up, self.config.rest_ticks);
+        it.restore_invariants(self.timeouts);
+        it.update_quiescence(&self.up, self.config.rest_ticks);
         if it.needs_ticks() {
             self.ticking.insert(group);
         } else {

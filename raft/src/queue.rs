@@ -3,6 +3,6 @@
 use std::collections::VecDeque;
 
 /// Takes the oldest, if it is as asked.
-pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, is: impl FnOnce(&T) -> bool) -> Option<T> {
-    if is(queue.front()?) { queue.pop_front() } else { None }
+pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, predicate: impl FnOnce(&T) -> bool) -> Option<T> {
+    if predicate(queue.front()?) { queue.pop_front() } else { None }
 }

@@ -25,11 +25,11 @@ pub(crate) struct Tail {
     terms: TermRuns,
     entries: VecDeque<LogEntry>,
     /// Behind a `RefCell` because Raft asks through `&self`, and an answer may have to wait.
-    asked: RefCell<Asked>,
+    requests: RefCell<Requests>,
 }
 
 #[derive(Default)]
-struct Asked {
+struct Requests {
     reads: VecDeque<PendingRead>,
     /// What was read, while Raft is told of it.
     fetched: Vec<LogEntry>,
@@ -46,7 +46,7 @@ struct PendingRead {
 
 impl Tail {
     pub(crate) fn new(initial: RaftState, compacted: u64, evicted: u64, terms: TermRuns) -> Self {
-        Self { initial, compacted, evicted, terms, entries: VecDeque::new(), asked: RefCell::default() }
+        Self { initial, compacted, evicted, terms, entries: VecDeque::new(), requests: RefCell::default() }
     }
 
     pub(crate) fn last(&self) -> u64 {
@@ -92,8 +92,8 @@ impl Tail {
         if up_to > self.compacted {
             self.compacted = up_to;
             self.terms.compact(up_to);
-            let asked = self.asked.get_mut();
-            asked.snapshot.take_if(|snapshot| snapshot.index.0 < up_to);
+            let requests = self.requests.get_mut();
+            requests.snapshot.take_if(|snapshot| snapshot.index.0 < up_to);
         }
     }
 
@@ -103,7 +103,7 @@ impl Tail {
         self.evicted = index;
         self.terms = TermRuns::new(index, term);
         self.entries.clear();
-        *self.asked.get_mut() = Asked::default();
+        *self.requests.get_mut() = Requests::default();
     }
 
     /// Where in `entries` an index that is in memory, or the next one, stands.
@@ -112,24 +112,24 @@ impl Tail {
     }
 
     /// What must be asked of the application, once.
-    pub(crate) fn take_asked(&mut self) -> (Option<(RaftIndex, RaftIndex)>, Option<u64>) {
-        let asked = self.asked.get_mut();
-        let read = asked.reads.front_mut().filter(|read| !read.reported).map(|read| {
+    pub(crate) fn take_requests(&mut self) -> (Option<(RaftIndex, RaftIndex)>, Option<u64>) {
+        let requests = self.requests.get_mut();
+        let read = requests.reads.front_mut().filter(|read| !read.reported).map(|read| {
             read.reported = true;
             (RaftIndex(read.low), RaftIndex(read.high))
         });
-        (read, asked.snapshot_wanted.take())
+        (read, requests.snapshot_wanted.take())
     }
 
-    pub(crate) fn has_asked(&self) -> bool {
-        let asked = self.asked.borrow();
-        asked.snapshot_wanted.is_some() || asked.reads.front().is_some_and(|read| !read.reported)
+    pub(crate) fn has_requests(&self) -> bool {
+        let requests = self.requests.borrow();
+        requests.snapshot_wanted.is_some() || requests.reads.front().is_some_and(|read| !read.reported)
     }
 
     /// The answer to the read that was reported, if `low` is that one's: whom to tell.
-    pub(crate) fn fetched(&mut self, low: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
-        let asked = self.asked.get_mut();
-        let Some(read) = pop_front_if(&mut asked.reads, |read| read.reported && read.low == low) else {
+    pub(crate) fn finish_read(&mut self, low: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
+        let requests = self.requests.get_mut();
+        let Some(read) = pop_front_if(&mut requests.reads, |read| read.reported && read.low == low) else {
             return Vec::new();
         };
         let fits = entries.iter().zip(low..).all(|(entry, index)| {
@@ -138,39 +138,39 @@ impl Tail {
         if entries.is_empty() || !fits || low <= self.compacted {
             return Vec::new();
         }
-        asked.fetched = entries;
+        requests.fetched = entries;
         read.contexts
     }
 
-    pub(crate) fn forget_fetched(&mut self) {
-        self.asked.get_mut().fetched = Vec::new();
+    pub(crate) fn clear_fetched(&mut self) {
+        self.requests.get_mut().fetched = Vec::new();
     }
 
     pub(crate) fn set_snapshot(&mut self, snapshot: PeerSnapshot) {
-        self.asked.get_mut().snapshot = Some(snapshot);
+        self.requests.get_mut().snapshot = Some(snapshot);
     }
 
     /// The members changed: a snapshot from before would tell a new member that it does not belong, and it would refuse.
     pub(crate) fn drop_snapshot(&mut self) {
-        self.asked.get_mut().snapshot = None;
+        self.requests.get_mut().snapshot = None;
     }
 
-    fn ask_read(&self, low: u64, high: u64, context: GetEntriesContext) {
-        let mut asked = self.asked.borrow_mut();
-        if let Some(read) = asked.reads.iter_mut().find(|read| read.low == low) {
+    fn request_read(&self, low: u64, high: u64, context: GetEntriesContext) {
+        let mut requests = self.requests.borrow_mut();
+        if let Some(read) = requests.reads.iter_mut().find(|read| read.low == low) {
             // The same follower asks again at each heartbeat; a handful of contexts is every follower there is.
             if read.contexts.len() >= READS_MAX {
                 read.contexts.remove(0);
             }
             read.contexts.push(context);
-        } else if asked.reads.len() < READS_MAX {
-            asked.reads.push_back(PendingRead { low, high, reported: false, contexts: vec![context] });
+        } else if requests.reads.len() < READS_MAX {
+            requests.reads.push_back(PendingRead { low, high, reported: false, contexts: vec![context] });
         }
     }
 }
 
 /// What fits `size_max` bytes, and always the first.
-fn limited<'a>(entries: impl Iterator<Item = &'a LogEntry>, size_max: u64) -> Vec<eraftpb::Entry> {
+fn limit_size<'a>(entries: impl Iterator<Item = &'a LogEntry>, size_max: u64) -> Vec<eraftpb::Entry> {
     let mut size = 0;
     let mut made = Vec::new();
     for entry in entries {
@@ -206,16 +206,16 @@ impl Storage for Tail {
         );
         if low > self.evicted {
             let range = self.position(low)..self.position(high);
-            return Ok(limited(self.entries.range(range), size_max));
+            return Ok(limit_size(self.entries.range(range), size_max));
         }
         let high = high.min(self.evicted + 1);
-        let asked = self.asked.borrow();
-        if asked.fetched.first().is_some_and(|entry| entry.index.0 == low) {
-            return Ok(limited(asked.fetched.iter().take_while(|entry| entry.index.0 < high), size_max));
+        let requests = self.requests.borrow();
+        if requests.fetched.first().is_some_and(|entry| entry.index.0 == low) {
+            return Ok(limit_size(requests.fetched.iter().take_while(|entry| entry.index.0 < high), size_max));
         }
-        drop(asked);
+        drop(requests);
         assert!(context.can_async(), "raft needs entries {low}..{high} at once, but they were evicted");
-        self.ask_read(low, high, context);
+        self.request_read(low, high, context);
         Err(StorageError::LogTemporarilyUnavailable.into())
     }
 
@@ -236,8 +236,8 @@ impl Storage for Tail {
 
     /// The snapshot that the application made, if it is new enough; otherwise it is asked for one.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<eraftpb::Snapshot> {
-        let mut asked = self.asked.borrow_mut();
-        match &asked.snapshot {
+        let mut requests = self.requests.borrow_mut();
+        match &requests.snapshot {
             Some(made) if made.index.0 >= request_index && made.index.0 >= self.compacted => {
                 let mut offered = made.clone();
                 if !offered.membership.contains(to) {
@@ -246,7 +246,7 @@ impl Storage for Tail {
                 Ok(convert::library_snapshot(&offered))
             }
             _ => {
-                asked.snapshot_wanted = Some(to);
+                requests.snapshot_wanted = Some(to);
                 Err(StorageError::SnapshotTemporarilyUnavailable.into())
             }
         }

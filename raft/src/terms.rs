@@ -14,8 +14,8 @@ impl TermRuns {
 
     /// The term at `index`, which must not lie before the first run.
     pub(crate) fn at(&self, index: u64) -> Option<u64> {
-        let behind = self.runs.partition_point(|(first, _)| *first <= index);
-        self.runs.get(behind.checked_sub(1)?).map(|(_, term)| *term)
+        let after = self.runs.partition_point(|(first, _)| *first <= index);
+        self.runs.get(after.checked_sub(1)?).map(|(_, term)| *term)
     }
 
     pub(crate) fn push(&mut self, index: u64, term: u64) {
@@ -35,8 +35,8 @@ impl TermRuns {
 
     /// Forgets all before `compacted`, whose own term stays known.
     pub(crate) fn compact(&mut self, compacted: u64) {
-        let behind = self.runs.partition_point(|(first, _)| *first <= compacted);
-        self.runs.drain(..behind.saturating_sub(1));
+        let after = self.runs.partition_point(|(first, _)| *first <= compacted);
+        self.runs.drain(..after.saturating_sub(1));
         if let Some(first) = self.runs.first_mut() {
             first.0 = first.0.max(compacted);
         }

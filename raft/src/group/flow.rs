@@ -13,7 +13,7 @@ use crate::queue::pop_front_if;
 use crate::ready::{GroupReady, GroupSnapshot, ReadyNumber};
 
 /// An answer to a heartbeat, unless it says that the follower rests.
-fn is_sign_of_life(message: &PeerMessage) -> bool {
+fn is_plain_heartbeat_response(message: &PeerMessage) -> bool {
     message.kind == PeerMessageKind::HeartbeatResponse && message.index == RaftIndex::ZERO
 }
 
@@ -25,8 +25,8 @@ impl Group {
         if self.node.has_ready() {
             self.take_library_ready(&mut out);
         }
-        out.membership = mem::take(&mut self.new_members);
-        (out.read_entries, out.snapshot_wanted) = self.node.mut_store().take_asked();
+        out.membership = mem::take(&mut self.membership_changes);
+        (out.read_entries, out.snapshot_wanted) = self.node.mut_store().take_requests();
         out
     }
 
@@ -36,9 +36,9 @@ impl Group {
         out.must_persist = ready.must_sync();
         out.snapshot = self.take_snapshot(&ready);
         out.hard_state = ready.hs().map(convert::hard_state);
-        let promised = out.hard_state.map_or(self.promised, |state| (state.term, state.vote));
-        let changes_term = promised != self.promised;
-        self.promised = promised;
+        let term_and_vote = out.hard_state.map_or(self.term_and_vote, |state| (state.term, state.vote));
+        let changes_term = term_and_vote != self.term_and_vote;
+        self.term_and_vote = term_and_vote;
         out.commit_only = !changes_term;
         for entry in ready.take_entries() {
             let entry = convert::log_entry(entry);
@@ -46,20 +46,20 @@ impl Group {
             out.entries.push(entry);
         }
         out.committed = ready.take_committed_entries().into_iter().map(convert::log_entry).collect();
-        let mut free: Vec<_> = ready.take_messages().into_iter().filter_map(convert::peer_message).collect();
+        let mut immediate: Vec<_> = ready.take_messages().into_iter().filter_map(convert::peer_message).collect();
         let mut held: Vec<_> = ready.take_persisted_messages().into_iter().filter_map(convert::peer_message).collect();
-        self.number_heartbeats(&mut free);
-        self.number_heartbeats(&mut held);
+        self.tag_heartbeats_with_round(&mut immediate);
+        self.tag_heartbeats_with_round(&mut held);
         // That somebody hears its leader promises its term and nothing else. A device that stands still is no dead node.
-        free.extend(held.extract_if(.., |message| is_sign_of_life(message)));
+        immediate.extend(held.extract_if(.., |message| is_plain_heartbeat_response(message)));
         self.node.advance_append_async(ready);
 
         self.queue_apply(out);
-        self.hold(out, free, held, changes_term);
+        self.route_messages(out, immediate, held, changes_term);
         self.apply_up_to(0);
         let now = (self.node.raft.state, self.node.raft.term, self.node.raft.leader_id);
-        if now != self.last_told {
-            self.last_told = now;
+        if now != self.reported_role {
+            self.reported_role = now;
             out.role = Some(self.role_change());
         }
     }
@@ -87,11 +87,17 @@ impl Group {
     /// A leader's appends promise nothing about its own device (Raft thesis, 10.2.1), with one exception: a single voter
     /// becomes leader in the very step that raises its term. Were an append of that term seen by a learner, and the
     /// term then lost in a crash, the node would lead the same term again with another log.
-    fn hold(&mut self, out: &mut GroupReady, free: Vec<PeerMessage>, mut held: Vec<PeerMessage>, changes_term: bool) {
+    fn route_messages(
+        &mut self,
+        out: &mut GroupReady,
+        immediate: Vec<PeerMessage>,
+        mut held: Vec<PeerMessage>,
+        changes_term: bool,
+    ) {
         if changes_term || self.unpersisted.iter().any(|earlier| earlier.changes_term) {
-            held.extend(free);
+            held.extend(immediate);
         } else {
-            out.messages.extend(free);
+            out.messages.extend(immediate);
         }
         if !out.must_persist && self.unpersisted.is_empty() {
             out.messages.extend(held);
@@ -99,12 +105,12 @@ impl Group {
             return;
         }
         // A leader's entries are written before it hands them out: a hint that comes with them may reach the device later.
-        let is_behind = out.must_persist && out.commit_only;
+        let commit_may_lag = out.must_persist && out.commit_only;
         self.unpersisted.push_back(Unpersisted {
             number: out.number.0,
             must_persist: out.must_persist,
             changes_term,
-            commit: if is_behind { 0 } else { out.hard_state.map_or(0, |state| state.commit.0) },
+            commit: if commit_may_lag { 0 } else { out.hard_state.map_or(0, |state| state.commit.0) },
             messages: held,
         });
     }
@@ -144,7 +150,7 @@ impl Group {
         let Ok(members) = self.node.apply_conf_change(&change.library()) else { return };
         self.membership_index = entry.index.0;
         self.node.mut_store().drop_snapshot();
-        self.new_members.push((entry.index, Membership::from_library(&members)));
+        self.membership_changes.push((entry.index, Membership::from_library(&members)));
     }
 
     /// The ready of this number is on the device, and all before it.
@@ -187,10 +193,10 @@ impl Group {
     }
 
     pub(crate) fn entries_read(&mut self, low: RaftIndex, entries: Vec<LogEntry>) {
-        for context in self.node.mut_store().fetched(low.0, entries) {
+        for context in self.node.mut_store().finish_read(low.0, entries) {
             self.node.on_entries_fetched(context);
         }
-        self.node.mut_store().forget_fetched();
+        self.node.mut_store().clear_fetched();
     }
 
     /// Which snapshots can be offered: `low..=high`.

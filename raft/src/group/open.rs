@@ -38,29 +38,29 @@ impl Group {
         let durable_commit = bounds.commit;
         check_changes(&restore.changes, applied).map_err(bad)?;
         let changes = std::mem::take(&mut restore.changes);
-        let (votes_from, remembers, unreadable) = (restore.votes_from.0, restore.remembers.0, restore.unreadable);
+        let (votes_from, lost_log_term, unreadable) = (restore.votes_from.0, restore.remembers.0, restore.unreadable);
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)
             .map_err(|error| RaftError::Library { group: id, reason: error.to_string() })?;
-        let last_told = (node.raft.state, node.raft.term, node.raft.leader_id);
-        let promised = (Term(node.raft.term), node.raft.vote);
+        let reported_role = (node.raft.state, node.raft.term, node.raft.leader_id);
+        let term_and_vote = (Term(node.raft.term), node.raft.vote);
         let mut group = Self {
             id,
             node,
             unpersisted: Default::default(),
             applying: Default::default(),
             durable_commit,
-            new_members: Vec::new(),
+            membership_changes: Vec::new(),
             released: Vec::new(),
-            attempts: 0,
-            succession: Default::default(),
+            election_attempts: 0,
+            failover: Default::default(),
             membership_index: applied,
-            last_told,
-            promised,
+            reported_role,
+            term_and_vote,
             votes_from,
-            remembers,
+            lost_log_term,
             unreadable,
-            rest: Default::default(),
+            quiescence: Default::default(),
             is_dirty: false,
         };
         // As they would have taken effect one by one.

@@ -8,34 +8,34 @@ use crate::membership::{Member, MemberChange, Membership, MembershipChange};
 impl Group {
     /// Forgets all other members, here and now: nothing of it is in the log, so the caller is to propose that they are removed. It may be
     /// elected at once, in a term beyond `beyond`. Gives who they were, voters first; `None` while something that is committed has yet to be applied.
-    pub(crate) fn go_on_alone(&mut self, beyond: Term) -> Option<Vec<u64>> {
+    pub(crate) fn force_sole_voter(&mut self, beyond: Term) -> Option<Vec<u64>> {
         let (me, log) = (self.node.raft.id, &self.node.raft.raft_log);
         if log.applied < log.committed || !self.log_is_persisted() {
             return None;
         }
-        let now = Membership::from_library(&self.node.raft.prs().conf().to_conf_state());
-        if !now.voters_outgoing.is_empty() {
+        let current = Membership::from_library(&self.node.raft.prs().conf().to_conf_state());
+        if !current.voters_outgoing.is_empty() {
             // The two halves of a change that nobody can end any more.
-            self.change_here(Vec::new());
+            self.apply_change_locally(Vec::new());
         }
-        let all = [now.voters, now.voters_outgoing, now.learners, now.learners_next];
+        let all = [current.voters, current.voters_outgoing, current.learners, current.learners_next];
         let mut others: Vec<u64> = Vec::new();
         for id in all.into_iter().flatten().filter(|id| *id != me) {
             if !others.contains(&id) {
                 others.push(id);
             }
         }
-        self.change_here(vec![MemberChange { id: me, to: Member::Voter }]);
+        self.apply_change_locally(vec![MemberChange { id: me, to: Member::Voter }]);
         for id in &others {
-            self.change_here(vec![MemberChange { id: *id, to: Member::Remove }]);
+            self.apply_change_locally(vec![MemberChange { id: *id, to: Member::Remove }]);
         }
-        (self.votes_from, self.remembers) = (0, 0);
+        (self.votes_from, self.lost_log_term) = (0, 0);
         let raft = &mut self.node.raft;
         raft.become_follower(raft.term.max(beyond.0) + 1, raft::INVALID_ID);
         Some(others)
     }
 
-    fn change_here(&mut self, changes: Vec<MemberChange>) {
+    fn apply_change_locally(&mut self, changes: Vec<MemberChange>) {
         // One that changes nothing is refused, and does no harm.
         let _ = self.node.apply_conf_change(&MembershipChange { changes }.library());
     }
