@@ -1,4 +1,4 @@
-//! What a peer's message must satisfy before the library sees it: the library stops the process over some of these.
+//! Validation of a peer's message before the library steps it. The library panics on some invalid messages.
 
 use raft::StateRole;
 use thalweg_raft_types::{EntryKind, LogEntry, Term};
@@ -8,20 +8,20 @@ use crate::group::replacement::is_progress_reset_request;
 use crate::membership::MembershipChange;
 use crate::message::{PeerMessage, PeerMessageKind};
 
-/// Whether a message goes on to the library.
+/// How to handle a valid message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Admission {
     Step,
-    /// Harmless and of no use: late, or not to be acted on now.
+    /// Ignore it: it is stale, or must not be acted on yet.
     Drop,
-    /// It is about a log that an earlier replica of this node had: its leader is to hear that this one begins.
+    /// The leader's progress describes a log that this node no longer has. Ask the leader to reset it.
     RequestProgressReset,
-    /// The follower that says it begins, and has nothing of what was acknowledged in its name.
+    /// The follower asks for a reset of its progress, because it lacks entries that its node acknowledged.
     ResetProgress,
 }
 
 impl Group {
-    /// An error is something that no peer in order would send.
+    /// Returns an error for a message that no correct peer sends.
     pub(crate) fn admit(&self, message: &PeerMessage) -> Result<Admission, &'static str> {
         use PeerMessageKind as K;
         let raft = &self.node.raft;
@@ -53,7 +53,7 @@ impl Group {
                 false => Err("it commits what this node acknowledged but no longer has"),
             },
             K::AppendResponse => self.admit_append_response(message),
-            // Asked for only after this node's log was written; before that, standing for election is unsafe.
+            // This node requests votes only once its log is durable. Campaigning earlier is unsafe.
             K::VoteResponse | K::PreVoteResponse | K::TimeoutNow if !self.log_is_persisted() => Ok(Admission::Drop),
             K::Snapshot => match &message.snapshot {
                 Some(it) if it.index.0 == 0 || it.term > message.term || it.membership.check().is_err() => {
@@ -65,7 +65,8 @@ impl Group {
         }
     }
 
-    /// A late rejection would have the library probe below what is known to match (tikv/raft-rs#555, not fixed in 0.7.0).
+    /// Drops stale rejections, which would make the library probe below the matched index (tikv/raft-rs#555, not fixed
+    /// in 0.7.0).
     fn admit_append_response(&self, message: &PeerMessage) -> Result<Admission, &'static str> {
         let raft = &self.node.raft;
         if raft.state != StateRole::Leader || message.term.0 != raft.term {

@@ -1,13 +1,13 @@
-//! What a driver and a group are started with.
+//! The settings of a driver, and the stored state from which a group starts.
 
 use raft::Config;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{HardState, LogEntry, RaftIndex, Term};
 
-/// The Raft id of a node. Raft reserves 0 for nobody, Kafka's node ids start there.
+/// The Raft id of a node: its node id plus 1. Kafka's node ids start at 0, which Raft reserves for "no node".
 ///
 /// # Panics
-/// When the node id is negative, which configuration refuses.
+/// If the node id is negative, which the broker's settings reject.
 pub fn raft_id(node: NodeId) -> u64 {
     match u64::try_from(node.0) {
         Ok(id) => id + 1,
@@ -15,32 +15,32 @@ pub fn raft_id(node: NodeId) -> u64 {
     }
 }
 
-/// The node of a Raft id; `None` for nobody.
+/// The node of a Raft id; `None` for 0 or an id out of range.
 pub fn node_id(raft_id: u64) -> Option<NodeId> {
     i32::try_from(raft_id.checked_sub(1)?).ok().map(NodeId)
 }
 
-/// One core's share of Raft.
+/// The Raft settings of one core.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
     pub node: NodeId,
-    /// Election timeouts are drawn from this, the group and the attempt: the same seed gives the same elections.
+    /// Election timeouts derive from this seed, the group and the attempt, so the same seed gives the same elections.
     pub seed: u64,
     /// An election begins after `election_ticks..2 * election_ticks` ticks without a leader.
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
-    /// A leader asks its followers to rest when for so many ticks there was nothing to do.
+    /// The number of idle ticks after which a leader asks its followers to quiesce.
     pub rest_ticks: usize,
-    /// Entries in one append message; one entry that is larger travels alone.
+    /// The limit on the entries in one append message. A larger entry is sent alone.
     pub message_size_max_bytes: usize,
-    /// Append messages under way to one follower.
+    /// The limit on append messages in flight to one follower.
     pub inflight_messages_max: usize,
-    /// Proposals are refused while more than this waits for commit, in one group.
+    /// A group refuses proposals while its uncommitted entries exceed this size.
     pub uncommitted_size_max_bytes: usize,
 }
 
 impl RaftConfig {
-    /// What a node runs with unless told otherwise; a tick is meant to be 100 ms.
+    /// The default settings, for a tick of 100 ms.
     pub fn new(node: NodeId, seed: u64) -> Self {
         Self {
             node,
@@ -54,8 +54,8 @@ impl RaftConfig {
         }
     }
 
-    /// Pre-vote and check-quorum are always on: a node that was cut off must not depose a leader when it comes back,
-    /// and a leader that was cut off must stop believing it leads.
+    /// Pre-vote and check-quorum are always on. A partitioned node must not depose the leader when it returns, and a
+    /// partitioned leader must step down.
     pub(crate) fn library(&self, applied: u64) -> Config {
         Config {
             id: raft_id(self.node),
@@ -66,8 +66,8 @@ impl RaftConfig {
             max_inflight_msgs: self.inflight_messages_max,
             check_quorum: true,
             pre_vote: true,
-            // The library would put entries behind an empty append that is for another place in the log, where a follower had
-            // rejected something in between.
+            // After a follower's rejection, the library would add entries to a queued empty append that is for another
+            // log position.
             batch_append: false,
             max_uncommitted_size: self.uncommitted_size_max_bytes.max(self.message_size_max_bytes) as u64,
             ..Config::default()
@@ -75,23 +75,25 @@ impl RaftConfig {
     }
 }
 
-/// A group as it was found on the device, or a new one.
+/// The stored state of a group, or the initial state of a new one.
 #[derive(Clone, Debug, Default)]
 pub struct GroupRestore {
     pub hard_state: HardState,
-    /// This replica neither votes nor stands for election before it knows entries up to here to be committed: it came later,
-    /// and an earlier one on the same node may have made promises. Zero for one that remembers everything.
+    /// This replica neither votes nor campaigns until its commit index reaches this index. It joined after the group's
+    /// creation, and an earlier replica on the same node may have voted or acknowledged entries. Zero for a replica
+    /// with its complete state.
     pub votes_from: RaftIndex,
-    /// The term of the entry at `votes_from`, where this very replica had it and lost it: it votes for those who have as much, and stands for
-    /// election when its own log goes as far again. Else zero.
+    /// The term of the entry at `votes_from`, if this replica itself had that entry and lost its log; otherwise zero.
+    /// The replica then votes for candidates whose log is at least as up to date as the lost one, and campaigns once
+    /// its own log is.
     pub remembers: Term,
-    /// The last entry whose data this replica has lost. It stands for no election until that is committed or replaced: as a leader it
-    /// could bring no follower past it.
+    /// The last entry whose data this replica has lost. The replica does not campaign until that entry is committed or
+    /// replaced, because as leader it could not replicate it.
     pub unreadable: Option<(RaftIndex, Term)>,
-    /// Members as they were at `applied`, but for `changes`.
+    /// The membership at `applied`, without the effect of `changes`.
     pub voters: Vec<u64>,
     pub learners: Vec<u64>,
-    /// Set only while two majorities decide; see [`crate::Membership`].
+    /// Set only in a joint configuration; see [`crate::Membership`].
     pub voters_outgoing: Vec<u64>,
     pub learners_next: Vec<u64>,
     pub auto_leave: bool,
@@ -99,15 +101,16 @@ pub struct GroupRestore {
     pub first_index: RaftIndex,
     /// The term at `first_index - 1`.
     pub previous_term: Term,
-    /// Where terms change between `first_index` and the first of `entries`: empty when all of it is in memory.
+    /// The first index of each term between `first_index` and the first of `entries`. Empty if the whole log is in
+    /// memory.
     pub terms: Vec<(RaftIndex, Term)>,
-    /// The last entry, for when `entries` is empty because all of it is on the disk only.
+    /// The last index. Used only if `entries` is empty, when the whole log is on disk only.
     pub last_index: RaftIndex,
     /// The tail that is in memory: consecutive, up to the last entry.
     pub entries: Vec<LogEntry>,
     /// Entries up to here were applied and are not handed out again.
     pub applied: RaftIndex,
-    /// Changes of the members that are among what was applied, and not in the lists above yet. What they make is told by the
-    /// first ready.
+    /// Applied membership changes that the lists above do not reflect yet. The first ready reports the resulting
+    /// memberships.
     pub changes: Vec<LogEntry>,
 }

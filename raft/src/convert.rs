@@ -1,4 +1,4 @@
-//! Between the library's types and ours. The library speaks protobuf structs; nothing of them leaves this crate.
+//! Conversions between the library's protobuf structs and this crate's types. The structs never leave this crate.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::{StateRole, eraftpb};
@@ -25,8 +25,8 @@ pub(crate) fn hard_state(state: &eraftpb::HardState) -> HardState {
     HardState { term: Term(state.term), vote: state.vote, commit: RaftIndex(state.commit) }
 }
 
-/// An entry of the library, as ours. A membership change that this node proposed carries our encoding beside the
-/// library's (see [`proposal`]); one that the library made itself, to leave a joint configuration, carries nothing.
+/// Converts an entry of the library. A membership change proposed by this node carries this crate's encoding in its
+/// context (see [`membership_proposal`]). The library's own entry for leaving a joint configuration is empty.
 pub(crate) fn log_entry(entry: eraftpb::Entry) -> LogEntry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryNormal if entry.data.is_empty() => (EntryKind::Noop, Bytes::new()),
@@ -38,7 +38,6 @@ pub(crate) fn log_entry(entry: eraftpb::Entry) -> LogEntry {
     LogEntry { index: RaftIndex(entry.index), term: Term(entry.term), kind, data }
 }
 
-/// An entry of ours, as the library wants it.
 pub(crate) fn library_entry(entry: &LogEntry) -> eraftpb::Entry {
     let mut made = eraftpb::Entry::default();
     made.index = entry.index.0;
@@ -50,8 +49,8 @@ pub(crate) fn library_entry(entry: &LogEntry) -> eraftpb::Entry {
     made
 }
 
-/// A proposal of a membership change. The library parses it, as protobuf, at the one moment when it is proposed; our
-/// encoding travels in the context until the entry becomes ours.
+/// Builds the proposal of a membership change. The library parses the data as protobuf once, when it is proposed. The
+/// context carries this crate's encoding until [`log_entry`] converts the entry.
 pub(crate) fn membership_proposal(change: &MembershipChange) -> eraftpb::Entry {
     let mut made = eraftpb::Entry::default();
     made.set_entry_type(eraftpb::EntryType::EntryConfChangeV2);
@@ -60,7 +59,8 @@ pub(crate) fn membership_proposal(change: &MembershipChange) -> eraftpb::Entry {
     made
 }
 
-/// `ConfChangeV2` as protobuf: field 1 the transition, field 2 the changes, each with field 1 the type, field 2 the node.
+/// Encodes `ConfChangeV2` as protobuf: field 1 is the transition, and field 2 the changes. In each change, field 1 is
+/// the type and field 2 the node.
 fn protobuf(change: &eraftpb::ConfChangeV2) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(0x08);
@@ -86,7 +86,7 @@ fn varint(out: &mut BytesMut, mut value: u64) {
     out.put_u8(u8::try_from(value).unwrap_or(0));
 }
 
-/// A message of the library's, as ours; none for a kind that never travels.
+/// Converts a message of the library. Returns `None` for a kind that is never sent to peers.
 pub(crate) fn peer_message(mut message: eraftpb::Message) -> Option<PeerMessage> {
     use eraftpb::MessageType as M;
     let kind = match message.get_msg_type() {
@@ -137,7 +137,7 @@ pub(crate) fn peer_message(mut message: eraftpb::Message) -> Option<PeerMessage>
     })
 }
 
-/// A peer's message, as the library wants it. It was admitted before: see `admit.rs`.
+/// Converts a peer's message, which `admit.rs` must have validated.
 pub(crate) fn library_message(message: PeerMessage) -> eraftpb::Message {
     use eraftpb::MessageType as M;
     let mut made = eraftpb::Message::default();

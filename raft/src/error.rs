@@ -1,8 +1,8 @@
-//! What can go wrong. Our own bugs are assertions; everything a peer or a file can cause is here.
+//! Errors that a peer or a file can cause. Bugs in this crate are assertions instead.
 
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 
-/// A group could not do what it was asked.
+/// A failed operation on a group.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RaftError {
     #[error("raft group {0} is not open")]
@@ -25,7 +25,7 @@ pub enum RaftError {
     Library { group: GroupId, reason: String },
 }
 
-/// A proposal was not taken. Nothing was appended.
+/// A rejected proposal. Nothing was appended.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
     #[error("raft group {0} is not open")]
@@ -44,7 +44,7 @@ pub enum ProposeError {
     BadChange(&'static str),
 }
 
-/// Bytes from a peer, or from a file, are not what they should be.
+/// Malformed bytes from a peer or a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum MessageError {
     #[error("truncated message: {needed} more bytes expected")]

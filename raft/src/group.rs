@@ -1,6 +1,10 @@
-//! One Raft group: what it is. What its readies do is in `group/flow.rs`, how it begins in `group/open.rs`, how it rests in
-//! `group/rest.rs`, who follows a leader that is gone in `group/succession.rs`, replicas in the place of earlier ones in `group/beginning.rs`,
-//! one that goes on without the others in `group/alone.rs`.
+//! The state of one Raft group. Each flow has a file in `group/`:
+//! - `open.rs`: restoring the group from stored state;
+//! - `flow.rs`: taking, persisting and applying readies;
+//! - `quiesce.rs`: stopping the ticks and heartbeats of an idle group;
+//! - `failover.rs`: staggered elections after the leader's node fails;
+//! - `replacement.rs`: resetting the progress of a replica that replaced another;
+//! - `sole_voter.rs`: forced recovery from a lost majority.
 
 mod failover;
 mod flow;
@@ -25,27 +29,30 @@ use crate::timeout::ElectionTimeouts;
 pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) node: RawNode<Tail>,
-    /// Readies that were taken and are not all on the device, oldest first. The first one must be persisted, unless
-    /// the queue is empty: what waits for nothing is done at once.
+    /// Readies that were taken and await a write, oldest first. The first always has `must_persist`, because a ready
+    /// with nothing to wait for completes at once.
     unpersisted: VecDeque<Unpersisted>,
-    /// What was handed out as committed and is not applied by Raft itself yet, oldest first.
+    /// Committed entries that were handed out, but that the library does not count as applied yet. Oldest first.
     applying: VecDeque<Applying>,
-    /// A commit index that is surely found again after a crash.
+    /// The highest commit index known to be durable.
     durable_commit: u64,
-    /// Changes of members since the last ready.
+    /// Membership changes applied since the last ready.
     membership_changes: Vec<(RaftIndex, Membership)>,
-    /// Messages whose promises are kept now; they leave with the next ready.
+    /// Messages that wait for no write any longer. The next ready carries them.
     released: Vec<PeerMessage>,
-    /// Elections that this node began; the timeouts differ between them.
+    /// The number of elections that this node started. It varies the election timeout between attempts.
     election_attempts: u64,
-    /// The last membership change that was applied: a snapshot from before it would carry the wrong members.
+    /// The index of the last applied membership change. An older snapshot would carry the wrong membership.
     membership_index: u64,
+    /// The role, term and leader last reported in a ready.
     reported_role: (StateRole, u64, u64),
     /// The term and the vote in the last hard state that was handed out.
     term_and_vote: (Term, u64),
     /// See [`crate::GroupRestore::votes_from`].
     votes_from: u64,
+    /// See [`crate::GroupRestore::remembers`].
     lost_log_term: u64,
+    /// See [`crate::GroupRestore::unreadable`].
     unreadable: Option<(RaftIndex, Term)>,
     quiescence: quiesce::Quiescence,
     failover: failover::Failover,
@@ -55,21 +62,22 @@ pub(crate) struct Group {
 struct Unpersisted {
     number: u64,
     must_persist: bool,
-    /// The term or the vote changed: no message of the new term may leave, not even a leader's.
+    /// The term or the vote changed. No message of the new term may be sent before the write, not even a leader's.
     changes_term: bool,
-    /// The commit index that is on the device with it.
+    /// The commit index that becomes durable with this ready.
     commit: u64,
-    /// They promise that this ready, and all before it, is on the device.
+    /// Messages held until this ready and all earlier ones are durable.
     messages: Vec<PeerMessage>,
 }
 
-/// Committed entries on their way through Raft's own bookkeeping.
+/// Committed entries that wait for the library's applied index to advance.
 ///
-/// A membership change takes effect here only once the commit index that covers it is on the device. The commit index is
-/// otherwise a mere hint; but a node that came back with the change in its log, not known to be committed, would hold
-/// elections among the members of before, which may be a majority of nobody any more (a single founder: itself).
+/// A membership change takes effect only once a commit index that covers it is durable. Without this rule, a node could
+/// restart with the change in its log but not known to be committed. It would campaign in the old configuration, whose
+/// majority need not overlap the current one: a single founder would elect itself. For all other entries, the stored
+/// commit index is only a hint.
 struct Applying {
-    /// The ready that must be on the device first; 0 if there is none.
+    /// The ready that must be durable first; 0 for none.
     after: u64,
     changes: Vec<LogEntry>,
     last: u64,
@@ -98,12 +106,13 @@ impl Group {
         RoleChange { role, term, leader }
     }
 
-    /// Whether every entry of the log is on the device. The library asserts this when a node becomes leader.
+    /// Whether the whole log is durable. The library asserts this when a node becomes leader.
     pub(crate) fn log_is_persisted(&self) -> bool {
         self.node.raft.raft_log.persisted == self.node.raft.raft_log.last_index()
     }
 
-    /// Whether this replica may lack what it, or an earlier one, acknowledged: it must not be elected.
+    /// Whether this replica may lack entries that it, or an earlier replica on this node, acknowledged. It must not
+    /// become leader then.
     pub(crate) fn may_lack_entries(&self) -> bool {
         let log = &self.node.raft.raft_log;
         log.committed < self.votes_from && !self.covers_lost_log(RaftIndex(log.last_index()), Term(log.last_term()))
@@ -117,19 +126,21 @@ impl Group {
         !self.may_lack_entries() && !blocks_followers
     }
 
-    /// Whether a candidate has all that this replica may have acknowledged. Who does not know that votes for nobody.
+    /// Whether a candidate's log has every entry that this replica may have acknowledged. A replica that cannot tell
+    /// votes for no candidate.
     pub(crate) fn may_vote_for(&self, last: RaftIndex, last_term: Term) -> bool {
         !self.may_lack_entries() || self.covers_lost_log(last, last_term)
     }
 
-    /// Whether a log with this end has all that this replica acknowledged before it lost its own. That need not be committed: after the
-    /// leader's end only an election commits it, and this may be the only replica that can win one.
+    /// Whether a log with this last entry is at least as up to date as the log that this replica lost. The lost entries
+    /// need not be committed: after the leader fails, only an election commits them, and this replica may be the only
+    /// one that can win it.
     fn covers_lost_log(&self, last: RaftIndex, last_term: Term) -> bool {
         self.lost_log_term > 0 && (last_term.0, last.0) >= (self.lost_log_term, self.votes_from)
     }
 
-    /// A leader with nobody to lead has no heartbeat to send and no quorum to lose: ten thousand of them cost nothing. Nor do groups
-    /// that rest.
+    /// A quiescent group needs no ticks. Neither does a leader without other members, which has no heartbeat to send
+    /// and no quorum to check. Ten thousand such groups cost no CPU.
     pub(crate) fn needs_ticks(&self) -> bool {
         !self.is_quiescent() && (!self.is_leader() || self.node.raft.prs().iter().nth(1).is_some())
     }
@@ -141,15 +152,14 @@ impl Group {
             || self.node.store().has_requests()
     }
 
-    /// One tick of the clock.
     pub(crate) fn tick(&mut self) {
         if !self.may_campaign() {
             self.node.raft.election_elapsed += 1;
             return self.tick_quiescence();
         }
         if !self.is_leader() && !self.log_is_persisted() {
-            // A node that is still writing does not stand for election: its vote request would wait for the device
-            // anyway, and a single voter would lead at once, over entries that may not survive.
+            // A node with writes in flight does not campaign. Its vote requests would wait for the write anyway, and a
+            // single voter would become leader at once, with entries that a crash could lose.
             return;
         }
         self.cancel_failover_if_led();
@@ -161,7 +171,7 @@ impl Group {
         self.tick_quiescence();
     }
 
-    /// What must hold again after the library did anything.
+    /// Restores this crate's invariants after any call into the library.
     pub(crate) fn restore_invariants(&mut self, timeouts: ElectionTimeouts) {
         let raft = &mut self.node.raft;
         let ticks = timeouts.ticks(self.id, raft.term, self.election_attempts);
@@ -171,7 +181,7 @@ impl Group {
         self.apply_failover_delay();
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader {
-            // tikv/raft-rs#557: 0.7.0 may leave the next index to send at or below what is known to match.
+            // tikv/raft-rs#557: 0.7.0 may leave `next_idx` at or below `matched`.
             for (_, progress) in raft.mut_prs().iter_mut() {
                 progress.next_idx = progress.next_idx.max(progress.matched + 1);
             }

@@ -1,33 +1,32 @@
-//! Many Raft groups on one core, over the `raft` crate: events in, effects out.
+//! Many Raft groups on one core, built on raft-rs (the `raft` crate, "the library" here): events in, effects out.
 //!
-//! Nothing here opens a file or a socket, reads a clock or draws randomness. A [`MultiRaft`] belongs to one core and is
-//! driven by that core's turn. Time is [`MultiRaft::tick`]; election timeouts come from the seed in [`RaftConfig`].
+//! This crate opens no file or socket, reads no clock and draws no randomness. A [`MultiRaft`] belongs to one core,
+//! whose turn drives it. [`MultiRaft::tick`] advances time, and election timeouts come from the seed in [`RaftConfig`].
 //!
 //! # The driving contract
 //! Within one turn, in this order:
 //! 1. Feed events: [`step`](MultiRaft::step), [`propose`](MultiRaft::propose), [`tick`](MultiRaft::tick),
 //!    [`persisted`](MultiRaft::persisted), [`entries_read`](MultiRaft::entries_read).
-//! 2. Call [`take_ready`](MultiRaft::take_ready) until it gives nothing. For each [`GroupReady`]:
-//!    1. `snapshot`, if any, replaces the group's whole log; then `entries` go to the end of the log (an entry whose index
-//!       exists replaces it and all behind it); then `hard_state`. All of it into the write-ahead log, in this order. With
-//!       `commit_only`, `hard_state` is not worth a write of its own, and nothing waits for it.
-//!    2. `role` may be acted on at once; a new leader serves only after it has applied an entry of its own term.
-//!    3. `messages` may leave at once, even before the write: whatever promises persistence was held back by this driver.
-//!    4. `committed` is applied, in order, and before the next turn. `membership` tells each change of members, later
-//!       than the entry with it; a checkpoint keeps the members as of its index, and reaches no further than
-//!       [`GroupStatus::applied`].
-//!    5. `read_entries` and `snapshot_wanted` start background work that ends in `entries_read` and `snapshot_made`.
-//!       Whoever ships a snapshot reports its end, good or bad, with [`snapshot_sent`](MultiRaft::snapshot_sent):
-//!       until then nothing else is sent to that follower.
-//! 3. Start the write. When it is on the device, call `persisted(group, number)` for each ready with `must_persist`, in
-//!    the order they were taken (calling it for the others does nothing); then take ready again.
+//! 2. Call [`take_ready`](MultiRaft::take_ready) until it returns nothing. For each [`GroupReady`]:
+//!    1. Add `snapshot`, `entries` and `hard_state` to the write-ahead log, in this order. A snapshot replaces the
+//!       group's whole log. An entry at an existing index replaces that entry and all later ones. With `commit_only`,
+//!       `hard_state` needs no write of its own, and nothing waits for it.
+//!    2. Act on `role` at once. A new leader serves only after it has applied an entry of its own term.
+//!    3. Send `messages`, even before the write: this crate holds back those that depend on it.
+//!    4. Apply `committed` in order, before the next turn. `membership` reports each membership change, later than its
+//!       entry. A checkpoint stores the membership as of its index, which must not exceed [`GroupStatus::applied`].
+//!    5. Start background work for `read_entries` and `snapshot_wanted`, and finish it with `entries_read` and
+//!       `snapshot_made`. Report the success or failure of a snapshot's transfer with
+//!       [`snapshot_sent`](MultiRaft::snapshot_sent): replication to that follower is paused until then.
+//! 3. Start the write. Once it is durable, call `persisted(group, number)` for each ready with `must_persist`, in the
+//!    order they were taken. The call does nothing for other readies. Then take readies again.
 //!
-//! Several readies of one group may be in flight. On restart, everything up to the last durable write must be there, and
-//! nothing behind a hole.
+//! Several readies of one group may be in flight. After a restart, the log must hold everything up to the last durable
+//! write, and nothing after a gap.
 
 #![expect(
     clippy::field_reassign_with_default,
-    reason = "that is how the library's protobuf structs are meant to be filled"
+    reason = "the library's protobuf structs are meant to be filled field by field"
 )]
 
 mod admit;

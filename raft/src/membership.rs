@@ -1,4 +1,4 @@
-//! Who belongs to a group, and changes of that. See `docs/formats/peer-message.md` for the bytes.
+//! A group's membership and its changes. `docs/formats/peer-message.md` describes their encoding.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb;
@@ -7,7 +7,7 @@ use crate::error::MessageError;
 use crate::message::Reader;
 
 const VERSION: u8 = 1;
-/// No group has more members of one kind, and no change concerns more: a length on the wire meets it before anything is allocated.
+/// The most members of one kind in a group, and the most members in one change. Decoding checks it before allocating.
 pub const MEMBERS_MAX: usize = 64;
 
 /// The members of a group. While a joint change is under way, decisions need a majority of `voters` and one of
@@ -18,7 +18,7 @@ pub struct Membership {
     pub learners: Vec<u64>,
     pub voters_outgoing: Vec<u64>,
     pub learners_next: Vec<u64>,
-    /// The joint configuration is left by itself as soon as it is applied.
+    /// The group leaves the joint configuration automatically once it is applied.
     pub auto_leave: bool,
 }
 
@@ -53,8 +53,8 @@ impl Membership {
         [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next].iter().any(|ids| ids.contains(&id))
     }
 
-    /// Whether Raft can start from these members: somebody votes, nobody is 0, and nobody is twice in one list or
-    /// both a voter and a learner.
+    /// Checks that this is a valid Raft configuration: it has a voter, no id 0, no duplicate within a list, and no
+    /// member that is both voter and learner.
     pub fn check(&self) -> Result<(), MessageError> {
         for ids in [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next] {
             let has_duplicate = ids.iter().enumerate().any(|(at, id)| ids.iter().skip(at + 1).any(|other| other == id));
@@ -75,7 +75,7 @@ impl Membership {
         Ok(())
     }
 
-    /// The bytes of a membership, as snapshots carry them.
+    /// Encodes the membership as snapshots carry it.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
@@ -114,7 +114,7 @@ fn version(reader: &mut Reader) -> Result<(), MessageError> {
     }
 }
 
-/// What to do with one member.
+/// The kind of change to one member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Member {
@@ -130,8 +130,8 @@ pub struct MemberChange {
     pub to: Member,
 }
 
-/// A change of members, as a Raft entry carries it. Several at once go through a joint configuration, which is left by
-/// itself. No changes at all: leave the joint configuration now.
+/// A membership change, as a Raft entry carries it. Several changes at once go through a joint configuration, which the
+/// group leaves automatically. An empty change leaves the joint configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MembershipChange {
     pub changes: Vec<MemberChange>,

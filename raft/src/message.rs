@@ -1,4 +1,5 @@
-//! What nodes say to each other, and its bytes: `docs/formats/peer-message.md`. The library's protobuf never travels.
+//! Raft messages between nodes, and their encoding: `docs/formats/peer-message.md`. The library's protobuf encoding is
+//! never sent.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
@@ -8,7 +9,7 @@ use crate::membership::Membership;
 
 const MAGIC: u8 = 0xd7;
 const VERSION: u8 = 1;
-/// Term, kind and length in front of each entry's data.
+/// The term, kind and length that precede each entry's data.
 const ENTRY_HEAD_BYTES: usize = 8 + 1 + 4;
 
 const FLAG_REJECT: u8 = 1;
@@ -16,7 +17,7 @@ const FLAG_TRANSFER: u8 = 2;
 const FLAG_ENTRIES: u8 = 4;
 const FLAG_SNAPSHOT: u8 = 8;
 
-/// Raft's message types that travel.
+/// The Raft message types that are sent between nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 #[repr(u8)]
 pub enum PeerMessageKind {
@@ -29,9 +30,9 @@ pub enum PeerMessageKind {
     Heartbeat = 7,
     HeartbeatResponse = 8,
     Snapshot = 9,
-    /// A follower hands on a request to move leadership.
+    /// A request for a leadership transfer, forwarded by a follower.
     TransferLeader = 10,
-    /// The leader asks its successor to stand for election now.
+    /// The leader tells the target of a leadership transfer to campaign at once.
     TimeoutNow = 11,
 }
 
@@ -63,20 +64,20 @@ pub struct PeerMessage {
     pub to: u64,
     pub term: Term,
     pub log_term: Term,
-    /// Of an append: the index before its first entry.
+    /// In an append, the index before its first entry.
     pub index: RaftIndex,
     pub commit: RaftIndex,
     pub commit_term: Term,
     pub reject: bool,
     pub reject_hint: RaftIndex,
-    /// A vote that the leader itself asked for: it is granted although that leader is alive.
+    /// Marks a vote request of a leadership transfer, which voters may grant despite the leader's lease.
     pub transfer: bool,
     /// Consecutive, the first at `index + 1`.
     pub entries: Vec<LogEntry>,
     pub snapshot: Option<PeerSnapshot>,
 }
 
-/// The offer of a snapshot: what it stands for, and the application's own bytes (which files, from where).
+/// A snapshot's metadata, and opaque application data: which files to fetch, and from where.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PeerSnapshot {
     pub index: RaftIndex,
@@ -85,7 +86,7 @@ pub struct PeerSnapshot {
     pub data: Bytes,
 }
 
-/// What a message from the network may hold. Checked before anything is allocated.
+/// Limits on a message from the network, checked before any allocation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MessageLimits {
     pub entries_max: usize,
@@ -93,14 +94,13 @@ pub struct MessageLimits {
     pub snapshot_size_max_bytes: usize,
 }
 
-/// Appends the message's bytes to `out`. There is no checksum here: the frame between nodes carries many messages and
-/// has one, and batches have their own.
+/// Appends the encoded message to `out`. It has no checksum, because the enclosing frame and each batch have one.
 pub fn encode_message(group: GroupId, message: &PeerMessage, out: &mut BytesMut) {
     encode(group, message, out, true);
 }
 
-/// The same without the data of entries, which travels behind the heads of all messages of a frame, in this order, and is
-/// not copied. [`decode_message_head`] puts both together.
+/// Like [`encode_message`], but omits the entries' data to avoid copying it. In a frame, that data follows the heads of
+/// all messages, in the same order. [`decode_message_head`] joins the two.
 pub fn encode_message_head(group: GroupId, message: &PeerMessage, out: &mut BytesMut) {
     encode(group, message, out, false);
 }
@@ -155,8 +155,8 @@ pub fn decode_message(bytes: Bytes, limits: &MessageLimits) -> Result<(GroupId, 
     Ok(decoded)
 }
 
-/// Reads one message from `heads`, and its entries' data from `data`: slices of them, not copies. Both are left behind what
-/// was read.
+/// Reads one message from `heads` and its entries' data from `data`, as slices without copying. Advances both past the
+/// bytes read.
 pub fn decode_message_head(
     heads: &mut Bytes,
     data: &mut Bytes,
@@ -217,7 +217,7 @@ fn decode(
     Ok((group, message))
 }
 
-/// The data stands behind each entry's head, or else in a reader of its own.
+/// Reads each entry's data from `data` if given, and otherwise from `reader`, after the entry's head.
 fn read_entries(
     reader: &mut Reader,
     mut data: Option<&mut Reader>,
@@ -256,7 +256,7 @@ fn read_snapshot(reader: &mut Reader, limits: &MessageLimits) -> Result<PeerSnap
 }
 
 impl PeerMessage {
-    /// In the order of the bits that say which of them are there.
+    /// The optional numbers, in the order of their bits in the mask.
     fn numbers(&self) -> [u64; 6] {
         [self.term.0, self.log_term.0, self.index.0, self.commit.0, self.commit_term.0, self.reject_hint.0]
     }
@@ -270,7 +270,7 @@ impl PeerMessage {
     }
 }
 
-/// Reads little-endian numbers from bytes that may end anywhere.
+/// Reads little-endian numbers from bytes that may be truncated.
 pub(crate) struct Reader {
     left: Bytes,
 }

@@ -19,20 +19,20 @@ use crate::message::{PeerMessage, PeerSnapshot};
 use crate::ready::{GroupReady, GroupStatus, ReadyNumber};
 use crate::timeout::ElectionTimeouts;
 
-/// Many Raft groups, driven as the crate's documentation says. One per core.
+/// The Raft groups of one core. The crate's documentation has the driving contract.
 pub struct MultiRaft {
     config: RaftConfig,
     timeouts: ElectionTimeouts,
     logger: Logger,
-    /// Boxed: the tree moves its values when it grows. Ordered, so that runs repeat.
+    /// Boxed, because the tree moves its values as it grows. Ordered, so that runs are deterministic.
     groups: BTreeMap<GroupId, Box<Group>>,
-    /// Groups that have something to do, in the order in which that came up.
+    /// Groups with a pending ready, in the order in which they got it.
     dirty: Vec<GroupId>,
-    /// Groups whose clock runs.
+    /// Groups that need ticks.
     ticking: BTreeSet<GroupId>,
-    /// Nodes that are known to be there, by their Raft ids. Without them nobody rests.
+    /// The Raft ids of the nodes known to be up. A group quiesces only if its members' nodes are among them.
     up: BTreeSet<u64>,
-    /// What replicas said that were closed.
+    /// The last messages of closed replicas.
     closing_readies: Vec<GroupReady>,
 }
 
@@ -60,8 +60,8 @@ impl MultiRaft {
         self.with(group, |_| ())
     }
 
-    /// Forgets a group. Persisted numbers that still come for it are ignored. The next readies say to its followers what they need
-    /// to know to go on without it.
+    /// Closes a group. Later calls of `persisted` for it are ignored. If this node led it, the next readies carry
+    /// heartbeats that wake the followers, so that they elect another leader.
     pub fn close(&mut self, group: GroupId) {
         if let Some(it) = self.groups.remove(&group) {
             let messages = it.closing_heartbeats();
@@ -76,7 +76,7 @@ impl MultiRaft {
         self.groups.keys().copied()
     }
 
-    /// Stands for election now. A single voter is leader when this returns.
+    /// Starts an election. A single voter is leader when this returns.
     pub fn campaign(&mut self, group: GroupId) -> Result<(), RaftError> {
         let campaigned = self.with(group, |it| {
             if !it.log_is_persisted() {
@@ -90,13 +90,14 @@ impl MultiRaft {
         campaigned.and_then(|()| self.with(group, |_| ()))
     }
 
-    /// Has this replica decide without the others from now on: they are gone for good. They are given back, and must be removed by a
-    /// [`Self::propose_membership`] as soon as this node leads, or they are members again at the next start. `None` if it must be tried again.
+    /// Makes this replica the only voter, because the other members are permanently lost. Returns those members, or
+    /// `None` if the call must be retried. Remove them with [`Self::propose_membership`] as soon as this node leads, or
+    /// they are members again after a restart.
     pub fn go_on_alone(&mut self, group: GroupId, beyond: Term) -> Result<Option<Vec<u64>>, RaftError> {
         self.with(group, |it| it.force_sole_voter(beyond))
     }
 
-    /// Appends a batch at the end of the log that this node leads, without copying it, and says where.
+    /// Appends a batch to the leader's log without copying it. Returns the entry's index and term.
     pub fn propose(&mut self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
         if batch.is_empty() {
             return Err(ProposeError::Empty);
@@ -106,7 +107,8 @@ impl MultiRaft {
         self.propose_entry(group, entry)
     }
 
-    /// Changes the members. Several changes at once pass through a joint configuration, which ends by itself.
+    /// Proposes a membership change. Several changes at once go through a joint configuration, which the group leaves
+    /// automatically.
     pub fn propose_membership(
         &mut self,
         group: GroupId,
@@ -132,7 +134,7 @@ impl MultiRaft {
         let id = raft_id(self.config.node);
         let proposed = self.with(group, |it| {
             if !it.is_leader() {
-                // The library would send it on to the leader; a client of ours finds the leader itself.
+                // The library would forward the proposal, but Kafka clients find the leader themselves.
                 let status = it.status();
                 return Err(ProposeError::NotLeader { leader: status.leader, term: status.term });
             }
@@ -143,14 +145,14 @@ impl MultiRaft {
             message.set_msg_type(eraftpb::MessageType::MsgPropose);
             message.from = id;
             message.set_entries(vec![entry].into());
-            // What is left of the reasons to refuse: the limit on what waits for commit.
+            // The only remaining cause of a dropped proposal is the limit on uncommitted bytes.
             it.node.raft.step(message).map_err(|_| ProposeError::TooMuchUncommitted)?;
             Ok((RaftIndex(it.node.raft.raft_log.last_index()), Term(it.node.raft.term)))
         });
         proposed.unwrap_or(Err(ProposeError::UnknownGroup(group)))
     }
 
-    /// A message from a peer.
+    /// Handles a message from a peer.
     pub fn step(&mut self, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         self.with(group, |it| match it.admit(&message) {
             Ok(Admission::Drop) => Ok(()),
@@ -168,7 +170,7 @@ impl MultiRaft {
                 let PeerMessage { kind, from, term, index, commit, .. } = message;
                 let is_quiesce = is_quiesce_message(&message);
                 match it.node.step(convert::library_message(message)) {
-                    // A response from a node that was removed; a message that was overtaken.
+                    // The errors mean a response from a removed node, or a stale message.
                     Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
                     Err(error) => return Err(library(group, &error)),
                 }
@@ -182,11 +184,11 @@ impl MultiRaft {
         })?
     }
 
-    /// Moves every running clock by one tick, and says whether there was any. Groups with nobody to talk to have none, nor have those
-    /// that rest.
+    /// Ticks every group that needs it, and returns whether there was any. Quiescent groups and leaders without other
+    /// members are skipped.
     pub fn tick(&mut self) -> bool {
         let ticking: Vec<_> = self.ticking.iter().copied().collect();
-        // Not those that are left: one that just became a leader with nobody to lead has something to do, and ticks no more.
+        // Checked before the ticks: a sole member that becomes leader leaves `ticking`, but has a ready.
         let any_ticked = !ticking.is_empty();
         for group in ticking {
             // A group in `ticking` is open: `close` removes it from both.
@@ -195,12 +197,12 @@ impl MultiRaft {
         any_ticked
     }
 
-    /// Groups whose clock runs.
+    /// The number of groups that need ticks.
     pub fn awake(&self) -> usize {
         self.ticking.len()
     }
 
-    /// Whether this replica rests: it neither ticks nor sends until something happens.
+    /// Whether this replica is quiescent: it neither ticks nor sends until an event wakes it.
     pub fn rests(&self, group: GroupId) -> bool {
         self.groups.get(&group).is_some_and(|it| it.is_quiescent())
     }
@@ -209,13 +211,13 @@ impl MultiRaft {
         self.groups.get(&group).map(|it| it.status())
     }
 
-    /// The members as they are applied.
+    /// The applied membership.
     pub fn membership(&self, group: GroupId) -> Option<Membership> {
         let it = self.groups.get(&group)?;
         Some(Membership::from_library(&it.node.raft.prs().conf().to_conf_state()))
     }
 
-    /// How far each member's log is known to match this leader's. Empty on others.
+    /// Each member's matched index. Empty unless this node leads.
     pub fn matched(&self, group: GroupId) -> Vec<(u64, RaftIndex)> {
         let Some(it) = self.groups.get(&group).filter(|it| it.is_leader()) else { return Vec::new() };
         let mut matched: Vec<_> =
@@ -224,16 +226,17 @@ impl MultiRaft {
         matched
     }
 
-    /// Whether `take_ready` would give something.
+    /// Whether `take_ready` would return a ready.
     pub fn has_ready(&self) -> bool {
         !self.dirty.is_empty() || !self.closing_readies.is_empty()
     }
 
-    /// Every dirty group's effects, one for each. Acting on them can make more: call again until there are none.
+    /// Takes one ready from each group that has one. Handling them can produce more, so call this until it returns
+    /// none.
     pub fn take_ready(&mut self) -> Vec<GroupReady> {
         let dirty = mem::take(&mut self.dirty);
         let mut readies = mem::take(&mut self.closing_readies);
-        // Exactly: they are large, and mostly one.
+        // Reserve no spare capacity: readies are large, and there is usually only one.
         readies.reserve_exact(dirty.len());
         for group in dirty {
             if let Some(it) = self.groups.get_mut(&group) {
@@ -244,31 +247,31 @@ impl MultiRaft {
         readies
     }
 
-    /// That ready's entries and hard state are on the device, and so are all before it. For a ready that did not ask to
-    /// be persisted this does nothing.
+    /// Reports that the entries and hard state of this ready and all earlier ones are durable. Does nothing for a ready
+    /// without `must_persist`.
     pub fn persisted(&mut self, group: GroupId, number: ReadyNumber) {
         let _closed_meanwhile = self.with(group, |it| it.persisted(number));
     }
 
-    /// Entries up to here can be read from the disk: drop them from memory.
+    /// Drops entries up to `up_to` from memory. They must be readable from disk.
     pub fn evict(&mut self, group: GroupId, up_to: RaftIndex) {
         let _closed_meanwhile = self.with(group, |it| it.evict(up_to));
     }
 
-    /// Entries up to here are gone for good.
+    /// Reports that entries up to `up_to` are deleted. A follower that needs them gets a snapshot.
     pub fn compact(&mut self, group: GroupId, up_to: RaftIndex) {
         let _closed_meanwhile = self.with(group, |it| it.compact(up_to));
     }
 
-    /// The answer to [`GroupReady::read_entries`]: what was read from `low` on; nothing if that failed or is gone, in
-    /// which case it is asked for again when the follower next makes itself heard.
+    /// Completes [`GroupReady::read_entries`] with the entries from `low` on. Pass none if the read failed or they are
+    /// deleted: the follower's next response repeats the request.
     pub fn entries_read(&mut self, group: GroupId, low: RaftIndex, entries: Vec<LogEntry>) {
         let _closed_meanwhile = self.with(group, |it| it.entries_read(low, entries));
     }
 
-    /// The answer to [`GroupReady::snapshot_wanted`]: a snapshot that stands for all entries up to `index`, which must
-    /// be applied, not compacted away, and not older than the last change of members. It is offered until the log is
-    /// compacted beyond it.
+    /// Completes [`GroupReady::snapshot_wanted`] with a snapshot of all entries up to `index`. That index must be
+    /// applied, not compacted, and not before the last membership change. The snapshot is offered until the log is
+    /// compacted past it.
     pub fn snapshot_made(&mut self, group: GroupId, index: RaftIndex, data: Bytes) -> Result<(), RaftError> {
         self.with(group, |it| {
             let (low, high) = it.snapshot_range();
@@ -284,8 +287,9 @@ impl MultiRaft {
         })?
     }
 
-    /// The same for an older place, where the log begins: `membership` is as of `index`. A follower that was no member then is
-    /// offered it as a learner, and comes to what it is now by reading on.
+    /// Like [`Self::snapshot_made`], for a snapshot at the log's start, which may precede membership changes.
+    /// `membership` is as of `index`. A follower that joined later is added to it as a learner, and reaches its current
+    /// role by applying the log.
     pub fn snapshot_of_beginning(
         &mut self,
         group: GroupId,
@@ -305,18 +309,18 @@ impl MultiRaft {
         })?
     }
 
-    /// What was offered is not to be had any more: the next follower that needs a snapshot has the application asked for another.
+    /// Discards a snapshot that is no longer available. The next follower that needs one causes another request.
     pub fn forget_snapshot(&mut self, group: GroupId) {
         let _closed_meanwhile = self.with(group, |it| it.node.mut_store().drop_snapshot());
     }
 
-    /// A follower installed the snapshot that was offered, or failed to: Raft waits for this.
+    /// Reports whether a follower installed the offered snapshot. Replication to it is paused until this call.
     pub fn snapshot_sent(&mut self, group: GroupId, peer: u64, installed: bool) {
         let status = if installed { raft::SnapshotStatus::Finish } else { raft::SnapshotStatus::Failure };
         let _closed_meanwhile = self.with(group, |it| it.node.report_snapshot(peer, status));
     }
 
-    /// A message to this peer was lost: send to it one at a time until it answers.
+    /// Reports a lost message to `peer`. The leader probes it, one append at a time, until it responds.
     pub fn unreachable(&mut self, group: GroupId, peer: u64) {
         let _closed_meanwhile = self.with(group, |it| {
             it.node.report_unreachable(peer);
@@ -324,12 +328,14 @@ impl MultiRaft {
         });
     }
 
-    /// A node is there: groups with members on it may rest. One that was started again is said to be down first.
+    /// Reports that a node is up, so that groups with a member on it may quiesce. Report a restarted node as down
+    /// first.
     pub fn node_up(&mut self, node: u64) {
         self.up.insert(node);
     }
 
-    /// Something that this node said may not have arrived: nobody relies on its silence.
+    /// Reports that messages from `node` may have been lost. Wakes the quiescent groups that it leads, or in which it
+    /// follows this node.
     pub fn missed(&mut self, node: u64) {
         let involves_node = |it: &Group| it.status().leader == Some(node) || it.is_leader() && it.has_member(node);
         let affected = self.groups.iter().filter(|(_, it)| it.is_quiescent() && involves_node(it));
@@ -339,8 +345,8 @@ impl MultiRaft {
         }
     }
 
-    /// A node is known to be down, from outside: what it led does not wait for its silence to be long enough, and nobody who leads
-    /// a replica there rests.
+    /// Reports that a node is down. Groups that it led start an election without waiting for the election timeout.
+    /// Leaders with a member on it stay awake.
     pub fn node_down(&mut self, node: u64) {
         self.up.remove(&node);
         let led_here = self.groups.iter().filter(|(_, it)| it.is_leader() && it.has_member(node));
@@ -355,7 +361,7 @@ impl MultiRaft {
         }
     }
 
-    /// Hands leadership to a voter, when it has caught up. Gives up after an election timeout.
+    /// Transfers leadership to a voter once it has caught up. The transfer is aborted after an election timeout.
     pub fn transfer_leader(&mut self, group: GroupId, to: u64) -> Result<(), RaftError> {
         self.with(group, |it| {
             if it.is_leader() {
@@ -367,7 +373,7 @@ impl MultiRaft {
         })?
     }
 
-    /// Does something to a group and brings this driver's books up to date.
+    /// Runs `act` on a group, then restores its invariants and updates `ticking` and `dirty`.
     fn with<R>(&mut self, group: GroupId, act: impl FnOnce(&mut Group) -> R) -> Result<R, RaftError> {
         let it = self.groups.get_mut(&group).ok_or(RaftError::UnknownGroup(group))?;
         let result = act(it);
@@ -390,7 +396,7 @@ fn library(group: GroupId, error: &raft::Error) -> RaftError {
     RaftError::Library { group, reason: error.to_string() }
 }
 
-/// Finds out here what the library would refuse silently, by turning the proposal into an empty entry.
+/// Rejects changes that the library would silently turn into an empty entry.
 fn check_change(change: &MembershipChange, now: &Membership) -> Result<(), ProposeError> {
     let joint = !now.voters_outgoing.is_empty();
     if joint != change.changes.is_empty() {

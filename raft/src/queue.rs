@@ -1,8 +1,8 @@
-//! What the standard library's queue learns in Rust 1.93, for the version that this workspace promises.
+//! A substitute for `VecDeque::pop_front_if`, which needs Rust 1.93: later than this workspace's minimum version.
 
 use std::collections::VecDeque;
 
-/// Takes the oldest, if it is as asked.
+/// Removes and returns the first element if it satisfies `predicate`.
 pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, predicate: impl FnOnce(&T) -> bool) -> Option<T> {
     if predicate(queue.front()?) { queue.pop_front() } else { None }
 }

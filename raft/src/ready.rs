@@ -1,25 +1,25 @@
-//! What a group wants done.
+//! A group's effects and status.
 
 use thalweg_raft_types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 use crate::membership::Membership;
 use crate::message::PeerMessage;
 
-/// Numbers the readies of one group, from 1, anew each time the group is opened.
+/// The sequence number of a group's ready. It restarts at 1 each time the group is opened.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash)]
 pub struct ReadyNumber(pub u64);
 
-/// What this node is in a group.
+/// This node's role in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     Follower,
-    /// Asks whether it could win, without disturbing anybody.
+    /// Runs a pre-vote, which raises no term and so cannot disrupt a leader.
     PreCandidate,
     Candidate,
     Leader,
 }
 
-/// Who leads, since when.
+/// The role, term and leader after a change of any of them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RoleChange {
     pub role: Role,
@@ -43,46 +43,46 @@ pub struct GroupStatus {
     pub commit: RaftIndex,
     pub last: RaftIndex,
     pub applied: RaftIndex,
-    /// The last index known to be on this node's device.
+    /// The last index known to be durable on this node.
     pub persisted: RaftIndex,
 }
 
-/// State that replaces a log's beginning.
+/// A snapshot, which replaces a prefix of the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupSnapshot {
-    /// The last entry that the snapshot stands for.
+    /// The last entry that the snapshot covers.
     pub index: RaftIndex,
     pub term: Term,
     pub membership: Membership,
-    /// The application's own: which files to fetch, and from where.
+    /// Opaque application data: which files to fetch, and from where.
     pub data: bytes::Bytes,
-    /// Who offers it.
+    /// The Raft id of the leader that sent the snapshot.
     pub from: u64,
 }
 
-/// Effects of one group. The crate's documentation says in which order to act on them.
+/// The effects of one group. The crate's documentation gives the order in which to handle them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupReady {
     pub group: GroupId,
     pub number: ReadyNumber,
     pub role: Option<RoleChange>,
-    /// The log begins anew behind this; install it before `persisted`.
+    /// Replaces the whole log. Install it before calling `persisted`.
     pub snapshot: Option<GroupSnapshot>,
     pub entries: Vec<LogEntry>,
     pub hard_state: Option<HardState>,
-    /// In `hard_state` only the commit index is new: not worth a write of its own, whatever else must be persisted.
+    /// Only the commit index changed in `hard_state`. It needs no write of its own, even with `must_persist`.
     pub commit_only: bool,
-    /// False when nothing here needs to survive: at most the commit hint moved.
+    /// False if nothing here needs to be durable: at most the commit index changed.
     pub must_persist: bool,
-    /// Free to leave now.
+    /// Messages that may be sent before the write.
     pub messages: Vec<PeerMessage>,
     pub committed: Vec<LogEntry>,
-    /// The members from the entry at this index on, for each change. This comes after the ready with the change itself: a change takes effect once this
-    /// node's device knows that it is committed.
+    /// The index of each applied membership change, and the resulting membership. It comes later than the change's
+    /// entry, because a change takes effect only once a commit index that covers it is durable on this node.
     pub membership: Vec<(RaftIndex, Membership)>,
-    /// Entries `low..high` are wanted from the disk; fewer from the front will do.
+    /// A request to read entries `low..high` from disk. A prefix of the range is enough.
     pub read_entries: Option<(RaftIndex, RaftIndex)>,
-    /// This follower is behind what the log still holds.
+    /// A follower that needs a snapshot, because its next entry has been compacted.
     pub snapshot_wanted: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! A group's log as Raft sees it: the tail in memory, and where terms begin in the part that only the disk holds.
+//! The library's `Storage`: the log's tail in memory, and the terms of the entries that are only on disk.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -11,27 +11,28 @@ use crate::message::PeerSnapshot;
 use crate::queue::pop_front_if;
 use crate::terms::TermRuns;
 
-/// Reads that wait for the disk, in one group. There are as many as lagging followers; more are dropped, and asked
-/// for again at the follower's next heartbeat.
+/// The limit on a group's pending disk reads. Each lagging follower needs one. Further reads are dropped, and requested
+/// again at the follower's next heartbeat.
 const READS_MAX: usize = 16;
 
 /// Invariant: `compacted <= evicted <= last`, and `entries` are exactly those at `evicted + 1 ..= last`.
 pub(crate) struct Tail {
     initial: RaftState,
-    /// Entries up to here are gone for good.
+    /// Entries up to this index are deleted.
     compacted: u64,
-    /// Entries up to here are on the disk only.
+    /// Entries up to this index are only on disk.
     evicted: u64,
     terms: TermRuns,
     entries: VecDeque<LogEntry>,
-    /// Behind a `RefCell` because Raft asks through `&self`, and an answer may have to wait.
+    /// In a `RefCell`, because `Storage` methods take `&self` but must record requests that complete later.
     requests: RefCell<Requests>,
 }
 
+/// Reads and snapshots requested from the application, and their results.
 #[derive(Default)]
 struct Requests {
     reads: VecDeque<PendingRead>,
-    /// What was read, while Raft is told of it.
+    /// The result of a read, kept only during the library's `on_entries_fetched`.
     fetched: Vec<LogEntry>,
     snapshot_wanted: Option<u64>,
     snapshot: Option<PeerSnapshot>,
@@ -61,7 +62,7 @@ impl Tail {
         if index > self.last() { None } else { self.terms.at(index) }
     }
 
-    /// Puts an entry at the end, cutting off an old end that conflicts with it.
+    /// Appends an entry, first truncating any conflicting suffix.
     pub(crate) fn append(&mut self, entry: LogEntry) {
         let index = entry.index.0;
         assert!(index > self.evicted, "entry {index} is committed: entries up to {} are evicted", self.evicted);
@@ -79,7 +80,7 @@ impl Tail {
         if up_to > self.evicted {
             self.entries.drain(..self.position(up_to + 1));
             self.evicted = up_to;
-            // A burst's worth of room in each of ten thousand quiet groups is memory that nobody uses.
+            // Free the capacity left by a burst, which would add up over ten thousand idle groups.
             if self.entries.len() < self.entries.capacity() / 4 {
                 self.entries.shrink_to(self.entries.len() * 2);
             }
@@ -97,7 +98,7 @@ impl Tail {
         }
     }
 
-    /// A snapshot took the log's place.
+    /// Replaces the log with a snapshot at `index`.
     pub(crate) fn restart_at(&mut self, index: u64, term: u64) {
         self.compacted = index;
         self.evicted = index;
@@ -106,12 +107,12 @@ impl Tail {
         *self.requests.get_mut() = Requests::default();
     }
 
-    /// Where in `entries` an index that is in memory, or the next one, stands.
+    /// The position in `entries` of an index that is in memory, or that directly follows the last.
     fn position(&self, index: u64) -> usize {
         usize::try_from(index - self.evicted - 1).unwrap_or(usize::MAX)
     }
 
-    /// What must be asked of the application, once.
+    /// Takes the read request and the snapshot request for the application. Each is returned once.
     pub(crate) fn take_requests(&mut self) -> (Option<(RaftIndex, RaftIndex)>, Option<u64>) {
         let requests = self.requests.get_mut();
         let read = requests.reads.front_mut().filter(|read| !read.reported).map(|read| {
@@ -126,7 +127,7 @@ impl Tail {
         requests.snapshot_wanted.is_some() || requests.reads.front().is_some_and(|read| !read.reported)
     }
 
-    /// The answer to the read that was reported, if `low` is that one's: whom to tell.
+    /// Completes the reported read if it starts at `low`. Returns the contexts to pass to `on_entries_fetched`.
     pub(crate) fn finish_read(&mut self, low: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
         let requests = self.requests.get_mut();
         let Some(read) = pop_front_if(&mut requests.reads, |read| read.reported && read.low == low) else {
@@ -150,7 +151,7 @@ impl Tail {
         self.requests.get_mut().snapshot = Some(snapshot);
     }
 
-    /// The members changed: a snapshot from before would tell a new member that it does not belong, and it would refuse.
+    /// Discards the snapshot, as a membership change requires: a new member rejects a snapshot that does not list it.
     pub(crate) fn drop_snapshot(&mut self) {
         self.requests.get_mut().snapshot = None;
     }
@@ -158,7 +159,7 @@ impl Tail {
     fn request_read(&self, low: u64, high: u64, context: GetEntriesContext) {
         let mut requests = self.requests.borrow_mut();
         if let Some(read) = requests.reads.iter_mut().find(|read| read.low == low) {
-            // The same follower asks again at each heartbeat; a handful of contexts is every follower there is.
+            // A follower repeats its request at each heartbeat, so the latest contexts cover all followers.
             if read.contexts.len() >= READS_MAX {
                 read.contexts.remove(0);
             }
@@ -169,7 +170,7 @@ impl Tail {
     }
 }
 
-/// What fits `size_max` bytes, and always the first.
+/// Converts the entries that fit in `size_max` bytes, and always the first.
 fn limit_size<'a>(entries: impl Iterator<Item = &'a LogEntry>, size_max: u64) -> Vec<eraftpb::Entry> {
     let mut size = 0;
     let mut made = Vec::new();
@@ -234,7 +235,7 @@ impl Storage for Tail {
         Ok(self.last())
     }
 
-    /// The snapshot that the application made, if it is new enough; otherwise it is asked for one.
+    /// Returns the application's snapshot if it is recent enough, and otherwise requests one.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<eraftpb::Snapshot> {
         let mut requests = self.requests.borrow_mut();
         match &requests.snapshot {

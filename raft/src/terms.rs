@@ -1,4 +1,4 @@
-//! Which term every index of a log has, without its entries: where each term begins.
+//! The term of every index in a log, stored as the first index of each term.
 
 /// `(index, term)`: from `index` on, up to the next run, entries have `term`. The first run begins at the index before
 /// the first entry, whose term Raft still asks for.
@@ -26,14 +26,14 @@ impl TermRuns {
         }
     }
 
-    /// Forgets `from` and all behind it.
+    /// Removes `from` and all later indexes.
     pub(crate) fn truncate(&mut self, from: u64) {
         let keep = self.runs.partition_point(|(first, _)| *first < from);
         assert!(keep > 0, "the term before the first entry is never truncated");
         self.runs.truncate(keep);
     }
 
-    /// Forgets all before `compacted`, whose own term stays known.
+    /// Removes the indexes before `compacted`, whose own term stays known.
     pub(crate) fn compact(&mut self, compacted: u64) {
         let after = self.runs.partition_point(|(first, _)| *first <= compacted);
         self.runs.drain(..after.saturating_sub(1));

@@ -1,8 +1,8 @@
-//! Election timeouts from our own seed.
+//! Deterministic election timeouts.
 //!
-//! The library draws them from the thread's random source, so that no two runs are alike. Whatever it drew is replaced
-//! by a pure function of seed, node, group, term and attempt: no stream of numbers whose order could depend on anything
-//! else, and no need to guess when the library drew.
+//! The library draws timeouts from the thread's random source, so its runs cannot be repeated. This crate overwrites
+//! them with a pure function of seed, node, group, term and attempt. Unlike a stream of random numbers, the result
+//! depends neither on the order of events nor on when the library draws.
 
 use thalweg_raft_types::GroupId;
 

@@ -1,31 +1,31 @@
-//! Who stands for election when the leader's node is known to be down: one voter after the other, in an order that all of them find by
-//! themselves. Drawn at random, two would now and then stand at once, split the votes, and the group would wait for a whole election
-//! timeout.
+//! Staggered elections after the leader's node is reported down. The voters campaign one after another, in an order
+//! that each computes on its own. With random timeouts, two voters would sometimes campaign at once and split the vote,
+//! which costs a whole election timeout.
 
 use thalweg_raft_types::GroupId;
 
 use super::Group;
 use crate::timeout::mix;
 
-/// From one voter's turn to the next one's: longer than asking for votes takes.
+/// The delay between the campaigns of two voters. It is longer than a round of voting.
 const STAGGER_TICKS: usize = 2;
 
-/// How often a voter stands again in its turn, before it waits as others do. Those whom it asks may hear of the leader's end a little
-/// later, and refuse until then.
+/// The number of staggered retries before a voter returns to the normal election timeout. Other voters may learn of the
+/// failure slightly later, and refuse their votes until then.
 const RETRIES_MAX: usize = 3;
 
-/// Of a replica whose leader's node is down; nothing is due on others.
+/// The campaign schedule of a replica whose leader's node is down. Empty on other replicas.
 #[derive(Default)]
 pub(crate) struct Failover {
-    /// It stands after so many ticks from now.
+    /// The delay of the next campaign, until it is applied to the election timer.
     campaign_in_ticks: Option<usize>,
     retry_ticks: usize,
     retries_left: usize,
 }
 
 impl Group {
-    /// The leader's node is known to be down: its lease is over, and this replica stands when its turn comes. If it is not, its next
-    /// message makes this a follower again.
+    /// Ends the lease of a leader whose node is reported down, and schedules this replica's campaign. If the report is
+    /// wrong, the leader's next message makes this replica its follower again.
     pub(crate) fn leader_down(&mut self) {
         self.wake();
         let raft = &mut self.node.raft;
@@ -43,14 +43,14 @@ impl Group {
         };
     }
 
-    /// Before a tick: with a leader, there is nothing to succeed to.
+    /// Clears the schedule once a leader is known. Called before each tick.
     pub(super) fn cancel_failover_if_led(&mut self) {
         if self.node.raft.leader_id != raft::INVALID_ID {
             self.failover = Failover::default();
         }
     }
 
-    /// It stood, and is not the leader yet.
+    /// Schedules another campaign, in case the one just started fails.
     pub(super) fn schedule_failover_retry(&mut self) {
         let failover = &mut self.failover;
         if failover.retries_left > 0 {
@@ -59,7 +59,8 @@ impl Group {
         }
     }
 
-    /// When the timeout is known from which Raft counts: sets its clock so that the turn comes when it is due.
+    /// Advances the election timer so that it expires after the scheduled delay. The randomized timeout must be set
+    /// first.
     pub(super) fn apply_failover_delay(&mut self) {
         if let Some(ticks) = self.failover.campaign_in_ticks.take() {
             let raft = &mut self.node.raft;
@@ -68,7 +69,8 @@ impl Group {
     }
 }
 
-/// Differs from group to group and from term to term, so that what one node led is spread over the others.
+/// A voter's rank in the campaign order. It varies by group and term, which spreads a failed node's leaderships over
+/// the other nodes.
 fn rank(group: GroupId, term: u64, voter: u64) -> u64 {
     mix(group.0 ^ mix(term ^ mix(voter)))
 }

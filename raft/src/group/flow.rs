@@ -1,4 +1,4 @@
-//! What a group's readies do: taken, written, persisted, applied.
+//! The life of a group's readies: taken, written, persisted, applied.
 
 use std::mem;
 
@@ -12,13 +12,13 @@ use crate::message::{PeerMessage, PeerMessageKind};
 use crate::queue::pop_front_if;
 use crate::ready::{GroupReady, GroupSnapshot, ReadyNumber};
 
-/// An answer to a heartbeat, unless it says that the follower rests.
+/// Whether this is a heartbeat response that does not confirm quiescence.
 fn is_plain_heartbeat_response(message: &PeerMessage) -> bool {
     message.kind == PeerMessageKind::HeartbeatResponse && message.index == RaftIndex::ZERO
 }
 
 impl Group {
-    /// Everything that this group wants done now.
+    /// Takes all pending effects of this group.
     pub(crate) fn take(&mut self) -> GroupReady {
         let mut out = GroupReady::empty(self.id);
         out.messages = mem::take(&mut self.released);
@@ -50,7 +50,8 @@ impl Group {
         let mut held: Vec<_> = ready.take_persisted_messages().into_iter().filter_map(convert::peer_message).collect();
         self.tag_heartbeats_with_round(&mut immediate);
         self.tag_heartbeats_with_round(&mut held);
-        // That somebody hears its leader promises its term and nothing else. A device that stands still is no dead node.
+        // A heartbeat response depends only on a durable term, so it need not wait for entries to be written. Otherwise
+        // a follower with a stalled drive would look dead to its leader.
         immediate.extend(held.extract_if(.., |message| is_plain_heartbeat_response(message)));
         self.node.advance_append_async(ready);
 
@@ -64,7 +65,7 @@ impl Group {
         }
     }
 
-    /// A snapshot takes the log's place, in memory at once; the application does the same before `persisted`.
+    /// Replaces the log in memory with the ready's snapshot, if any. The application does the same before `persisted`.
     fn take_snapshot(&mut self, ready: &Ready) -> Option<GroupSnapshot> {
         let snapshot = ready.snapshot();
         if snapshot.is_empty() {
@@ -82,11 +83,11 @@ impl Group {
         })
     }
 
-    /// Sorts messages by what they promise.
+    /// Decides which messages are sent now, and which wait for a write.
     ///
-    /// A leader's appends promise nothing about its own device (Raft thesis, 10.2.1), with one exception: a single voter
-    /// becomes leader in the very step that raises its term. Were an append of that term seen by a learner, and the
-    /// term then lost in a crash, the node would lead the same term again with another log.
+    /// A leader may send appends before its own write (Raft thesis, 10.2.1), with one exception: a single voter becomes
+    /// leader in the step that raises its term. If a learner received an append of that term and a crash then lost the
+    /// term, the node would lead the same term again with a different log.
     fn route_messages(
         &mut self,
         out: &mut GroupReady,
@@ -104,7 +105,8 @@ impl Group {
             self.node.on_persist_ready(out.number.0);
             return;
         }
-        // A leader's entries are written before it hands them out: a hint that comes with them may reach the device later.
+        // A leader's entries are written before their ready is taken, so a commit index in that ready may become
+        // durable later than they do.
         let commit_may_lag = out.must_persist && out.commit_only;
         self.unpersisted.push_back(Unpersisted {
             number: out.number.0,
@@ -115,8 +117,8 @@ impl Group {
         });
     }
 
-    /// Lines up what was handed out to be applied. A change of members makes the ready one that must be persisted,
-    /// unless the device knows already that it is committed.
+    /// Queues the ready's committed entries for applying. A membership change among them forces a write of the hard
+    /// state, unless a durable commit index already covers it.
     fn queue_apply(&mut self, out: &mut GroupReady) {
         let Some(last) = out.committed.last().map(|entry| entry.index.0) else { return };
         let changes: Vec<_> =
@@ -129,7 +131,7 @@ impl Group {
         self.applying.push_back(Applying { after: if waits { out.number.0 } else { 0 }, changes, last });
     }
 
-    /// Applies in order, as far as it waits for no ready behind this one.
+    /// Applies queued entries in order, up to the first that wait for a ready after `persisted`.
     fn apply_up_to(&mut self, persisted: u64) {
         while let Some(next) = pop_front_if(&mut self.applying, |next| next.after <= persisted) {
             for change in &next.changes {
@@ -139,12 +141,13 @@ impl Group {
         }
         let raft = &mut self.node.raft;
         if raft.state == raft::StateRole::Leader && raft.prs().get(raft.id).is_none() {
-            // The library leaves a leader that was removed in office, and then looks for its progress in vain.
+            // The library does not make a removed leader step down, and later fails to find its progress.
             raft.become_follower(raft.term, raft::INVALID_ID);
         }
     }
 
-    /// A change that is impossible by now is skipped: every member sees the same members before it, and skips it too.
+    /// Skips a change that is invalid in the current configuration. Every member has the same configuration at this
+    /// index, and skips it too.
     pub(super) fn apply_membership(&mut self, entry: &LogEntry) {
         let Ok(change) = MembershipChange::decode(&entry.data) else { return };
         let Ok(members) = self.node.apply_conf_change(&change.library()) else { return };
@@ -153,7 +156,7 @@ impl Group {
         self.membership_changes.push((entry.index, Membership::from_library(&members)));
     }
 
-    /// The ready of this number is on the device, and all before it.
+    /// Records that this ready and all earlier ones are durable.
     pub(crate) fn persisted(&mut self, number: ReadyNumber) {
         let covers = |one: &Unpersisted| one.must_persist && one.number == number.0;
         if !self.unpersisted.iter().any(covers) {
@@ -175,13 +178,14 @@ impl Group {
         }
         self.apply_up_to(done);
         if self.unpersisted.is_empty() {
-            // A quiet group keeps no room for readies; there are ten thousand of them.
+            // Free the queues of an idle group, because a core may hold ten thousand groups.
             self.unpersisted.shrink_to_fit();
             self.applying.shrink_to(0);
         }
     }
 
-    /// Drops entries from memory that can be read from the disk. What was not applied yet is needed at once, and stays.
+    /// Drops entries from memory that can be read from disk. Unapplied entries stay, because the library reads them
+    /// synchronously.
     pub(crate) fn evict(&mut self, up_to: RaftIndex) {
         let up_to = up_to.0.min(self.node.raft.raft_log.applied);
         self.node.mut_store().evict(up_to);
@@ -199,7 +203,7 @@ impl Group {
         self.node.mut_store().clear_fetched();
     }
 
-    /// Which snapshots can be offered: `low..=high`.
+    /// The indexes at which a snapshot may be offered: `low..=high`.
     pub(crate) fn snapshot_range(&self) -> (RaftIndex, RaftIndex) {
         let low = self.membership_index.max(self.node.store().compacted());
         (RaftIndex(low), RaftIndex(self.node.raft.raft_log.applied))

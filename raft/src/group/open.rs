@@ -1,4 +1,4 @@
-//! How a group begins: from what was found on the device.
+//! Restores a group from its stored state.
 
 use raft::{RaftState, RawNode};
 use slog::Logger;
@@ -34,7 +34,7 @@ impl Group {
         library_state.commit = bounds.commit;
         let initial = RaftState::new(library_state, membership.library());
         let applied = restore.applied.0;
-        // What is applied was committed, and so it will be found again; the same goes for the hint that was found.
+        // This commit index comes from the stored applied index and hard state, so it is durable.
         let durable_commit = bounds.commit;
         check_changes(&restore.changes, applied).map_err(bad)?;
         let changes = std::mem::take(&mut restore.changes);
@@ -63,13 +63,13 @@ impl Group {
             quiescence: Default::default(),
             is_dirty: false,
         };
-        // As they would have taken effect one by one.
+        // Replay the changes one by one, as they were first applied.
         changes.iter().for_each(|change| group.apply_membership(change));
         Ok(group)
     }
 }
 
-/// Only applied changes of members, in order.
+/// Checks that `changes` holds only applied membership changes, in index order.
 fn check_changes(changes: &[LogEntry], applied: u64) -> Result<(), String> {
     let mut before = 0;
     for change in changes {
@@ -84,7 +84,7 @@ fn check_changes(changes: &[LogEntry], applied: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Where things stand in the log that was found.
+/// Positions in the restored log.
 struct Bounds {
     compacted: u64,
     evicted: u64,
@@ -108,14 +108,14 @@ impl Bounds {
                 evicted + 1
             ));
         }
-        // The commit index is a hint that is written along: what was applied is committed, whatever it says, and it
-        // cannot be behind the end.
+        // The stored commit index is only a hint. Applied entries are committed even if it lags, and it must not exceed
+        // the last index.
         let commit = restore.hard_state.commit.0.clamp(applied, last);
         Ok(Self { compacted, evicted, commit })
     }
 }
 
-/// The log, checked: indexes without a hole, terms that never fall, and none newer than the term that was promised.
+/// Builds the log. Checks that indexes have no gap, and that terms neither decrease nor exceed the hard state's term.
 fn fill(initial: RaftState, bounds: &Bounds, restore: GroupRestore) -> Result<Tail, String> {
     let newest = restore.hard_state.term;
     let mut terms = TermRuns::new(bounds.compacted, restore.previous_term.0);

@@ -1,13 +1,16 @@
-//! Rest: a group in which nothing is left to say neither ticks nor sends. The reasons are in docs/adr/0013-quiet-groups.md.
+//! Quiescence: an idle group neither ticks nor sends messages. `docs/adr/0013-quiet-groups.md` gives the reasons.
 //!
-//! A leader whose members have its whole log, all of it committed, asks them by its heartbeats to rest: the index of such a heartbeat,
-//! which Raft does not use, is the number of a round. A follower that has all of it too rests at once, and its answer has that number.
-//! When all have answered in one round, the leader rests.
+//! A leader asks its followers to quiesce once its whole log is committed and replicated to all members. The request is
+//! a heartbeat with a round number in its index field, which Raft does not use. A follower with the same committed log
+//! quiesces at once, and repeats the round number in its response. The leader quiesces after all members have confirmed
+//! the same round.
 //!
-//! Whoever rests relies on being told of nodes that are down, were started again, or said something that may not have arrived.
+//! A quiescent replica relies on the caller to report failed nodes, restarted nodes and messages that may have been
+//! lost.
 //!
-//! **Invariant:** whoever is awake is heard of until it rests: a leader by its heartbeats, a voter by standing for election, a learner by
-//! [`Group::announce_to`]. So a group rests only when all of it does, and nobody who must know something is left behind.
+//! **Invariant:** an awake replica keeps sending messages until it quiesces: a leader sends heartbeats, a voter
+//! campaigns, and a learner calls [`Group::announce_to`]. These wake the other members, so a group stays quiescent only
+//! if all members are, and no member is left out of date.
 
 use std::collections::BTreeSet;
 
@@ -17,18 +20,18 @@ use thalweg_raft_types::{RaftIndex, Term};
 use super::Group;
 use crate::message::{PeerMessage, PeerMessageKind};
 
-/// How far a replica is on its way to rest.
+/// A replica's progress towards quiescence.
 pub(crate) struct Quiescence {
     is_quiescent: bool,
-    /// Of a leader: for how many ticks there has been nothing to do.
+    /// Leader only: the number of consecutive idle ticks.
     idle_ticks: usize,
-    /// Of a leader: its heartbeats ask for rest.
+    /// Leader only: its heartbeats ask the followers to quiesce.
     is_requested: bool,
-    /// Never 0. A leader's own; of a follower, that of the leader under which it rests.
+    /// The leader's current round, or on a follower the round that it confirmed. Never 0.
     round: u64,
-    /// Members that rest in this round.
+    /// Leader only: the members that confirmed this round.
     quiescent_members: Vec<u64>,
-    /// What [`Group::update_quiescence`] is to look at.
+    /// The event that [`Group::update_quiescence`] handles next.
     event: Option<QuiesceEvent>,
 }
 
@@ -46,29 +49,30 @@ impl Default for Quiescence {
 }
 
 impl Quiescence {
-    /// Whether there is anything to take back when something happens.
+    /// Whether activity has any state to reset.
     fn has_started(&self) -> bool {
         self.is_quiescent || self.idle_ticks > 0
     }
 }
 
-/// What brings a replica nearer to rest.
+/// An event that advances a replica towards quiescence.
 #[derive(Clone, Copy)]
 enum QuiesceEvent {
     Ticked,
-    /// The leader asks: it has committed so much, and has no more.
+    /// The leader asks this follower to quiesce. Its log ends at `commit`.
     Requested {
         from: u64,
         round: u64,
         commit: u64,
     },
+    /// A follower has quiesced.
     Confirmed {
         from: u64,
         round: u64,
     },
 }
 
-/// Whether a message is about rest, and so wakes nobody.
+/// Whether a message requests or confirms quiescence. Such a message wakes no replica.
 pub(crate) fn is_quiesce_message(message: &PeerMessage) -> bool {
     use PeerMessageKind as K;
     matches!(message.kind, K::Heartbeat | K::HeartbeatResponse) && message.index != RaftIndex::ZERO
@@ -83,16 +87,17 @@ impl Group {
         self.node.raft.prs().get(id).is_some()
     }
 
-    /// Whatever was on the way to rest begins anew.
+    /// Wakes this replica and restarts its count of idle ticks.
     pub(crate) fn wake(&mut self) {
         if self.quiescence.has_started() {
-            // Answers to the last round are of no use any more.
+            // Another round invalidates late responses to this one.
             self.quiescence =
                 Quiescence { round: self.quiescence.round.wrapping_add(1).max(1), ..Quiescence::default() };
         }
     }
 
-    /// Something happened that the leader may not know of. It tells the others.
+    /// Wakes this replica. A quiescent follower also notifies its leader, which may not know of the cause and wakes the
+    /// other members.
     pub(crate) fn wake_group(&mut self) {
         let was_quiescent = self.quiescence.is_quiescent;
         self.wake();
@@ -102,7 +107,7 @@ impl Group {
         }
     }
 
-    /// A message was taken that is not about rest.
+    /// Handles the arrival of a message that is unrelated to quiescence.
     pub(crate) fn woken_by(&mut self, from: u64) {
         self.quiescence.quiescent_members.retain(|id| *id != from);
         match self.quiescence.is_quiescent {
@@ -112,7 +117,8 @@ impl Group {
         }
     }
 
-    /// The clock moved. Who hears nothing and must not stand for election, a learner above all, makes itself heard.
+    /// Records a tick. A member that cannot campaign, such as a learner, announces itself to the voters when its
+    /// election timeout expires.
     pub(super) fn tick_quiescence(&mut self) {
         self.quiescence.event = Some(QuiesceEvent::Ticked);
         let may_campaign = self.may_campaign();
@@ -120,7 +126,8 @@ impl Group {
         let cannot_campaign = raft.prs().get(raft.id).is_some() && (!raft.promotable() || !may_campaign);
         if cannot_campaign && raft.election_elapsed >= raft.randomized_election_timeout() {
             raft.election_elapsed = 0;
-            // With a leader and a fresh clock Raft would renew that leader's lease, and ignore candidates who need this vote.
+            // With a known leader, resetting the timer would renew its lease. Raft would then ignore candidates that
+            // need this vote.
             raft.leader_id = raft::INVALID_ID;
             let me = raft.id;
             let voters: Vec<u64> = raft.prs().conf().voters().ids().iter().filter(|voter| *voter != me).collect();
@@ -128,16 +135,18 @@ impl Group {
         }
     }
 
-    /// Says "here I am", which has a leader look what is missing here. Only when nothing is promised by it that is not kept yet.
+    /// Sends an unsolicited heartbeat response, which makes a leader check this replica's progress. It is skipped while
+    /// a ready is pending, because it could report state that is not durable.
     fn announce_to(&mut self, to: u64) {
-        // A replica that has never heard of anybody has no term yet: its leader knows that it has nothing.
+        // A replica that has received no message has no term yet. Its leader knows that its log is empty.
         let has_term = self.node.raft.term > 0;
         if has_term && self.unpersisted.is_empty() && !self.node.has_ready() {
             self.released.push(self.new_message(PeerMessageKind::HeartbeatResponse, to));
         }
     }
 
-    /// What the replica of a leader says to the others as it goes: they would wait for it in vain.
+    /// The last heartbeats of a leader whose replica is closing. They wake the followers, which would otherwise never
+    /// notice that it is gone.
     pub(crate) fn closing_heartbeats(&self) -> Vec<PeerMessage> {
         if !self.is_leader() {
             return Vec::new();
@@ -170,7 +179,7 @@ impl Group {
         }
     }
 
-    /// A message about rest was taken.
+    /// Records a request for quiescence, or a confirmation, after the library has stepped it.
     pub(crate) fn record_quiesce_message(
         &mut self,
         kind: PeerMessageKind,
@@ -192,7 +201,8 @@ impl Group {
         };
     }
 
-    /// Puts the number of the round on heartbeats of a leader that asks for rest, and on answers of a follower that rests.
+    /// Puts the round number on the heartbeats of a leader that requests quiescence, and on the heartbeat responses of
+    /// a quiescent follower.
     pub(super) fn tag_heartbeats_with_round(&self, messages: &mut [PeerMessage]) {
         let kind = match (self.is_leader(), self.quiescence.is_requested, self.quiescence.is_quiescent) {
             (true, true, _) => PeerMessageKind::Heartbeat,
@@ -205,8 +215,8 @@ impl Group {
         }
     }
 
-    /// After anything happened to this group: whether it still may rest, and whether it may now. `up` are the nodes that are known
-    /// to be there, `ticks` how long a leader waits before it asks.
+    /// Quiesces or wakes this replica after any event. `up` holds the nodes known to be up. `ticks` is the number of
+    /// idle ticks after which a leader requests quiescence.
     pub(crate) fn update_quiescence(&mut self, up: &BTreeSet<u64>, ticks: usize) {
         let event = self.quiescence.event.take();
         if event.is_none() && !self.quiescence.has_started() {
@@ -257,7 +267,7 @@ impl Group {
         }
     }
 
-    /// Everybody has everything, and is there.
+    /// Whether every member is up and has the whole log, with no leadership transfer or membership change pending.
     fn is_idle_leader(&self, up: &BTreeSet<u64>) -> bool {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -267,7 +277,7 @@ impl Group {
             && raft.prs().iter().all(|(id, progress)| *id == raft.id || progress.matched == last && up.contains(id))
     }
 
-    /// All of the log is on the device, committed and applied.
+    /// Whether the whole log is durable, committed and applied.
     fn is_log_settled(&self) -> bool {
         let log = &self.node.raft.raft_log;
         let last = log.last_index();

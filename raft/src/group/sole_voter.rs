@@ -1,4 +1,4 @@
-//! A replica that decides without the others of its group, because somebody said that they are gone for good.
+//! Forced recovery: one replica continues as the only voter, after the other members were declared permanently lost.
 
 use thalweg_raft_types::Term;
 
@@ -6,8 +6,11 @@ use super::Group;
 use crate::membership::{Member, MemberChange, Membership, MembershipChange};
 
 impl Group {
-    /// Forgets all other members, here and now: nothing of it is in the log, so the caller is to propose that they are removed. It may be
-    /// elected at once, in a term beyond `beyond`. Gives who they were, voters first; `None` while something that is committed has yet to be applied.
+    /// Removes all other members from the configuration in memory. The log does not record this, so the caller must
+    /// propose their removal. This replica can then be elected at once, in a term above `beyond`.
+    ///
+    /// Returns the removed members, voters first. Returns `None` while committed entries are unapplied or writes are in
+    /// flight.
     pub(crate) fn force_sole_voter(&mut self, beyond: Term) -> Option<Vec<u64>> {
         let (me, log) = (self.node.raft.id, &self.node.raft.raft_log);
         if log.applied < log.committed || !self.log_is_persisted() {
@@ -15,7 +18,7 @@ impl Group {
         }
         let current = Membership::from_library(&self.node.raft.prs().conf().to_conf_state());
         if !current.voters_outgoing.is_empty() {
-            // The two halves of a change that nobody can end any more.
+            // Leave the joint configuration, which can no longer reach its quorums.
             self.apply_change_locally(Vec::new());
         }
         let all = [current.voters, current.voters_outgoing, current.learners, current.learners_next];
@@ -36,7 +39,7 @@ impl Group {
     }
 
     fn apply_change_locally(&mut self, changes: Vec<MemberChange>) {
-        // One that changes nothing is refused, and does no harm.
+        // The library rejects a change without effect, which is harmless.
         let _ = self.node.apply_conf_change(&MembershipChange { changes }.library());
     }
 }

@@ -1,8 +1,8 @@
-//! The vocabulary of a Raft log. `thalweg-raft` and `thalweg-storage` share it, so that neither depends on the other.
+//! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
 use thalweg_protocol::LeaderEpoch;
 
-/// Declares a `u64` counter as a type of its own.
+/// Declares a newtype over a `u64` counter.
 #[macro_export]
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident) => {
@@ -23,16 +23,16 @@ macro_rules! number {
         }
 
         impl $name {
-            /// Zero: before the first.
+            /// Zero, which precedes the first value.
             pub const ZERO: Self = Self(0);
 
-            /// The one after this.
+            /// The next value.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0 + 1)
             }
 
-            /// The one before this; zero stays zero.
+            /// The previous value, saturating at zero.
             #[must_use]
             pub const fn previous(self) -> Self {
                 Self(self.0.saturating_sub(1))
@@ -42,7 +42,7 @@ macro_rules! number {
 }
 
 number! {
-    /// A Raft group. Group 0 is the controller; every partition is a group of its own, numbered by the controller.
+    /// A Raft group. Group 0 is the controller, which assigns an id to each partition's group.
     GroupId
 }
 
@@ -64,11 +64,11 @@ number! {
 }
 
 impl Term {
-    /// The Kafka leader epoch of a leader of this term. Kafka counts from 0, Raft's first elected term is 1; term 0 has
-    /// no leader and gives -1: no epoch.
+    /// The Kafka leader epoch of this term. Epochs start at 0, and Raft's first elected term is 1. Term 0 has no leader
+    /// and maps to -1, Kafka's "no epoch".
     ///
     /// # Panics
-    /// When the term does not fit 31 bits: two thousand million elections of one group.
+    /// If the term exceeds 31 bits, which takes two billion elections in one group.
     pub fn leader_epoch(self) -> LeaderEpoch {
         match i32::try_from(self.0) {
             Ok(term) => LeaderEpoch(term - 1),
@@ -101,7 +101,7 @@ pub struct LogEntry {
     pub index: RaftIndex,
     pub term: Term,
     pub kind: EntryKind,
-    /// The batch; empty for a no-op.
+    /// The batch or the membership change; empty for a no-op.
     pub data: bytes::Bytes,
 }
 
