@@ -73,7 +73,7 @@ fn hex(bytes: &[u8]) -> String {
 const HEAD: &str = "0b0a00000000000001000000000000000200000000000000";
 
 #[test]
-fn the_bytes_are_frozen() {
+fn encoding_matches_the_golden_bytes() {
     let term = "0300000000000000";
     assert_eq!(hex(&encoded(&message(PeerMessageKind::Heartbeat))), format!("d701070001{HEAD}{term}"));
     let numbers = "020000000000000022110000000000000500000000000000";
@@ -91,7 +91,7 @@ fn the_bytes_are_frozen() {
 }
 
 #[test]
-fn messages_come_back_as_they_were_and_share_their_bytes() {
+fn messages_round_trip_without_copying_entry_data() {
     for sent in [message(PeerMessageKind::TimeoutNow), append(), snapshot(), vote()] {
         let bytes = encoded(&sent);
         assert_eq!(decode_message(bytes, &LIMITS).unwrap(), (GroupId(0x0a0b), sent));
@@ -102,7 +102,7 @@ fn messages_come_back_as_they_were_and_share_their_bytes() {
 }
 
 #[test]
-fn every_cut_and_every_changed_byte_is_an_error_or_another_message() {
+fn every_truncation_and_bit_flip_is_an_error_or_a_different_message() {
     for sent in [message(PeerMessageKind::Heartbeat), append(), snapshot(), vote()] {
         let bytes = encoded(&sent);
         for end in 0..bytes.len() {
@@ -124,7 +124,7 @@ fn every_cut_and_every_changed_byte_is_an_error_or_another_message() {
 }
 
 #[test]
-fn lengths_meet_their_limit_before_anything_is_allocated() {
+fn lengths_are_checked_before_allocation() {
     let mut bytes = encoded(&append()).to_vec();
     let count_at = 5 + 24 + 4 * 8;
     bytes[count_at..count_at + 4].copy_from_slice(&u32::MAX.to_le_bytes());
@@ -137,7 +137,7 @@ fn lengths_meet_their_limit_before_anything_is_allocated() {
 }
 
 #[test]
-fn impossible_members_are_refused() {
+fn invalid_memberships_are_rejected() {
     let members = |voters: &[u64], learners: &[u64]| Membership {
         voters: voters.to_vec(),
         learners: learners.to_vec(),

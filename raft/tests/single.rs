@@ -61,7 +61,7 @@ fn a_batch_is_committed_once_it_is_persisted() {
 }
 
 #[test]
-fn a_restarted_group_goes_on_behind_what_it_found() {
+fn a_restarted_group_appends_after_its_restored_log() {
     let group = GroupId(3);
     let entry = |index, term, data: &'static [u8]| LogEntry {
         index: RaftIndex(index),
@@ -91,7 +91,7 @@ fn a_restarted_group_goes_on_behind_what_it_found() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_restores_and_proposals_are_rejected() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let group = GroupId(1);
     assert_eq!(raft.campaign(group), Err(RaftError::UnknownGroup(group)));
@@ -118,7 +118,7 @@ fn what_cannot_be_is_refused() {
 }
 
 #[test]
-fn proposals_stop_at_the_limit_and_go_on_after_commit() {
+fn proposals_stop_at_the_uncommitted_limit_and_resume_after_commit() {
     let group = GroupId(1);
     let mut config = RaftConfig::new(NodeId(0), 1);
     config.message_size_max_bytes = 1000;
@@ -137,7 +137,7 @@ fn proposals_stop_at_the_limit_and_go_on_after_commit() {
 }
 
 #[test]
-fn changes_of_members_that_were_applied_count_and_are_told() {
+fn applied_membership_changes_are_restored_and_reported() {
     let group = GroupId(1);
     let change = |index, changes: &[(u64, Member)]| LogEntry {
         index: RaftIndex(index),
@@ -163,8 +163,8 @@ fn changes_of_members_that_were_applied_count_and_are_told() {
     let both = Membership { voters: vec![2], voters_outgoing: vec![1], auto_leave: true, ..Membership::default() };
     let other = Membership { voters: vec![2], ..Membership::default() };
     assert_eq!(raft.membership(group), Some(other.clone()));
-    let told: Vec<_> = drain(&mut raft).into_iter().flat_map(|ready| ready.membership).collect();
-    assert_eq!(told, [(RaftIndex(3), one), (RaftIndex(5), both), (RaftIndex(6), other)]);
+    let reported: Vec<_> = drain(&mut raft).into_iter().flat_map(|ready| ready.membership).collect();
+    assert_eq!(reported, [(RaftIndex(3), one), (RaftIndex(5), both), (RaftIndex(6), other)]);
     assert!(raft.campaign(group).is_ok() && !raft.status(group).unwrap().role.eq(&Role::Leader), "it votes no more");
     let not_applied = change(10, &[(2, Member::Learner)]);
     let batch = LogEntry { kind: EntryKind::Batch, ..learner.clone() };

@@ -67,11 +67,11 @@ impl Checker {
     pub(crate) fn logs_match(&self, one: &Image, other: &Image) -> Verdict {
         let low = one.base.max(other.base).0 + 1;
         let high = one.last().min(other.last()).0;
-        let mut same_behind = false;
+        let mut matches_later = false;
         for index in (low..=high).rev().map(RaftIndex) {
             let (left, right) = (one.entry(index).unwrap(), other.entry(index).unwrap());
-            same_behind |= left.term == right.term;
-            if same_behind && left != right {
+            matches_later |= left.term == right.term;
+            if matches_later && left != right {
                 return Err(format!("logs that agree later differ at {index}: {left:?} and {right:?}"));
             }
         }
@@ -79,7 +79,7 @@ impl Checker {
     }
 
     /// Who rests under a leader that rests knows that all of its log is committed.
-    pub(crate) fn rests(&self, node: u64, commit: RaftIndex, last: RaftIndex) -> Verdict {
+    pub(crate) fn check_quiescent(&self, node: u64, commit: RaftIndex, last: RaftIndex) -> Verdict {
         if commit == last {
             Ok(())
         } else {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn every_check_bites() {
+    fn every_check_detects_a_violation() {
         let mut checker = Checker::default();
         checker.leads(1, Term(1), &log(&[])).unwrap();
         checker.leads(2, Term(1), &log(&[])).unwrap_err();
@@ -134,8 +134,8 @@ mod tests {
         checker.commits(1, RaftIndex(4)).unwrap_err();
         checker.restarted(1);
         checker.commits(1, RaftIndex(3)).unwrap();
-        checker.rests(2, RaftIndex(4), RaftIndex(4)).unwrap();
-        checker.rests(2, RaftIndex(3), RaftIndex(4)).unwrap_err();
+        checker.check_quiescent(2, RaftIndex(4), RaftIndex(4)).unwrap();
+        checker.check_quiescent(2, RaftIndex(3), RaftIndex(4)).unwrap_err();
         checker.logs_match(&log(&[(1, "a"), (2, "x")]), &log(&[(1, "a"), (3, "y")])).unwrap();
         checker.logs_match(&log(&[(1, "a"), (2, "x")]), &log(&[(1, "b"), (2, "x")])).unwrap_err();
         checker.logs_match(&log(&[(1, "a"), (2, "x")]), &log(&[(1, "a"), (2, "y")])).unwrap_err();

@@ -23,18 +23,18 @@ pub(crate) enum Fault {
     /// A new leader leads in the epoch of its log's last entry, not in one of its own.
     EpochNotBumped,
     /// A leader that was deposed answers for what it proposed when anything is committed at that index.
-    DeposedAnswers,
+    DeposedLeaderAcks,
     /// Entries are put behind an empty append that still waits to leave, whatever place in the log that is for: what the library
     /// does with `batch_append`.
-    JoinedAppends,
+    MergedAppends,
     /// Entries that replace others leave those behind them in the log.
     SuffixKept,
     /// A node's end is not told to the groups that rest.
-    DownUntold,
+    UnreportedFailure,
     /// Nor is it that a node was started again.
-    RestartUntold,
+    UnreportedRestart,
     /// A follower rests when it is asked to, whether it knows that its log is committed or not.
-    BlindRest,
+    UncheckedQuiesce,
 }
 
 const ALL: [Fault; 11] = [
@@ -43,17 +43,17 @@ const ALL: [Fault; 11] = [
     Fault::ForgottenTerm,
     Fault::UnsyncedAcks,
     Fault::EpochNotBumped,
-    Fault::DeposedAnswers,
-    Fault::JoinedAppends,
+    Fault::DeposedLeaderAcks,
+    Fault::MergedAppends,
     Fault::SuffixKept,
-    Fault::DownUntold,
-    Fault::RestartUntold,
-    Fault::BlindRest,
+    Fault::UnreportedFailure,
+    Fault::UnreportedRestart,
+    Fault::UncheckedQuiesce,
 ];
 
 impl Fault {
     /// `RAFT_FAULT=SkippedFsync`, for a run by hand.
-    pub(crate) fn asked_for() -> Self {
+    pub(crate) fn from_env() -> Self {
         let Ok(name) = std::env::var("RAFT_FAULT") else { return Self::None };
         let found = ALL.into_iter().find(|fault| format!("{fault:?}") == name);
         found.unwrap_or_else(|| panic!("RAFT_FAULT is one of {ALL:?}"))
@@ -67,7 +67,7 @@ pub(crate) const VIOLATION: &str = "violation: ";
 ///
 /// The encoder would refuse a hole, and the node would stop. The wire has no indexes, so without that assertion the entries would
 /// arrive as those of the place that the message is for: the checkers have to find that too.
-pub(crate) fn join(waiting: &mut PeerMessage, message: &PeerMessage) -> bool {
+pub(crate) fn merge_appends(waiting: &mut PeerMessage, message: &PeerMessage) -> bool {
     let appends = waiting.kind == PeerMessageKind::Append && message.kind == PeerMessageKind::Append;
     let end = RaftIndex(waiting.index.0 + waiting.entries.len() as u64);
     if !appends || waiting.term != message.term || !(waiting.entries.is_empty() || end == message.index) {
@@ -81,7 +81,7 @@ pub(crate) fn join(waiting: &mut PeerMessage, message: &PeerMessage) -> bool {
     true
 }
 
-fn said(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default().to_owned()
 }
@@ -89,21 +89,21 @@ fn said(panic: &(dyn Any + Send)) -> String {
 /// What the checkers say of this seed; what ends it otherwise does not count.
 fn violation(seed: u64, fault: Fault) -> Option<String> {
     let ended = catch_unwind(AssertUnwindSafe(|| simulation::run(seed, fault))).err()?;
-    Some(said(&*ended)).filter(|text| text.starts_with(VIOLATION))
+    Some(panic_message(&*ended)).filter(|text| text.starts_with(VIOLATION))
 }
 
 /// With each fault some seed ends with a violation, and does so again.
-fn is_found(fault: Fault) {
+fn assert_detected(fault: Fault) {
     const SEEDS_MAX: u64 = 3000;
     let found = (0..SEEDS_MAX).find_map(|seed| Some((seed, violation(seed, fault)?)));
     let Some((seed, text)) = found else { panic!("{fault:?} passes {SEEDS_MAX} seeds") };
-    println!("{fault:?}: seed {seed}: {text}\n  again: {}", simulation::again(seed, fault));
+    println!("{fault:?}: seed {seed}: {text}\n  again: {}", simulation::reproduce_command(seed, fault));
     assert_eq!(violation(seed, fault), Some(text), "seed {seed} of {fault:?} does not repeat");
 }
 
 macro_rules! faults {
     ($($name:ident $fault:ident)*) => {
-        $(#[test] fn $name() { is_found(Fault::$fault); })*
+        $(#[test] fn $name() { assert_detected(Fault::$fault); })*
 
         #[test]
         fn every_fault_is_tried() {
@@ -118,10 +118,10 @@ faults! {
     a_forgotten_term_is_found ForgottenTerm
     unsynced_acknowledgements_are_found UnsyncedAcks
     an_epoch_that_is_not_bumped_is_found EpochNotBumped
-    a_deposed_leader_that_answers_is_found DeposedAnswers
-    joined_appends_are_found JoinedAppends
-    a_suffix_that_is_kept_is_found SuffixKept
-    an_end_that_is_not_told_is_found DownUntold
-    a_restart_that_is_not_told_is_found RestartUntold
-    a_rest_that_knows_nothing_is_found BlindRest
+    acknowledgements_by_a_deposed_leader_are_found DeposedLeaderAcks
+    merged_appends_are_found MergedAppends
+    an_untruncated_suffix_is_found SuffixKept
+    an_unreported_failure_is_found UnreportedFailure
+    an_unreported_restart_is_found UnreportedRestart
+    an_unchecked_quiesce_is_found UncheckedQuiesce
 }

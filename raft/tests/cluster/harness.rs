@@ -14,7 +14,7 @@ use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 use crate::checker::Checker;
 use crate::disk::{Disk, Write};
 use crate::fault::{self, Fault, VIOLATION};
-use crate::pulses::Watch;
+use crate::pulses::FailureDetector;
 
 pub(crate) const GROUP: GroupId = GroupId(9);
 const LIMITS: MessageLimits =
@@ -30,11 +30,11 @@ pub(crate) struct Node {
     pub(crate) reads: VecDeque<(RaftIndex, RaftIndex)>,
     /// What clients gave this node, and wait for.
     waiting: BTreeMap<RaftIndex, Term>,
-    pub(crate) watch: Watch,
+    pub(crate) detector: FailureDetector,
     /// Another at each start.
     pub(crate) incarnation: u64,
-    /// It rests, and does not know what it must: [`Fault::BlindRest`].
-    pub(crate) blind: bool,
+    /// It rests, and does not know what it must: [`Fault::UncheckedQuiesce`].
+    pub(crate) is_quiescent_unchecked: bool,
 }
 
 pub(crate) struct Envelope {
@@ -53,14 +53,14 @@ pub(crate) struct Cluster {
     pub(crate) checker: Checker,
     /// Everything that happened, in order: the same seed must give the same.
     trace: DefaultHasher,
-    pub(crate) seen: Seen,
+    pub(crate) coverage: Coverage,
     /// Messages that were sent.
     pub(crate) sent: u64,
 }
 
 /// How often the rarer things happened: a run without them proves little.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct Coverage {
     pub(crate) elections: usize,
     pub(crate) acknowledged: usize,
     pub(crate) truncations: usize,
@@ -69,7 +69,7 @@ pub(crate) struct Seen {
     pub(crate) membership_changes: usize,
     pub(crate) readies_in_flight_max: usize,
     /// Steps before which a whole group was at rest.
-    pub(crate) rests: usize,
+    pub(crate) quiescent_steps: usize,
 }
 
 impl Cluster {
@@ -82,7 +82,7 @@ impl Cluster {
             cut: BTreeSet::new(),
             checker: Checker::default(),
             trace: DefaultHasher::new(),
-            seen: Seen::default(),
+            coverage: Coverage::default(),
             sent: 0,
         };
         let members = Membership { voters: (1..=voters).collect(), ..Membership::default() };
@@ -99,9 +99,9 @@ impl Cluster {
             hashes: BTreeMap::new(),
             reads: VecDeque::new(),
             waiting: BTreeMap::new(),
-            watch: Watch::default(),
+            detector: FailureDetector::default(),
             incarnation: 0,
-            blind: false,
+            is_quiescent_unchecked: false,
         };
         self.nodes.insert(id, node);
         self.restart(id);
@@ -119,9 +119,9 @@ impl Cluster {
         node.disk.members.retain(|index, _| *index <= node.applied.0);
         raft.open(GROUP, node.disk.restore()).unwrap();
         node.raft = Some(raft);
-        node.watch = Watch::default();
+        node.detector = FailureDetector::default();
         node.incarnation += 1;
-        node.blind = false;
+        node.is_quiescent_unchecked = false;
         self.checker.restarted(id);
         self.note("restart", &id);
     }
@@ -172,17 +172,17 @@ impl Cluster {
             readies.into_iter().for_each(|ready| self.act(id, ready));
         }
         if let Some(status) = self.status(id) {
-            hold(self.checker.commits(id, status.commit));
+            assert_holds(self.checker.commits(id, status.commit));
         }
     }
 
     fn act(&mut self, id: u64, ready: GroupReady) {
         self.note("ready", &(id, &ready));
         let node = self.nodes.get_mut(&id).unwrap();
-        self.seen.truncations +=
+        self.coverage.truncations +=
             usize::from(ready.entries.first().is_some_and(|it| it.index <= node.disk.view().last()));
         if let Some(snapshot) = &ready.snapshot {
-            self.seen.snapshots += 1;
+            self.coverage.snapshots += 1;
             node.applied = (snapshot.index, u64::from_le_bytes(snapshot.data[..].try_into().unwrap()));
             node.hashes = BTreeMap::from([node.applied]);
         }
@@ -190,14 +190,14 @@ impl Cluster {
             node.disk.pending.push_back(Write::of(&ready));
         }
         let in_flight = node.disk.pending.iter().filter(|write| write.must_persist).count();
-        self.seen.readies_in_flight_max = self.seen.readies_in_flight_max.max(in_flight);
+        self.coverage.readies_in_flight_max = self.coverage.readies_in_flight_max.max(in_flight);
         if let Some(role) = ready.role.filter(|role| role.is_leader()) {
             let log = node.disk.view();
-            self.seen.elections += 1;
+            self.coverage.elections += 1;
             let before = log.entries.iter().rev().map(|it| it.term).chain([log.base_term]).find(|it| *it < role.term);
             let before = before.filter(|it| self.fault == Fault::EpochNotBumped && *it > Term(0));
             let epoch = before.unwrap_or(role.term);
-            hold(self.checker.leads(id, epoch, &log));
+            assert_holds(self.checker.leads(id, epoch, &log));
         }
         for message in &ready.messages {
             self.send(id, message);
@@ -207,7 +207,7 @@ impl Cluster {
         }
         let node = self.nodes.get_mut(&id).unwrap();
         for (index, membership) in ready.membership {
-            self.seen.membership_changes += 1;
+            self.coverage.membership_changes += 1;
             node.disk.members.insert(index, membership);
         }
         node.reads.extend(ready.read_entries);
@@ -225,7 +225,7 @@ impl Cluster {
     pub(crate) fn send(&mut self, from: u64, message: &PeerMessage) {
         assert_eq!(message.from, from);
         self.sent += 1;
-        if self.fault == Fault::JoinedAppends && self.joined(message) {
+        if self.fault == Fault::MergedAppends && self.merge_into_queued(message) {
             return;
         }
         let mut bytes = BytesMut::new();
@@ -234,15 +234,15 @@ impl Cluster {
     }
 
     /// Whether this message went into the last one that waits on the same way.
-    fn joined(&mut self, message: &PeerMessage) -> bool {
-        let same_way = |it: &&mut Envelope| it.from == message.from && it.to == message.to;
-        let Some(last) = self.network.iter_mut().rev().find(same_way) else { return false };
+    fn merge_into_queued(&mut self, message: &PeerMessage) -> bool {
+        let same_link = |it: &&mut Envelope| it.from == message.from && it.to == message.to;
+        let Some(last) = self.network.iter_mut().rev().find(same_link) else { return false };
         let (group, mut waiting) = decode_message(last.bytes.clone(), &LIMITS).unwrap();
-        let joined = fault::join(&mut waiting, message);
+        let merged = fault::merge_appends(&mut waiting, message);
         let mut bytes = BytesMut::new();
         encode_message(group, &waiting, &mut bytes);
         last.bytes = bytes.freeze();
-        joined
+        merged
     }
 
     /// A client gives a node something to keep.
@@ -257,10 +257,10 @@ impl Cluster {
     }
 
     /// The client that waits for this index is answered, if what is committed there is what it gave.
-    fn answer(&mut self, id: u64, entry: &LogEntry) {
+    fn acknowledge(&mut self, id: u64, entry: &LogEntry) {
         let Some(term) = self.nodes.get_mut(&id).unwrap().waiting.remove(&entry.index) else { return };
-        if term == entry.term || self.fault == Fault::DeposedAnswers {
-            hold(self.checker.acknowledges(id, entry.index, term));
+        if term == entry.term || self.fault == Fault::DeposedLeaderAcks {
+            assert_holds(self.checker.acknowledges(id, entry.index, term));
         }
     }
 
@@ -274,8 +274,8 @@ impl Cluster {
         (node.applied.1, entry.index.0, entry.term.0, entry.kind, &entry.data[..]).hash(&mut hasher);
         node.applied = (entry.index, hasher.finish());
         node.hashes.insert(node.applied.0, node.applied.1);
-        hold(self.checker.applies(id, entry.index, entry.term, node.applied.1));
-        self.answer(id, entry);
+        assert_holds(self.checker.applies(id, entry.index, entry.term, node.applied.1));
+        self.acknowledge(id, entry);
     }
 
     /// The oldest write of a node reaches its device, and its driver hears of it.
@@ -299,11 +299,11 @@ impl Cluster {
             return;
         }
         let (group, message) = decode_message(envelope.bytes, &LIMITS).unwrap();
-        if self.fault == Fault::BlindRest && self.rests_blindly(&message) {
+        if self.fault == Fault::UncheckedQuiesce && self.quiesce_unchecked(&message) {
             return;
         }
         if let Some(node) = self.nodes.get_mut(&envelope.to) {
-            node.blind = false;
+            node.is_quiescent_unchecked = false;
         }
         let counted = self.fault == Fault::UnsyncedAcks && message.kind == PeerMessageKind::Append;
         let counted = counted.then(|| message.clone());
@@ -326,8 +326,8 @@ impl Cluster {
         if arrived == Some(sent) && status.role == Role::Follower {
             let (from, to) = (append.to, append.from);
             let kind = PeerMessageKind::AppendResponse;
-            let answer = PeerMessage { kind, from, to, index: end, log_term: Term(0), entries: Vec::new(), ..append };
-            self.send(from, &answer);
+            let response = PeerMessage { kind, from, to, index: end, log_term: Term(0), entries: Vec::new(), ..append };
+            self.send(from, &response);
         }
     }
 
@@ -337,7 +337,7 @@ impl Cluster {
         let Some((low, high)) = node.reads.pop_front() else { return false };
         let entries = (low.0..high.0).map_while(|index| node.disk.durable.entry(RaftIndex(index)).cloned()).collect();
         self.note("read", &(id, low, high));
-        self.seen.disk_reads += 1;
+        self.coverage.disk_reads += 1;
         self.with(id, |raft| raft.entries_read(GROUP, low, entries));
         true
     }
@@ -381,13 +381,13 @@ impl Cluster {
     pub(crate) fn check_logs(&self) {
         let logs: Vec<_> = self.nodes.values().map(|node| node.disk.view()).collect();
         for (at, one) in logs.iter().enumerate() {
-            logs.iter().skip(at + 1).for_each(|other| hold(self.checker.logs_match(one, other)));
+            logs.iter().skip(at + 1).for_each(|other| assert_holds(self.checker.logs_match(one, other)));
         }
     }
 }
 
 /// Ends the run when a check found something.
-pub(crate) fn hold(verdict: Result<(), String>) {
+pub(crate) fn assert_holds(verdict: Result<(), String>) {
     if let Err(what) = verdict {
         panic!("{VIOLATION}{what}");
     }

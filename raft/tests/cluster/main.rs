@@ -7,7 +7,7 @@ mod disk;
 mod fault;
 mod harness;
 mod pulses;
+mod quiesce;
 mod random;
-mod rest;
 mod scripts;
 mod simulation;

@@ -8,39 +8,39 @@ const SILENCE_TICKS_MAX: u64 = 12;
 
 /// Forgotten when the process ends.
 #[derive(Default)]
-pub(crate) struct Watch {
+pub(crate) struct FailureDetector {
     ticks: u64,
-    known: BTreeMap<u64, Known>,
+    peers: BTreeMap<u64, PeerState>,
 }
 
-struct Known {
+struct PeerState {
     incarnation: u64,
-    heard: u64,
+    last_pulse: u64,
     up: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum News {
+pub(crate) enum PeerEvent {
     Up,
     Restarted,
 }
 
-impl Watch {
+impl FailureDetector {
     /// A pulse came.
-    pub(crate) fn hears(&mut self, from: u64, incarnation: u64) -> Option<News> {
+    pub(crate) fn record_pulse(&mut self, from: u64, incarnation: u64) -> Option<PeerEvent> {
         let ticks = self.ticks;
-        let known = self.known.entry(from).or_insert(Known { incarnation, heard: ticks, up: false });
-        known.heard = ticks;
-        let was_up = std::mem::replace(&mut known.up, true);
-        let restarted = std::mem::replace(&mut known.incarnation, incarnation) != incarnation;
-        if restarted { Some(News::Restarted) } else { (!was_up).then_some(News::Up) }
+        let peer = self.peers.entry(from).or_insert(PeerState { incarnation, last_pulse: ticks, up: false });
+        peer.last_pulse = ticks;
+        let was_up = std::mem::replace(&mut peer.up, true);
+        let restarted = std::mem::replace(&mut peer.incarnation, incarnation) != incarnation;
+        if restarted { Some(PeerEvent::Restarted) } else { (!was_up).then_some(PeerEvent::Up) }
     }
 
     /// Who fell silent.
     pub(crate) fn tick(&mut self) -> Vec<u64> {
         self.ticks += 1;
         let ticks = self.ticks;
-        let silent = self.known.iter_mut().filter(|(_, it)| it.up && ticks - it.heard > SILENCE_TICKS_MAX);
+        let silent = self.peers.iter_mut().filter(|(_, it)| it.up && ticks - it.last_pulse > SILENCE_TICKS_MAX);
         silent
             .map(|(id, it)| {
                 it.up = false;
@@ -50,23 +50,23 @@ impl Watch {
     }
 
     /// A node is taken for dead, for whatever reason.
-    pub(crate) fn gives_up(&mut self, id: u64) {
-        if let Some(known) = self.known.get_mut(&id) {
-            known.up = false;
+    pub(crate) fn mark_down(&mut self, id: u64) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.up = false;
         }
     }
 }
 
 #[test]
-fn silence_return_and_restart_are_told_once() {
-    let mut watch = Watch::default();
-    assert_eq!((watch.hears(2, 1), watch.hears(2, 1)), (Some(News::Up), None));
-    let silent: Vec<_> = (0..40).flat_map(|_| watch.tick()).collect();
+fn failure_return_and_restart_are_each_reported_once() {
+    let mut detector = FailureDetector::default();
+    assert_eq!((detector.record_pulse(2, 1), detector.record_pulse(2, 1)), (Some(PeerEvent::Up), None));
+    let silent: Vec<_> = (0..40).flat_map(|_| detector.tick()).collect();
     assert_eq!(silent, [2]);
     assert_eq!(
-        (watch.hears(2, 1), watch.hears(2, 2), watch.hears(2, 2)),
-        (Some(News::Up), Some(News::Restarted), None)
+        (detector.record_pulse(2, 1), detector.record_pulse(2, 2), detector.record_pulse(2, 2)),
+        (Some(PeerEvent::Up), Some(PeerEvent::Restarted), None)
     );
-    watch.gives_up(2);
-    assert_eq!(watch.hears(2, 2), Some(News::Up));
+    detector.mark_down(2);
+    assert_eq!(detector.record_pulse(2, 2), Some(PeerEvent::Up));
 }

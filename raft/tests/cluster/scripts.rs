@@ -35,15 +35,15 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
     match words[0] {
         "cluster" => *cluster = Cluster::new(1, id(), crate::fault::Fault::None),
         "add" => cluster.add(id(), Membership { voters: vec![1], ..Membership::default() }),
-        "campaign" => return said(cluster.with(id(), |raft| raft.campaign(GROUP))),
+        "campaign" => return format_result(cluster.with(id(), |raft| raft.campaign(GROUP))),
         "tick" => (0..number(words[2])).for_each(|_| _ = cluster.with(id(), |raft| raft.tick())),
         "propose" => {
             let data = Bytes::from(words[2].to_owned());
-            return said(cluster.with(id(), |raft| raft.propose(GROUP, data)));
+            return format_result(cluster.with(id(), |raft| raft.propose(GROUP, data)));
         }
         "members" => {
             let change = change(&words[2..]);
-            return said(cluster.with(id(), |raft| raft.propose_membership(GROUP, &change)));
+            return format_result(cluster.with(id(), |raft| raft.propose_membership(GROUP, &change)));
         }
         "node_down" => _ = cluster.with(id(), |raft| raft.node_down(number(words[2]))),
         "run" => {
@@ -56,7 +56,7 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
         "node_up" => _ = cluster.with(id(), |raft| raft.node_up(number(words[2]))),
         "missed" => _ = cluster.with(id(), |raft| raft.missed(number(words[2]))),
         "close" => _ = cluster.with(id(), |raft| raft.close(GROUP)),
-        "transfer" => return said(cluster.with(id(), |raft| raft.transfer_leader(GROUP, number(words[2])))),
+        "transfer" => return format_result(cluster.with(id(), |raft| raft.transfer_leader(GROUP, number(words[2])))),
         "flush" => while cluster.flush(id()) {},
         "flush_one" => _ = cluster.flush(id()),
         "deliver" => (0..cluster.network.len()).for_each(|_| cluster.deliver(0)),
@@ -84,7 +84,7 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
     "ok\n".to_owned()
 }
 
-fn said<T: std::fmt::Debug, E: std::fmt::Display>(result: Option<Result<T, E>>) -> String {
+fn format_result<T: std::fmt::Debug, E: std::fmt::Display>(result: Option<Result<T, E>>) -> String {
     match result {
         None => "down\n".to_owned(),
         Some(Ok(_)) => "ok\n".to_owned(),
@@ -103,7 +103,7 @@ fn status(cluster: &Cluster) -> String {
             let _ = writeln!(out, "{id} closed");
             continue;
         };
-        let leader = status.leader.map_or("nobody".to_owned(), |leader| leader.to_string());
+        let leader = status.leader.map_or("none".to_owned(), |leader| leader.to_string());
         let members = raft.membership(GROUP).unwrap();
         let _ = write!(
             out,
@@ -117,7 +117,7 @@ fn status(cluster: &Cluster) -> String {
             let _ = write!(out, " outgoing={:?}", members.voters_outgoing);
         }
         if raft.rests(GROUP) {
-            out.push_str(" rests");
+            out.push_str(" quiescent");
         }
         out.push('\n');
     }
@@ -126,7 +126,7 @@ fn status(cluster: &Cluster) -> String {
 
 fn log(cluster: &Cluster, id: u64) -> String {
     let view = cluster.nodes[&id].disk.view();
-    let mut out = format!("behind {}/{}:", view.base, view.base_term);
+    let mut out = format!("after {}/{}:", view.base, view.base_term);
     for entry in &view.entries {
         let data = String::from_utf8_lossy(&entry.data);
         let data = if data.chars().all(|c| c.is_ascii_graphic()) { data.into_owned() } else { String::new() };
@@ -169,14 +169,14 @@ fn run_script(text: &str) -> String {
 fn check(name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/testdata").join(name).with_extension("txt");
     let text = std::fs::read_to_string(&path).unwrap();
-    let said = run_script(&text);
+    let output = run_script(&text);
     if std::env::var_os("RAFT_SCRIPTS_REWRITE").is_some() {
-        return std::fs::write(&path, said).unwrap();
+        return std::fs::write(&path, output).unwrap();
     }
-    for (at, (expected, found)) in text.lines().zip(said.lines()).enumerate() {
+    for (at, (expected, found)) in text.lines().zip(output.lines()).enumerate() {
         assert_eq!(found, expected, "{name}.txt line {}", at + 1);
     }
-    assert_eq!(said, text, "{name}.txt");
+    assert_eq!(output, text, "{name}.txt");
 }
 
 macro_rules! scripts {
@@ -197,7 +197,6 @@ macro_rules! scripts {
 }
 
 scripts! {
-    check_quorum conflict durable_members election lagging leader_transfer learner membership node_down persistence prevote replication rest rest_wrong
-    restart slow_disk snapshot
-    snapshot_members
+    check_quorum conflict durable_members election lagging leader_transfer learner membership node_down persistence prevote
+    quiesce quiesce_wake replication restart slow_disk snapshot snapshot_members
 }

@@ -5,7 +5,7 @@ use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
 use thalweg_raft_types::RaftIndex;
 
 use crate::fault::Fault;
-use crate::harness::{Cluster, GROUP, Seen};
+use crate::harness::{Cluster, Coverage, GROUP};
 use crate::random::Random;
 
 const STEPS: usize = 2000;
@@ -50,7 +50,7 @@ impl Run {
             86..89 => _ = self.cluster.read(id),
             89..91 => self.cut_or_heal(id),
             91..93 => self.crash_or_restart(id),
-            93..96 => self.shorten(id),
+            93..96 => self.evict_or_compact(id),
             96..97 => self.change_members(),
             97..98 => {
                 let to = self.any();
@@ -59,7 +59,7 @@ impl Run {
             98..99 => {
                 // Said by whoever watches the nodes; it may be wrong.
                 let down = self.any();
-                self.cluster.tell_down(id, down);
+                self.cluster.report_down(id, down);
             }
             _ => _ = self.cluster.with(id, |raft| raft.unreachable(GROUP, 1 + id % 3)),
         }
@@ -124,7 +124,7 @@ impl Run {
     }
 
     /// Entries leave memory, or the log.
-    fn shorten(&mut self, id: u64) {
+    fn evict_or_compact(&mut self, id: u64) {
         let applied = self.cluster.nodes[&id].applied.0;
         let up_to = RaftIndex(applied.0.saturating_sub(self.random.below(6) as u64));
         if self.random.chance(70) {
@@ -155,7 +155,7 @@ impl Run {
     }
 
     /// Whoever ships snapshots notices that one was lost, and says so: Raft waits for that.
-    fn give_up_snapshots(&mut self, id: u64, peers: &[u64]) {
+    fn fail_snapshots(&mut self, id: u64, peers: &[u64]) {
         for peer in peers {
             self.cluster.with(id, |raft| raft.snapshot_sent(GROUP, *peer, false));
         }
@@ -175,7 +175,7 @@ impl Run {
             for id in &ids {
                 self.cluster.tick(*id);
                 if round == 20 {
-                    self.give_up_snapshots(*id, &ids);
+                    self.fail_snapshots(*id, &ids);
                 }
             }
             self.cluster.stabilize();
@@ -208,76 +208,80 @@ impl Run {
 }
 
 /// One whole run: its trace, how many entries were committed, and what it saw.
-pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Seen) {
+pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Coverage) {
     let mut run = Run::new(seed, fault);
     for step in 0..STEPS {
         run.step();
-        run.cluster.check_rest();
+        run.cluster.check_quiescence();
         if step % 50 == 0 {
             run.cluster.check_logs();
         }
     }
-    let rests = run.cluster.seen.rests;
+    let quiescent_steps = run.cluster.coverage.quiescent_steps;
     run.heal();
-    run.rest();
+    run.test_quiescence();
     run.cluster.check_logs();
     let acknowledged = run.cluster.checker.acknowledged();
-    (run.cluster.trace(), run.cluster.checker.applied_last().0, Seen { acknowledged, rests, ..run.cluster.seen })
+    (
+        run.cluster.trace(),
+        run.cluster.checker.applied_last().0,
+        Coverage { acknowledged, quiescent_steps, ..run.cluster.coverage },
+    )
 }
 
 /// How a seed is run again.
-pub(crate) fn again(seed: u64, fault: Fault) -> String {
+pub(crate) fn reproduce_command(seed: u64, fault: Fault) -> String {
     let end = seed + 1;
-    format!("RAFT_FAULT={fault:?} RAFT_SEEDS={seed}..{end} cargo test -p thalweg-raft --test cluster asked_for")
+    format!("RAFT_FAULT={fault:?} RAFT_SEEDS={seed}..{end} cargo test -p thalweg-raft --test cluster selected_seeds")
         .replace("RAFT_FAULT=None ", "")
 }
 
 fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
     let runs = usize::try_from(seeds.end - seeds.start).unwrap();
-    let (mut committed, mut all) = (0, Seen::default());
+    let (mut committed, mut all) = (0, Coverage::default());
     for seed in seeds {
-        let Ok((_, entries, seen)) = std::panic::catch_unwind(|| run(seed, fault)) else {
-            panic!("seed {seed} failed: what it says is above. Again: {}", again(seed, fault));
+        let Ok((_, entries, coverage)) = std::panic::catch_unwind(|| run(seed, fault)) else {
+            panic!("seed {seed} failed: what it says is above. Again: {}", reproduce_command(seed, fault));
         };
         committed += usize::try_from(entries).unwrap();
-        all.elections += seen.elections;
-        all.acknowledged += seen.acknowledged;
-        all.truncations += seen.truncations;
-        all.snapshots += seen.snapshots;
-        all.disk_reads += seen.disk_reads;
-        all.membership_changes += seen.membership_changes;
-        all.rests += seen.rests;
-        all.readies_in_flight_max = all.readies_in_flight_max.max(seen.readies_in_flight_max);
+        all.elections += coverage.elections;
+        all.acknowledged += coverage.acknowledged;
+        all.truncations += coverage.truncations;
+        all.snapshots += coverage.snapshots;
+        all.disk_reads += coverage.disk_reads;
+        all.membership_changes += coverage.membership_changes;
+        all.quiescent_steps += coverage.quiescent_steps;
+        all.readies_in_flight_max = all.readies_in_flight_max.max(coverage.readies_in_flight_max);
     }
     // A simulation in which nothing happens finds nothing.
     println!("{runs} runs: {committed} entries committed, {all:?}");
     assert!(all.acknowledged > 10 * runs, "{all:?}");
     assert!(committed > 20 * runs && all.elections > 2 * runs && all.membership_changes > runs, "{all:?}");
     assert!(all.truncations > 0 && all.snapshots > 0 && all.disk_reads > 0, "{all:?}");
-    assert!(all.readies_in_flight_max > 3 && all.rests > runs, "{all:?}");
+    assert!(all.readies_in_flight_max > 3 && all.quiescent_steps > runs, "{all:?}");
 }
 
 /// `RAFT_SEEDS=1000..5000` looks further than a build has time for; with `RAFT_FAULT` at one of the wrong hosts, and with `RAFT_TRACE`
 /// set everything that happens is printed.
 #[test]
-fn asked_for_runs_keep_every_promise() {
+fn selected_seeds_keep_the_invariants() {
     let Ok(range) = std::env::var("RAFT_SEEDS") else { return run_all(3000..3010, Fault::None) };
     let (from, to) = range.split_once("..").expect("RAFT_SEEDS=from..to");
-    run_all(from.parse().unwrap()..to.parse().unwrap(), Fault::asked_for());
+    run_all(from.parse().unwrap()..to.parse().unwrap(), Fault::from_env());
 }
 
 #[test]
-fn random_runs_keep_every_promise() {
+fn random_runs_keep_the_invariants() {
     run_all(0..1500, Fault::None);
 }
 
 #[test]
-fn more_random_runs_keep_every_promise() {
+fn more_random_runs_keep_the_invariants() {
     run_all(1500..3000, Fault::None);
 }
 
 #[test]
-fn a_seed_repeats() {
+fn a_seed_is_deterministic() {
     for seed in [3, 14, 159] {
         assert_eq!(run(seed, Fault::None).0, run(seed, Fault::None).0);
     }

@@ -6,8 +6,8 @@ use thalweg_raft::{PeerMessage, PeerMessageKind, Role};
 use thalweg_raft_types::RaftIndex;
 
 use crate::fault::Fault;
-use crate::harness::{Cluster, GROUP, hold};
-use crate::pulses::News;
+use crate::harness::{Cluster, GROUP, assert_holds};
+use crate::pulses::PeerEvent;
 use crate::simulation::Run;
 
 /// Ticks of all within which a cluster that nothing disturbs comes to rest, and elects.
@@ -17,9 +17,10 @@ impl Cluster {
     /// A node's clock moves: its pulses leave, and it looks who fell silent.
     pub(crate) fn tick(&mut self, id: u64) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.raft.is_some()) else { return };
-        let (incarnation, silent, blind) = (node.incarnation, node.watch.tick(), node.blind);
+        let (incarnation, silent, is_quiescent_unchecked) =
+            (node.incarnation, node.detector.tick(), node.is_quiescent_unchecked);
         for down in silent {
-            self.tell_down(id, down);
+            self.report_down(id, down);
         }
         let others: Vec<u64> = self.nodes.keys().copied().filter(|other| *other != id).collect();
         for other in others {
@@ -27,28 +28,28 @@ impl Cluster {
                 self.pulse(id, incarnation, other);
             }
         }
-        if !blind {
+        if !is_quiescent_unchecked {
             self.with(id, |raft| raft.tick());
         }
     }
 
-    pub(crate) fn tell_down(&mut self, id: u64, down: u64) {
+    pub(crate) fn report_down(&mut self, id: u64, down: u64) {
         if let Some(node) = self.nodes.get_mut(&id) {
-            node.watch.gives_up(down);
-            node.blind = false;
+            node.detector.mark_down(down);
+            node.is_quiescent_unchecked = false;
         }
-        if self.fault != Fault::DownUntold {
+        if self.fault != Fault::UnreportedFailure {
             self.with(id, |raft| raft.node_down(down));
         }
     }
 
     fn pulse(&mut self, from: u64, incarnation: u64, to: u64) {
         let Some(node) = self.nodes.get_mut(&to).filter(|node| node.raft.is_some()) else { return };
-        let Some(news) = node.watch.hears(from, incarnation) else { return };
-        node.blind = false;
-        let told = self.fault != Fault::RestartUntold;
+        let Some(event) = node.detector.record_pulse(from, incarnation) else { return };
+        node.is_quiescent_unchecked = false;
+        let is_reported = self.fault != Fault::UnreportedRestart;
         self.with(to, |raft| {
-            if news == News::Restarted && told {
+            if event == PeerEvent::Restarted && is_reported {
                 raft.node_down(from);
             }
             raft.node_up(from);
@@ -57,51 +58,51 @@ impl Cluster {
 
     /// A follower that rests when it is asked to, whether it knows that its log is committed or not, and whoever sent `message` hears
     /// that it rests. Says whether it did.
-    pub(crate) fn rests_blindly(&mut self, message: &PeerMessage) -> bool {
-        let asks = message.kind == PeerMessageKind::Heartbeat && message.index != RaftIndex::ZERO;
-        let asked = |it: &thalweg_raft::GroupStatus| {
+    pub(crate) fn quiesce_unchecked(&mut self, message: &PeerMessage) -> bool {
+        let is_request = message.kind == PeerMessageKind::Heartbeat && message.index != RaftIndex::ZERO;
+        let is_follower = |it: &thalweg_raft::GroupStatus| {
             it.term == message.term && it.leader == Some(message.from) && it.last >= message.commit
         };
-        if !asks || !self.status(message.to).as_ref().is_some_and(asked) {
+        if !is_request || !self.status(message.to).as_ref().is_some_and(is_follower) {
             return false;
         }
         if let Some(node) = self.nodes.get_mut(&message.to) {
-            node.blind = true;
+            node.is_quiescent_unchecked = true;
         }
-        let answer = PeerMessage {
+        let response = PeerMessage {
             kind: PeerMessageKind::HeartbeatResponse,
             from: message.to,
             to: message.from,
             ..message.clone()
         };
-        self.send(message.to, &answer);
+        self.send(message.to, &response);
         true
     }
 
-    fn is_asleep(&self, id: u64) -> bool {
+    fn is_quiescent(&self, id: u64) -> bool {
         let node = &self.nodes[&id];
-        node.blind || node.raft.as_ref().is_some_and(|raft| raft.rests(GROUP))
+        node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.rests(GROUP))
     }
 
     /// Who rests under a leader that rests knows that all of its log is committed.
-    pub(crate) fn check_rest(&mut self) {
-        let Some(leader) = self.leader().filter(|leader| self.is_asleep(*leader)) else { return };
-        let Some(led) = self.status(leader) else { return };
+    pub(crate) fn check_quiescence(&mut self) {
+        let Some(leader) = self.leader().filter(|leader| self.is_quiescent(*leader)) else { return };
+        let Some(leader_status) = self.status(leader) else { return };
         let members = self.nodes[&leader].raft.as_ref().and_then(|raft| raft.membership(GROUP)).unwrap_or_default();
-        let asleep: Vec<u64> = self.nodes.keys().copied().filter(|id| self.is_asleep(*id)).collect();
-        for id in asleep.into_iter().filter(|id| members.voters.contains(id) || members.learners.contains(id)) {
-            let Some(status) = self.status(id).filter(|it| it.term == led.term) else { continue };
-            hold(self.checker.rests(id, status.commit, led.last));
+        let quiescent: Vec<u64> = self.nodes.keys().copied().filter(|id| self.is_quiescent(*id)).collect();
+        for id in quiescent.into_iter().filter(|id| members.voters.contains(id) || members.learners.contains(id)) {
+            let Some(status) = self.status(id).filter(|it| it.term == leader_status.term) else { continue };
+            assert_holds(self.checker.check_quiescent(id, status.commit, leader_status.last));
         }
-        self.seen.rests += 1;
+        self.coverage.quiescent_steps += 1;
     }
 }
 
 impl Run {
     /// Behind [`Run::heal`].
-    pub(crate) fn rest(&mut self) {
-        let members = self.drop_former_members();
-        self.come_to_rest(&members);
+    pub(crate) fn test_quiescence(&mut self) {
+        let members = self.stop_former_members();
+        self.await_quiescence(&members);
         let leader = self.cluster.leader().unwrap();
         let followers: Vec<u64> = members.iter().copied().filter(|id| *id != leader).collect();
         let voters = self.cluster.with(leader, |raft| raft.membership(GROUP)).flatten().unwrap().voters;
@@ -118,23 +119,23 @@ impl Run {
             // The leader's node is gone, comes back without its replica, or loses one direction: the others elect.
             0 if voters.len() > 2 => {
                 self.cluster.crash(leader, 0);
-                self.is_followed_by_another(leader);
+                self.await_other_leader(leader);
             }
             1 if voters.len() > 2 => {
                 self.cluster.crash(leader, 0);
                 self.cluster.restart(leader);
                 self.cluster.with(leader, |raft| raft.close(GROUP));
-                self.is_followed_by_another(leader);
+                self.await_other_leader(leader);
             }
             2 if voters.len() > 2 => {
                 self.cluster.cut = one_way;
-                self.is_followed_by_another(leader);
+                self.await_other_leader(leader);
                 self.cluster.cut.clear();
             }
             // A replica is closed on a node that goes on.
             3 if voters.len() > 2 => {
                 self.cluster.with(leader, |raft| raft.close(GROUP));
-                self.is_followed_by_another(leader);
+                self.await_other_leader(leader);
             }
             // A follower comes back, and has forgotten whatever was not on its device.
             _ => {
@@ -143,17 +144,17 @@ impl Run {
             }
         }
         for id in &members {
-            let is_whole = self.cluster.status(*id).is_some();
-            if !is_whole {
+            let is_open = self.cluster.status(*id).is_some();
+            if !is_open {
                 self.cluster.crash(*id, 0);
                 self.cluster.restart(*id);
             }
         }
-        self.come_to_rest(&members);
+        self.await_quiescence(&members);
     }
 
     /// Nodes take away the replicas of who is no member any more, once a change that is under way has ended.
-    fn drop_former_members(&mut self) -> Vec<u64> {
+    fn stop_former_members(&mut self) -> Vec<u64> {
         // Votes may be split once more just then.
         for _ in 0..5 {
             (0..30).for_each(|_| self.round());
@@ -176,41 +177,41 @@ impl Run {
         let ids: Vec<u64> = self.cluster.nodes.keys().copied().collect();
         ids.iter().for_each(|id| self.cluster.tick(*id));
         self.cluster.stabilize();
-        self.cluster.check_rest();
+        self.cluster.check_quiescence();
     }
 
-    fn come_to_rest(&mut self, members: &[u64]) {
-        let rests = |run: &Self| {
+    fn await_quiescence(&mut self, members: &[u64]) {
+        let all_quiescent = |run: &Self| {
             members.iter().all(|id| {
                 let node = &run.cluster.nodes[id];
-                node.blind || node.raft.as_ref().is_some_and(|raft| raft.awake() == 0)
+                node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.awake() == 0)
             })
         };
         for _ in 0..ROUNDS_MAX {
             self.round();
-            if rests(self) && self.cluster.leader().is_some() {
-                return self.stays_at_rest(members);
+            if all_quiescent(self) && self.cluster.leader().is_some() {
+                return self.assert_stays_quiescent(members);
             }
         }
         members.iter().for_each(|id| println!("{id}: {:?}", self.cluster.status(*id)));
-        hold(Err("a group that has nothing to do does not come to rest".to_owned()));
+        assert_holds(Err("a group that has nothing to do does not come to rest".to_owned()));
     }
 
     /// All know all, and nothing happens any more.
-    fn stays_at_rest(&mut self, members: &[u64]) {
+    fn assert_stays_quiescent(&mut self, members: &[u64]) {
         let leader = self.cluster.leader().unwrap();
-        let led = self.cluster.status(leader).unwrap();
+        let leader_status = self.cluster.status(leader).unwrap();
         for id in members {
             let status = self.cluster.status(*id).unwrap();
             assert!(status.role == Role::Leader || status.leader == Some(leader), "{id} rests under nobody");
-            hold(self.cluster.checker.rests(*id, status.commit, led.last));
+            assert_holds(self.cluster.checker.check_quiescent(*id, status.commit, leader_status.last));
         }
         let sent = self.cluster.sent;
         (0..30).for_each(|_| self.round());
         assert_eq!(self.cluster.sent, sent, "a group that rests says something");
     }
 
-    fn is_followed_by_another(&mut self, before: u64) {
+    fn await_other_leader(&mut self, before: u64) {
         for _ in 0..ROUNDS_MAX {
             self.round();
             let leads =
@@ -219,6 +220,6 @@ impl Run {
                 return;
             }
         }
-        hold(Err(format!("those who rest do not notice that {before} leads them no more")));
+        assert_holds(Err(format!("those who rest do not notice that {before} leads them no more")));
     }
 }

@@ -28,7 +28,7 @@ fn message(kind: PeerMessageKind, term: u64) -> PeerMessage {
 }
 
 /// Acts on everything there is, and gives the answers.
-fn answers(raft: &mut MultiRaft) -> Vec<PeerMessage> {
+fn drain_messages(raft: &mut MultiRaft) -> Vec<PeerMessage> {
     let mut sent = Vec::new();
     while raft.has_ready() {
         for ready in raft.take_ready() {
@@ -39,7 +39,7 @@ fn answers(raft: &mut MultiRaft) -> Vec<PeerMessage> {
     sent
 }
 
-fn opened(voters: Vec<u64>) -> MultiRaft {
+fn open_replacement(voters: Vec<u64>) -> MultiRaft {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let restore =
         GroupRestore { votes_from: RaftIndex(2), voters, first_index: RaftIndex(1), ..GroupRestore::default() };
@@ -48,20 +48,20 @@ fn opened(voters: Vec<u64>) -> MultiRaft {
 }
 
 #[test]
-fn it_is_not_elected_by_members_of_long_ago() {
+fn a_replacement_replica_does_not_campaign_in_a_stale_configuration() {
     // It believes to vote alone, as the earlier replica once did.
-    let mut raft = opened(vec![1]);
+    let mut raft = open_replacement(vec![1]);
     assert_eq!(raft.campaign(GROUP), Err(RaftError::Mute { group: GROUP }));
     for _ in 0..100 {
         raft.tick();
     }
     assert_eq!(raft.status(GROUP).unwrap().role, Role::Follower);
-    assert!(answers(&mut raft).is_empty());
+    assert!(drain_messages(&mut raft).is_empty());
 }
 
 #[test]
-fn it_votes_when_it_has_read_its_own_admission_and_not_before() {
-    let mut raft = opened(vec![1, 2, 3]);
+fn a_replacement_replica_votes_only_after_its_admission_is_committed() {
+    let mut raft = open_replacement(vec![1, 2, 3]);
     let vote = |term| PeerMessage {
         index: RaftIndex(9),
         log_term: Term(1),
@@ -69,26 +69,33 @@ fn it_votes_when_it_has_read_its_own_admission_and_not_before() {
         ..message(PeerMessageKind::Vote, term)
     };
     raft.step(GROUP, vote(2)).unwrap();
-    assert!(answers(&mut raft).is_empty());
+    assert!(drain_messages(&mut raft).is_empty());
     let noop = |index| LogEntry { index: RaftIndex(index), term: Term(1), kind: EntryKind::Noop, data: Bytes::new() };
     let first = PeerMessage { entries: vec![noop(1), noop(2)], ..message(PeerMessageKind::Append, 3) };
-    let then = PeerMessage { index: RaftIndex(2), log_term: Term(1), ..message(PeerMessageKind::Append, 3) };
-    for (append, commit, heard) in [(first, 1, 0), (then, 2, 1)] {
+    let second = PeerMessage { index: RaftIndex(2), log_term: Term(1), ..message(PeerMessageKind::Append, 3) };
+    for (append, commit, grants) in [(first, 1, 0), (second, 2, 1)] {
         raft.step(GROUP, PeerMessage { commit: RaftIndex(commit), ..append }).unwrap();
-        assert_eq!(answers(&mut raft).first().map(|answer| answer.kind), Some(PeerMessageKind::AppendResponse));
+        assert_eq!(
+            drain_messages(&mut raft).first().map(|response| response.kind),
+            Some(PeerMessageKind::AppendResponse)
+        );
         raft.step(GROUP, vote(4 + commit)).unwrap();
-        let voted = answers(&mut raft).into_iter().filter(|answer| answer.kind == PeerMessageKind::VoteResponse);
-        assert_eq!(voted.filter(|answer| !answer.reject).count(), heard, "with {commit} committed");
+        let voted =
+            drain_messages(&mut raft).into_iter().filter(|response| response.kind == PeerMessageKind::VoteResponse);
+        assert_eq!(voted.filter(|response| !response.reject).count(), grants, "with {commit} committed");
     }
 }
 
 #[test]
-fn it_has_nothing_of_what_an_earlier_one_acknowledged() {
-    let mut raft = opened(vec![1, 2, 3]);
+fn a_replacement_replica_makes_the_leader_reset_its_progress() {
+    let mut raft = open_replacement(vec![1, 2, 3]);
     let heartbeat = PeerMessage { commit: RaftIndex(9), ..message(PeerMessageKind::Heartbeat, 3) };
     raft.step(GROUP, heartbeat.clone()).unwrap();
-    let said = answers(&mut raft).pop().unwrap();
-    assert_eq!((said.kind, said.term, said.reject), (PeerMessageKind::AppendResponse, Term(3), true));
+    let reset_request = drain_messages(&mut raft).pop().unwrap();
+    assert_eq!(
+        (reset_request.kind, reset_request.term, reset_request.reject),
+        (PeerMessageKind::AppendResponse, Term(3), true)
+    );
 
     // Its leader forgets what it had, and what comes late of that.
     let mut leader = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
@@ -96,28 +103,28 @@ fn it_has_nothing_of_what_an_earlier_one_acknowledged() {
     leader.open(GROUP, restore).unwrap();
     leader.campaign(GROUP).unwrap();
     for vote in [PeerMessageKind::PreVoteResponse, PeerMessageKind::VoteResponse] {
-        answers(&mut leader);
+        drain_messages(&mut leader);
         leader.step(GROUP, message(vote, 1)).unwrap();
     }
-    answers(&mut leader);
+    drain_messages(&mut leader);
     let acknowledged = PeerMessage { index: RaftIndex(1), ..message(PeerMessageKind::AppendResponse, 1) };
     leader.step(GROUP, acknowledged).unwrap();
     assert!(leader.matched(GROUP).contains(&(2, RaftIndex(1))), "{:?}", leader.matched(GROUP));
-    leader.step(GROUP, PeerMessage { from: 2, to: 1, term: Term(1), ..said }).unwrap();
+    leader.step(GROUP, PeerMessage { from: 2, to: 1, term: Term(1), ..reset_request }).unwrap();
     assert!(leader.matched(GROUP).contains(&(2, RaftIndex::ZERO)), "{:?}", leader.matched(GROUP));
 
     // Whoever has read its own admission has lost data.
-    let mut voter = opened(vec![1, 2, 3]);
+    let mut voter = open_replacement(vec![1, 2, 3]);
     let noop = |index| LogEntry { index: RaftIndex(index), term: Term(1), kind: EntryKind::Noop, data: Bytes::new() };
     let append =
         PeerMessage { entries: vec![noop(1), noop(2)], commit: RaftIndex(2), ..message(PeerMessageKind::Append, 3) };
     voter.step(GROUP, append).unwrap();
-    answers(&mut voter);
+    drain_messages(&mut voter);
     assert!(matches!(voter.step(GROUP, heartbeat), Err(RaftError::BadMessage { .. })));
 }
 
 #[test]
-fn one_that_lost_its_own_log_elects_whoever_has_as_much() {
+fn a_replica_that_lost_its_log_votes_only_for_a_log_at_least_as_up_to_date() {
     let vote = |term, last: (u64, u64)| PeerMessage {
         log_term: Term(last.0),
         index: RaftIndex(last.1),
@@ -134,17 +141,17 @@ fn one_that_lost_its_own_log_elects_whoever_has_as_much() {
     };
     raft.open(GROUP, restore).unwrap();
     assert_eq!(raft.campaign(GROUP), Err(RaftError::Mute { group: GROUP }));
-    for (term, last, is_heard) in [(4, (2, 8), false), (5, (1, 20), false), (6, (2, 9), true), (7, (3, 4), true)] {
+    for (term, last, is_granted) in [(4, (2, 8), false), (5, (1, 20), false), (6, (2, 9), true), (7, (3, 4), true)] {
         raft.step(GROUP, vote(term, last)).unwrap();
-        let granted = answers(&mut raft).iter().any(|it| it.kind == PeerMessageKind::VoteResponse && !it.reject);
-        assert_eq!(granted, is_heard, "a candidate whose log ends with {last:?}");
+        let granted = drain_messages(&mut raft).iter().any(|it| it.kind == PeerMessageKind::VoteResponse && !it.reject);
+        assert_eq!(granted, is_granted, "a candidate whose log ends with {last:?}");
     }
 }
 
 /// The other voter may have less, and then nobody else can be elected.
 #[test]
-fn one_that_has_read_as_much_again_stands_before_that_is_committed() {
-    for (last, stands) in [(3, false), (4, true)] {
+fn a_replica_that_regained_its_lost_log_campaigns_before_it_is_committed() {
+    for (last, may_campaign) in [(3, false), (4, true)] {
         let entry =
             |index| LogEntry { index: RaftIndex(index), term: Term(2), kind: EntryKind::Noop, data: Bytes::new() };
         let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
@@ -161,14 +168,14 @@ fn one_that_has_read_as_much_again_stands_before_that_is_committed() {
         for _ in 0..20 {
             raft.tick();
         }
-        let asks = answers(&mut raft).iter().any(|message| message.kind == PeerMessageKind::PreVote);
-        assert_eq!(asks, stands, "its log ends at {last}");
+        let campaigns = drain_messages(&mut raft).iter().any(|message| message.kind == PeerMessageKind::PreVote);
+        assert_eq!(campaigns, may_campaign, "its log ends at {last}");
     }
 }
 
 #[test]
-fn one_with_an_unreadable_entry_stands_only_if_that_is_committed_or_it_votes_alone() {
-    for (commit, voters, stands) in [(2, vec![1, 2, 3], false), (3, vec![1, 2, 3], true), (2, vec![1], true)] {
+fn an_unreadable_entry_prevents_a_campaign_unless_committed_or_on_a_sole_voter() {
+    for (commit, voters, may_campaign) in [(2, vec![1, 2, 3], false), (3, vec![1, 2, 3], true), (2, vec![1], true)] {
         let entry =
             |index| LogEntry { index: RaftIndex(index), term: Term(2), kind: EntryKind::Noop, data: Bytes::new() };
         let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
@@ -181,13 +188,13 @@ fn one_with_an_unreadable_entry_stands_only_if_that_is_committed_or_it_votes_alo
             ..GroupRestore::default()
         };
         raft.open(GROUP, restore).unwrap();
-        assert_eq!(raft.campaign(GROUP).is_ok(), stands, "committed up to {commit}");
+        assert_eq!(raft.campaign(GROUP).is_ok(), may_campaign, "committed up to {commit}");
     }
 }
 
 /// It cannot stand itself, which is how other voters end the lease of a silent leader.
 #[test]
-fn one_that_lost_its_log_hears_candidates_whenever_its_leader_is_silent() {
+fn a_replica_that_lost_its_log_grants_pre_votes_once_the_lease_expires() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let restore = GroupRestore {
         votes_from: RaftIndex(9),
@@ -198,11 +205,12 @@ fn one_that_lost_its_log_hears_candidates_whenever_its_leader_is_silent() {
     };
     raft.open(GROUP, restore).unwrap();
     raft.step(GROUP, message(PeerMessageKind::Heartbeat, 2)).unwrap();
-    let ask = PeerMessage { log_term: Term(2), index: RaftIndex(9), ..message(PeerMessageKind::PreVote, 3) };
+    let pre_vote = PeerMessage { log_term: Term(2), index: RaftIndex(9), ..message(PeerMessageKind::PreVote, 3) };
     for silent_ticks in 1..60 {
         raft.tick();
-        raft.step(GROUP, ask.clone()).unwrap();
-        let granted = answers(&mut raft).iter().any(|it| it.kind == PeerMessageKind::PreVoteResponse && !it.reject);
+        raft.step(GROUP, pre_vote.clone()).unwrap();
+        let granted =
+            drain_messages(&mut raft).iter().any(|it| it.kind == PeerMessageKind::PreVoteResponse && !it.reject);
         assert_eq!(granted, silent_ticks >= 10, "after {silent_ticks} ticks");
     }
 }
