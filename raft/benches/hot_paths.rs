@@ -1,9 +1,9 @@
-//! What a batch pays for going through Raft on a node that leads alone: proposed, taken to be written, known to be on
-//! the device, committed. The device itself is left out: it is done in no time.
+//! The cost of a batch's path through Raft on a single voter: proposed, taken for writing, persisted, committed. Writes
+//! complete at once, so the drive is not measured.
 //!
-//! The public API, called as the broker's turn calls it. `cargo bench -p thalweg-raft`.
+//! It calls the public API as the broker's turn does. Run it with `cargo bench -p thalweg-raft`.
 
-#![expect(clippy::unwrap_used, reason = "a benchmark that cannot begin says why and ends")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 
@@ -13,7 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{GroupRestore, MultiRaft, RaftConfig};
 use thalweg_raft_types::{GroupId, RaftIndex};
 
-/// Entries that gather before they are dropped from memory, as a flush into segments lets them be.
+/// The number of entries between evictions, which stand for flushes to segments.
 const EVICT_EVERY: u64 = 64;
 
 fn main() {
@@ -22,7 +22,7 @@ fn main() {
     criterion.final_summary();
 }
 
-/// So many groups, each with this node as its only voter and leader.
+/// Opens `groups` groups, each with this node as its only voter and leader.
 fn lead(groups: u64) -> MultiRaft {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     for group in (0..groups).map(GroupId) {
@@ -30,12 +30,12 @@ fn lead(groups: u64) -> MultiRaft {
         raft.open(group, restore).unwrap();
         raft.campaign(group).unwrap();
     }
-    // The entry with which each leader begins.
+    // Each leader's no-op.
     assert_eq!(turn(&mut raft), groups);
     raft
 }
 
-/// One turn with its write: all readies, on the device, and what that commits. Gives the number of committed entries.
+/// Runs one turn and its write. Returns the number of committed entries.
 fn turn(raft: &mut MultiRaft) -> u64 {
     let readies = raft.take_ready();
     for ready in &readies {
@@ -66,7 +66,7 @@ fn commit(criterion: &mut Criterion) {
     let batch = Bytes::from_static(&[7; 200]);
     for (groups, each) in [(1, 1), (1, 64), (1000, 1)] {
         let mut raft = lead(groups);
-        assert_eq!(propose_to_commit(&mut raft, groups, each, &batch), groups * each, "all that was proposed");
+        assert_eq!(propose_to_commit(&mut raft, groups, each, &batch), groups * each, "every proposal is committed");
         group.throughput(Throughput::Elements(groups * each));
         group.bench_function(BenchmarkId::new(format!("{groups} groups"), format!("{each} each")), |bencher| {
             bencher.iter(|| propose_to_commit(&mut raft, groups, each, black_box(&batch)));

@@ -1,4 +1,4 @@
-//! Ten thousand quiet groups on one core: what they hold in memory, and that nothing runs for them.
+//! Ten thousand idle groups on one core use little memory and need no ticks.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 use thalweg_protocol::NodeId;
@@ -36,7 +36,7 @@ fn ten_thousand_single_voters_are_cheap() {
     println!("{GROUPS} groups hold {} KiB, {} bytes each", held, held * 1024 / GROUPS as usize);
     assert!(held < 35 * 1024, "{GROUPS} groups hold {held} KiB");
 
-    assert!((0..1000).all(|_| !raft.tick()), "nobody to talk to, so no clock");
-    assert!(!raft.has_ready(), "a quiet group does nothing");
+    assert!((0..1000).all(|_| !raft.tick()), "a leader without other members needs no ticks");
+    assert!(!raft.has_ready(), "an idle group has no ready");
     assert!(raft.groups().all(|group| raft.status(group).unwrap().role == Role::Leader));
 }

@@ -1,4 +1,4 @@
-//! The bytes of peer messages: frozen, round trip, and whatever a broken peer may send.
+//! The encoding of peer messages: golden bytes, round trips and malformed input.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 use bytes::{Bytes, BytesMut};
@@ -116,7 +116,7 @@ fn every_truncation_and_bit_flip_is_an_error_or_a_different_message() {
                 let mut changed = bytes.to_vec();
                 changed[at] ^= 1 << bit;
                 if let Ok((group, read)) = decode_message(Bytes::from(changed), &LIMITS) {
-                    assert_ne!((group, read), (GroupId(0x0a0b), sent.clone()), "byte {at} bit {bit} means nothing");
+                    assert_ne!((group, read), (GroupId(0x0a0b), sent.clone()), "byte {at} bit {bit} is ignored");
                 }
             }
         }

@@ -1,4 +1,5 @@
-//! A replica that came to its group later, on a node that may have had an earlier one.
+//! Replicas that may lack acknowledged entries: those that replace an earlier replica on their node, and those that
+//! lost data.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use bytes::Bytes;
@@ -27,7 +28,7 @@ fn message(kind: PeerMessageKind, term: u64) -> PeerMessage {
     }
 }
 
-/// Acts on everything there is, and gives the answers.
+/// Takes and persists all readies, and returns their messages.
 fn drain_messages(raft: &mut MultiRaft) -> Vec<PeerMessage> {
     let mut sent = Vec::new();
     while raft.has_ready() {
@@ -49,7 +50,7 @@ fn open_replacement(voters: Vec<u64>) -> MultiRaft {
 
 #[test]
 fn a_replacement_replica_does_not_campaign_in_a_stale_configuration() {
-    // It believes to vote alone, as the earlier replica once did.
+    // Its initial configuration makes it the sole voter, as the earlier replica once was.
     let mut raft = open_replacement(vec![1]);
     assert_eq!(raft.campaign(GROUP), Err(RaftError::Mute { group: GROUP }));
     for _ in 0..100 {
@@ -97,7 +98,7 @@ fn a_replacement_replica_makes_the_leader_reset_its_progress() {
         (PeerMessageKind::AppendResponse, Term(3), true)
     );
 
-    // Its leader forgets what it had, and what comes late of that.
+    // The request makes the leader reset the follower's matched index.
     let mut leader = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let restore = GroupRestore { voters: vec![1, 2, 3], first_index: RaftIndex(1), ..GroupRestore::default() };
     leader.open(GROUP, restore).unwrap();
@@ -113,7 +114,7 @@ fn a_replacement_replica_makes_the_leader_reset_its_progress() {
     leader.step(GROUP, PeerMessage { from: 2, to: 1, term: Term(1), ..reset_request }).unwrap();
     assert!(leader.matched(GROUP).contains(&(2, RaftIndex::ZERO)), "{:?}", leader.matched(GROUP));
 
-    // Whoever has read its own admission has lost data.
+    // After its admission is committed, the same heartbeat means that the replica has lost data.
     let mut voter = open_replacement(vec![1, 2, 3]);
     let noop = |index| LogEntry { index: RaftIndex(index), term: Term(1), kind: EntryKind::Noop, data: Bytes::new() };
     let append =
@@ -148,7 +149,7 @@ fn a_replica_that_lost_its_log_votes_only_for_a_log_at_least_as_up_to_date() {
     }
 }
 
-/// The other voter may have less, and then nobody else can be elected.
+/// The other voter's log may be shorter, and then only this replica can be elected.
 #[test]
 fn a_replica_that_regained_its_lost_log_campaigns_before_it_is_committed() {
     for (last, may_campaign) in [(3, false), (4, true)] {
@@ -192,7 +193,7 @@ fn an_unreadable_entry_prevents_a_campaign_unless_committed_or_on_a_sole_voter()
     }
 }
 
-/// It cannot stand itself, which is how other voters end the lease of a silent leader.
+/// Other voters end a silent leader's lease by campaigning, which this replica cannot do.
 #[test]
 fn a_replica_that_lost_its_log_grants_pre_votes_once_the_lease_expires() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));

@@ -1,4 +1,4 @@
-//! Single-voter groups, as a broker alone runs them.
+//! Single-voter groups, as a single-node cluster runs them.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 use bytes::Bytes;
@@ -50,7 +50,7 @@ fn a_batch_is_committed_once_it_is_persisted() {
     let first = drain(&mut raft);
     assert_eq!(first.iter().map(|ready| ready.committed.len()).sum::<usize>(), 1);
     assert!(first.iter().all(|ready| !ready.must_persist));
-    // The broker may say so for a ready that asked for nothing; it must not count for the write still in flight.
+    // The broker may call `persisted` for a ready without `must_persist`. That must not complete the write in flight.
     raft.persisted(group, first[0].number);
     assert!(drain(&mut raft).is_empty());
 
@@ -81,7 +81,7 @@ fn a_restarted_group_appends_after_its_restored_log() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     raft.open(group, restore).unwrap();
     let found = drain(&mut raft);
-    assert_eq!(found[0].committed, vec![entry(11, 3, b"a")], "the commit hint is enough to go on applying");
+    assert_eq!(found[0].committed, vec![entry(11, 3, b"a")], "the commit hint is enough to resume applying");
     raft.campaign(group).unwrap();
     let elected = drain(&mut raft);
     assert_eq!((elected[0].entries[0].index, elected[0].entries[0].term), (RaftIndex(13), Term(5)));
@@ -156,7 +156,7 @@ fn applied_membership_changes_are_restored_and_reported() {
     };
     let learner = change(3, &[(2, Member::Learner)]);
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
-    // The last two are a joint change and its end.
+    // The last two changes enter and leave a joint configuration.
     let joint = change(5, &[(2, Member::Voter), (1, Member::Remove)]);
     raft.open(group, applied(vec![learner.clone(), joint.clone(), change(6, &[])])).unwrap();
     let one = Membership { voters: vec![1], learners: vec![2], ..Membership::default() };
@@ -165,7 +165,10 @@ fn applied_membership_changes_are_restored_and_reported() {
     assert_eq!(raft.membership(group), Some(other.clone()));
     let reported: Vec<_> = drain(&mut raft).into_iter().flat_map(|ready| ready.membership).collect();
     assert_eq!(reported, [(RaftIndex(3), one), (RaftIndex(5), both), (RaftIndex(6), other)]);
-    assert!(raft.campaign(group).is_ok() && !raft.status(group).unwrap().role.eq(&Role::Leader), "it votes no more");
+    assert!(
+        raft.campaign(group).is_ok() && !raft.status(group).unwrap().role.eq(&Role::Leader),
+        "it is no longer a voter"
+    );
     let not_applied = change(10, &[(2, Member::Learner)]);
     let batch = LogEntry { kind: EntryKind::Batch, ..learner.clone() };
     for bad in [vec![not_applied], vec![batch], vec![joint, learner]] {

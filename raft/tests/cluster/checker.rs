@@ -1,4 +1,4 @@
-//! What must hold in every run. Each check says what it found wrong; a test feeds each one something wrong.
+//! The invariants of every run. Each check describes its violation, and a test shows that each one can fail.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use crate::disk::Image;
 #[derive(Default)]
 pub(crate) struct Checker {
     leaders: BTreeMap<Term, u64>,
-    /// The term of each entry that somebody applied, and the hash of all up to it.
+    /// The term of each entry applied by any node, and the hash of the log up to it.
     applied: BTreeMap<RaftIndex, (Term, u64)>,
     commits: BTreeMap<u64, RaftIndex>,
-    /// What a client was told to be kept.
+    /// The entries acknowledged to clients.
     acknowledged: BTreeMap<RaftIndex, Term>,
 }
 
 type Verdict = Result<(), String>;
 
 impl Checker {
-    /// Election safety, and leader completeness: a leader's log has every entry that anybody applied.
+    /// Election safety, and leader completeness: a leader's log has every entry applied by any node.
     pub(crate) fn leads(&mut self, node: u64, term: Term, log: &Image) -> Verdict {
         let first = *self.leaders.entry(term).or_insert(node);
         if first != node {
@@ -34,7 +34,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A client is told that what it gave this node is kept: it is what was committed there.
+    /// An acknowledged entry is the one committed at its index.
     pub(crate) fn acknowledges(&mut self, node: u64, index: RaftIndex, term: Term) -> Verdict {
         self.acknowledged.insert(index, term);
         match self.applied.get(&index) {
@@ -47,16 +47,20 @@ impl Checker {
         self.acknowledged.len()
     }
 
-    /// State machine safety: nobody applies anything else at an index than the first who applied it.
+    /// State machine safety: all nodes apply the same entry at an index.
     pub(crate) fn applies(&mut self, node: u64, index: RaftIndex, term: Term, hash: u64) -> Verdict {
         let first = *self.applied.entry(index).or_insert((term, hash));
-        if first == (term, hash) { Ok(()) } else { Err(format!("node {node} applied something else at {index}")) }
+        if first == (term, hash) { Ok(()) } else { Err(format!("node {node} applied a different entry at {index}")) }
     }
 
     /// The commit index of a node falls only when it restarts.
     pub(crate) fn commits(&mut self, node: u64, commit: RaftIndex) -> Verdict {
         let before = self.commits.insert(node, commit).unwrap_or_default();
-        if commit >= before { Ok(()) } else { Err(format!("node {node} took back commit {before} to {commit}")) }
+        if commit >= before {
+            Ok(())
+        } else {
+            Err(format!("node {node} lowered its commit index from {before} to {commit}"))
+        }
     }
 
     pub(crate) fn restarted(&mut self, node: u64) {
@@ -78,12 +82,12 @@ impl Checker {
         Ok(())
     }
 
-    /// Who rests under a leader that rests knows that all of its log is committed.
+    /// A quiescent member under a quiescent leader knows the leader's whole log to be committed.
     pub(crate) fn check_quiescent(&self, node: u64, commit: RaftIndex, last: RaftIndex) -> Verdict {
         if commit == last {
             Ok(())
         } else {
-            Err(format!("node {node} rests at commit {commit}, where its leader has {last}"))
+            Err(format!("node {node} is quiescent at commit {commit}, but its leader's log ends at {last}"))
         }
     }
 

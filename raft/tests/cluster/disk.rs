@@ -1,4 +1,4 @@
-//! One node's device: what was flushed survives a crash, in order; what was only written may not.
+//! One node's disk. Flushed writes survive a crash, in order. Pending writes may be lost.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +7,7 @@ use thalweg_raft_types::{HardState, LogEntry, RaftIndex, Term};
 
 use crate::fault::Fault;
 
-/// What one ready wants on the device.
+/// The part of a ready that is written to disk.
 pub(crate) struct Write {
     pub(crate) number: ReadyNumber,
     pub(crate) must_persist: bool,
@@ -28,7 +28,7 @@ impl Write {
     }
 }
 
-/// A log with its beginning cut off at `base`, and the hash of everything that was applied up to there.
+/// A log compacted up to `base`, and the hash of the entries applied up to there.
 #[derive(Clone)]
 pub(crate) struct Image {
     pub(crate) base: RaftIndex,
@@ -63,7 +63,7 @@ impl Image {
         }
         for entry in &write.entries {
             let position = usize::try_from(entry.index.0 - self.base.0 - 1).unwrap();
-            assert!(position <= self.entries.len(), "entry {} leaves a hole", entry.index);
+            assert!(position <= self.entries.len(), "entry {} leaves a gap", entry.index);
             if self.fault == Fault::SuffixKept && position < self.entries.len() {
                 self.entries[position] = entry.clone();
                 continue;
@@ -103,7 +103,7 @@ impl Disk {
         Self { durable: Image::new(membership, fault), pending: VecDeque::new(), members }
     }
 
-    /// The oldest write reaches the device.
+    /// Makes the oldest pending write durable.
     pub(crate) fn flush_one(&mut self) -> Option<Write> {
         let write = self.pending.pop_front()?;
         self.durable.write(&write);
@@ -113,7 +113,7 @@ impl Disk {
         Some(write)
     }
 
-    /// Power fails: of the writes under way the first few reached the device, although nobody was told.
+    /// Simulates a power cut. The first `survive` pending writes become durable, without being reported.
     pub(crate) fn crash(&mut self, survive: usize) {
         for _ in 0..survive {
             self.flush_one();
@@ -121,14 +121,14 @@ impl Disk {
         self.pending.clear();
     }
 
-    /// The log with what is still being written.
+    /// The log, including pending writes.
     pub(crate) fn view(&self) -> Image {
         let mut view = self.durable.clone();
         self.pending.iter().for_each(|write| view.write(write));
         view
     }
 
-    /// Cuts the log off behind `index`, of which `hash` is the state.
+    /// Removes the entries up to `index`. `hash` is the state machine's state there.
     pub(crate) fn compact(&mut self, index: RaftIndex, hash: u64) {
         let Some(term) = self.durable.term_at(index).filter(|_| index > self.durable.base) else { return };
         let gone = usize::try_from(index.0 - self.durable.base.0).unwrap();
@@ -139,7 +139,7 @@ impl Disk {
         self.durable.membership = self.members.range(..=index).next_back().unwrap().1.clone();
     }
 
-    /// What a restarted node finds. Only the last `in_memory` entries are handed over; the others can be read.
+    /// The state from which a restarted node opens its group.
     pub(crate) fn restore(&self) -> GroupRestore {
         let Image { base, base_term, membership, entries, mut hard_state, fault, .. } = self.durable.clone();
         if fault == Fault::ForgottenVote || fault == Fault::ForgottenTerm {

@@ -1,4 +1,4 @@
-//! Hosts that are wrong on purpose. A simulation that lets one of them pass would prove nothing of the right one.
+//! Planted faults. The simulation must detect each one, or its passing runs would prove nothing.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,32 +8,33 @@ use thalweg_raft_types::RaftIndex;
 
 use crate::simulation;
 
-/// What a host does wrong: its disk, its sender, or whoever answers its clients. Raft itself is the real one.
+/// A bug in the code around Raft: in the disk, the transport or the acknowledgements to clients. Raft itself is
+/// unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
     None,
-    /// The driver hears that a write is on the device when it was only begun.
+    /// A write is reported as durable when it has only started.
     SkippedFsync,
-    /// The vote is not found again at a restart.
+    /// A restart loses the vote.
     ForgottenVote,
-    /// Nor is the term: it is the last entry's.
+    /// A restart loses the vote and the term, which falls back to the last entry's term.
     ForgottenTerm,
-    /// A follower's entries count for the commit when they have arrived, not when they are on its device.
+    /// A follower acknowledges entries on arrival, before they are durable.
     UnsyncedAcks,
-    /// A new leader leads in the epoch of its log's last entry, not in one of its own.
+    /// A new leader keeps the epoch of its log's last entry.
     EpochNotBumped,
-    /// A leader that was deposed answers for what it proposed when anything is committed at that index.
+    /// A deposed leader acknowledges its proposal when any entry is committed at that index.
     DeposedLeaderAcks,
-    /// Entries are put behind an empty append that still waits to leave, whatever place in the log that is for: what the library
-    /// does with `batch_append`.
+    /// Entries are added to a queued empty append, whatever log position it is for. The library does this with
+    /// `batch_append`.
     MergedAppends,
-    /// Entries that replace others leave those behind them in the log.
+    /// A conflicting entry is overwritten without truncating the entries after it.
     SuffixKept,
-    /// A node's end is not told to the groups that rest.
+    /// A node's failure is not reported to Raft.
     UnreportedFailure,
-    /// Nor is it that a node was started again.
+    /// A node's restart is not reported to Raft.
     UnreportedRestart,
-    /// A follower rests when it is asked to, whether it knows that its log is committed or not.
+    /// A follower quiesces on request without checking its commit index.
     UncheckedQuiesce,
 }
 
@@ -52,7 +53,7 @@ const ALL: [Fault; 11] = [
 ];
 
 impl Fault {
-    /// `RAFT_FAULT=SkippedFsync`, for a run by hand.
+    /// The fault selected for a manual run, such as `RAFT_FAULT=SkippedFsync`.
     pub(crate) fn from_env() -> Self {
         let Ok(name) = std::env::var("RAFT_FAULT") else { return Self::None };
         let found = ALL.into_iter().find(|fault| format!("{fault:?}") == name);
@@ -60,13 +61,13 @@ impl Fault {
     }
 }
 
-/// Every violation begins with this, so that it is told from a library's assertion, which ends a run too but is not ours.
+/// The prefix of every violation. It tells the checkers' findings from other panics, such as the library's assertions.
 pub(crate) const VIOLATION: &str = "violation: ";
 
-/// Joins an append to one that waits, as the library would. Says whether it did.
+/// Merges an append into a queued one, as the library would. Returns whether it did.
 ///
-/// The encoder would refuse a hole, and the node would stop. The wire has no indexes, so without that assertion the entries would
-/// arrive as those of the place that the message is for: the checkers have to find that too.
+/// The entries are renumbered, because the encoder panics on a gap. The wire format has no entry indexes, so without
+/// that assertion they would arrive at the queued message's position. The checkers must detect that too.
 pub(crate) fn merge_appends(waiting: &mut PeerMessage, message: &PeerMessage) -> bool {
     let appends = waiting.kind == PeerMessageKind::Append && message.kind == PeerMessageKind::Append;
     let end = RaftIndex(waiting.index.0 + waiting.entries.len() as u64);
@@ -86,19 +87,19 @@ fn panic_message(panic: &(dyn Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default().to_owned()
 }
 
-/// What the checkers say of this seed; what ends it otherwise does not count.
+/// The violation that the checkers find with this seed. Other panics do not count.
 fn violation(seed: u64, fault: Fault) -> Option<String> {
     let ended = catch_unwind(AssertUnwindSafe(|| simulation::run(seed, fault))).err()?;
     Some(panic_message(&*ended)).filter(|text| text.starts_with(VIOLATION))
 }
 
-/// With each fault some seed ends with a violation, and does so again.
+/// Asserts that some seed exposes the fault, and that the seed reproduces it.
 fn assert_detected(fault: Fault) {
     const SEEDS_MAX: u64 = 3000;
     let found = (0..SEEDS_MAX).find_map(|seed| Some((seed, violation(seed, fault)?)));
     let Some((seed, text)) = found else { panic!("{fault:?} passes {SEEDS_MAX} seeds") };
-    println!("{fault:?}: seed {seed}: {text}\n  again: {}", simulation::reproduce_command(seed, fault));
-    assert_eq!(violation(seed, fault), Some(text), "seed {seed} of {fault:?} does not repeat");
+    println!("{fault:?}: seed {seed}: {text}\n  to reproduce: {}", simulation::reproduce_command(seed, fault));
+    assert_eq!(violation(seed, fault), Some(text), "seed {seed} of {fault:?} is not deterministic");
 }
 
 macro_rules! faults {

@@ -1,4 +1,4 @@
-//! The cluster: nodes, the network between them, and one step at a time.
+//! The simulated cluster: its nodes and their network, advanced one step at a time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -28,12 +28,12 @@ pub(crate) struct Node {
     pub(crate) applied: (RaftIndex, u64),
     hashes: BTreeMap<RaftIndex, u64>,
     pub(crate) reads: VecDeque<(RaftIndex, RaftIndex)>,
-    /// What clients gave this node, and wait for.
+    /// Proposals whose clients wait for an acknowledgement.
     waiting: BTreeMap<RaftIndex, Term>,
     pub(crate) detector: FailureDetector,
-    /// Another at each start.
+    /// Incremented at each start.
     pub(crate) incarnation: u64,
-    /// It rests, and does not know what it must: [`Fault::UncheckedQuiesce`].
+    /// Whether the node acts quiescent under [`Fault::UncheckedQuiesce`].
     pub(crate) is_quiescent_unchecked: bool,
 }
 
@@ -48,17 +48,17 @@ pub(crate) struct Cluster {
     pub(crate) fault: Fault,
     pub(crate) nodes: BTreeMap<u64, Node>,
     pub(crate) network: VecDeque<Envelope>,
-    /// Pairs between which nothing passes, in this direction.
+    /// The `(from, to)` links that drop all messages.
     pub(crate) cut: BTreeSet<(u64, u64)>,
     pub(crate) checker: Checker,
-    /// Everything that happened, in order: the same seed must give the same.
+    /// A hash of all events in order. The same seed must give the same hash.
     trace: DefaultHasher,
     pub(crate) coverage: Coverage,
-    /// Messages that were sent.
+    /// The number of messages sent.
     pub(crate) sent: u64,
 }
 
-/// How often the rarer things happened: a run without them proves little.
+/// Counts of the rarer events. A run without them proves little.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Coverage {
     pub(crate) elections: usize,
@@ -68,7 +68,7 @@ pub(crate) struct Coverage {
     pub(crate) disk_reads: usize,
     pub(crate) membership_changes: usize,
     pub(crate) readies_in_flight_max: usize,
-    /// Steps before which a whole group was at rest.
+    /// Steps after which the leader was quiescent.
     pub(crate) quiescent_steps: usize,
 }
 
@@ -90,7 +90,7 @@ impl Cluster {
         cluster
     }
 
-    /// A node that knows these members; it starts at once.
+    /// Adds and starts a node with this initial membership.
     pub(crate) fn add(&mut self, id: u64, members: Membership) {
         let node = Node {
             raft: None,
@@ -147,7 +147,7 @@ impl Cluster {
         self.trace.finish()
     }
 
-    /// Does something to a node's driver, if it is up, and acts on what comes of it.
+    /// Runs `act` on a node's driver if the node is up, and handles the resulting readies.
     pub(crate) fn with<R>(&mut self, id: u64, act: impl FnOnce(&mut MultiRaft) -> R) -> Option<R> {
         let result = act(self.nodes.get_mut(&id)?.raft.as_mut()?);
         self.pump(id);
@@ -214,7 +214,8 @@ impl Cluster {
         if ready.snapshot_wanted.is_some() {
             let (index, hash) = node.applied;
             let data = Bytes::copy_from_slice(&hash.to_le_bytes());
-            // Refused while Raft waits for the device before it applies what the state machine has: it asks again.
+            // This fails while Raft's applied index lags the state machine's, waiting for a write. Raft then requests
+            // the snapshot again.
             let _later = node.raft.as_mut().unwrap().snapshot_made(GROUP, index, data);
         }
         if self.fault == Fault::SkippedFsync && ready.must_persist {
@@ -233,7 +234,7 @@ impl Cluster {
         self.network.push_back(Envelope { from, to: message.to, bytes: bytes.freeze() });
     }
 
-    /// Whether this message went into the last one that waits on the same way.
+    /// Tries to merge a message into the last one queued on its link. Returns whether it did.
     fn merge_into_queued(&mut self, message: &PeerMessage) -> bool {
         let same_link = |it: &&mut Envelope| it.from == message.from && it.to == message.to;
         let Some(last) = self.network.iter_mut().rev().find(same_link) else { return false };
@@ -245,7 +246,7 @@ impl Cluster {
         merged
     }
 
-    /// A client gives a node something to keep.
+    /// Proposes a client's data to a node.
     pub(crate) fn propose(&mut self, id: u64, data: Bytes) -> Option<(RaftIndex, Term)> {
         let raft = self.nodes.get_mut(&id)?.raft.as_mut()?;
         let proposed = raft.propose(GROUP, data).ok();
@@ -256,7 +257,7 @@ impl Cluster {
         proposed
     }
 
-    /// The client that waits for this index is answered, if what is committed there is what it gave.
+    /// Acknowledges the proposal that waits at this index, if it is the entry committed there.
     fn acknowledge(&mut self, id: u64, entry: &LogEntry) {
         let Some(term) = self.nodes.get_mut(&id).unwrap().waiting.remove(&entry.index) else { return };
         if term == entry.term || self.fault == Fault::DeposedLeaderAcks {
@@ -266,10 +267,10 @@ impl Cluster {
 
     fn apply(&mut self, id: u64, entry: &LogEntry) {
         let node = self.nodes.get_mut(&id).unwrap();
-        assert_eq!(entry.index, node.applied.0.next(), "node {id} applies in order, and nothing twice");
+        assert_eq!(entry.index, node.applied.0.next(), "node {id} applies each entry once, in order");
         let durable = node.disk.durable.term_at(entry.index);
         let durable = if self.fault == Fault::SkippedFsync { Some(entry.term) } else { durable };
-        assert_eq!(durable, Some(entry.term), "node {id} applies {} before it is on its device", entry.index);
+        assert_eq!(durable, Some(entry.term), "node {id} applies {} before it is durable", entry.index);
         let mut hasher = DefaultHasher::new();
         (node.applied.1, entry.index.0, entry.term.0, entry.kind, &entry.data[..]).hash(&mut hasher);
         node.applied = (entry.index, hasher.finish());
@@ -278,7 +279,7 @@ impl Cluster {
         self.acknowledge(id, entry);
     }
 
-    /// The oldest write of a node reaches its device, and its driver hears of it.
+    /// Makes a node's oldest write durable, and reports that to its driver.
     pub(crate) fn flush(&mut self, id: u64) -> bool {
         let Some(write) = self.nodes.get_mut(&id).and_then(|node| node.disk.flush_one()) else { return false };
         self.note("flush", &(id, write.number));
@@ -291,7 +292,7 @@ impl Cluster {
         true
     }
 
-    /// The message at this place in the network arrives, unless the way is cut or nobody is there.
+    /// Delivers the message at this position in the network, unless its link is cut or its recipient is down.
     pub(crate) fn deliver(&mut self, at: usize) {
         let Some(envelope) = self.network.remove(at) else { return };
         self.note("deliver", &(envelope.from, envelope.to, &envelope.bytes));
@@ -317,7 +318,7 @@ impl Cluster {
         }
     }
 
-    /// What has arrived is acknowledged, although it is not on the device.
+    /// [`Fault::UnsyncedAcks`]: acknowledges an append before it is durable.
     fn count_unsynced(&mut self, append: PeerMessage) {
         let Some(status) = self.status(append.to).filter(|status| status.term == append.term) else { return };
         let end = RaftIndex(append.index.0 + append.entries.len() as u64);
@@ -331,7 +332,7 @@ impl Cluster {
         }
     }
 
-    /// A read from the disk comes back.
+    /// Completes a node's oldest disk read.
     pub(crate) fn read(&mut self, id: u64) -> bool {
         let Some(node) = self.nodes.get_mut(&id) else { return false };
         let Some((low, high)) = node.reads.pop_front() else { return false };
@@ -346,7 +347,7 @@ impl Cluster {
         self.with(id, |raft| raft.evict(GROUP, up_to));
     }
 
-    /// Cuts off the log of a node, up to what it applied and wrote.
+    /// Compacts a node's log, at most up to its last applied and durable entry.
     pub(crate) fn compact(&mut self, id: u64, up_to: RaftIndex) {
         let Some(status) = self.status(id) else { return };
         let node = self.nodes.get_mut(&id).unwrap();
@@ -358,11 +359,11 @@ impl Cluster {
         self.with(id, |raft| raft.compact(GROUP, up_to));
     }
 
-    /// Everything that is under way arrives, until nothing is.
+    /// Completes writes and reads and delivers messages, until none is in flight.
     pub(crate) fn stabilize(&mut self) {
         let ids: Vec<_> = self.nodes.keys().copied().collect();
         for round in 0.. {
-            assert!(round < 10_000, "the cluster does not come to rest");
+            assert!(round < 10_000, "the cluster does not stabilize");
             ids.iter().for_each(|id| self.pump(*id));
             let mut moved = false;
             for id in &ids {
@@ -386,7 +387,7 @@ impl Cluster {
     }
 }
 
-/// Ends the run when a check found something.
+/// Panics with the [`VIOLATION`] prefix if a check failed.
 pub(crate) fn assert_holds(verdict: Result<(), String>) {
     if let Err(what) = verdict {
         panic!("{VIOLATION}{what}");

@@ -1,5 +1,5 @@
-//! Several nodes in memory, with a hand-turned clock, a network and disks that obey the test: text scripts under
-//! `testdata/`, and random runs from seeds.
+//! An in-memory cluster whose clock, network and disks the test controls. It runs the text scripts in `testdata/`, and
+//! random simulations from seeds.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 mod checker;

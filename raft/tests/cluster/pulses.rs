@@ -1,12 +1,12 @@
-//! Who is alive, as one process knows it from pulses between nodes: what the broker has beside Raft.
+//! A failure detector based on pulses between nodes, like the one that the broker runs beside Raft.
 
 use std::collections::BTreeMap;
 
-/// Own ticks without a pulse, after which a node is taken for dead. Ticks of different nodes keep no time with each other, so that this
-/// happens to live ones too.
+/// The local ticks without a pulse after which a peer counts as down. Nodes tick at different rates, so live peers are
+/// sometimes reported too.
 const SILENCE_TICKS_MAX: u64 = 12;
 
-/// Forgotten when the process ends.
+/// One node's view of its peers. A restart resets it.
 #[derive(Default)]
 pub(crate) struct FailureDetector {
     ticks: u64,
@@ -26,7 +26,6 @@ pub(crate) enum PeerEvent {
 }
 
 impl FailureDetector {
-    /// A pulse came.
     pub(crate) fn record_pulse(&mut self, from: u64, incarnation: u64) -> Option<PeerEvent> {
         let ticks = self.ticks;
         let peer = self.peers.entry(from).or_insert(PeerState { incarnation, last_pulse: ticks, up: false });
@@ -36,7 +35,7 @@ impl FailureDetector {
         if restarted { Some(PeerEvent::Restarted) } else { (!was_up).then_some(PeerEvent::Up) }
     }
 
-    /// Who fell silent.
+    /// Advances time, and returns the peers that have just timed out.
     pub(crate) fn tick(&mut self) -> Vec<u64> {
         self.ticks += 1;
         let ticks = self.ticks;
@@ -49,7 +48,6 @@ impl FailureDetector {
             .collect()
     }
 
-    /// A node is taken for dead, for whatever reason.
     pub(crate) fn mark_down(&mut self, id: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.up = false;

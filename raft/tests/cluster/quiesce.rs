@@ -1,4 +1,4 @@
-//! Quiet groups: once nothing is left to do all rest, whoever rests knows everything, and is woken by what it must not sleep through.
+//! Checks of quiescence: an idle group quiesces, its members are then up to date, and failures wake them.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use crate::harness::{Cluster, GROUP, assert_holds};
 use crate::pulses::PeerEvent;
 use crate::simulation::Run;
 
-/// Ticks of all within which a cluster that nothing disturbs comes to rest, and elects.
+/// The limit on rounds of ticks for an undisturbed cluster to quiesce, or to elect a leader.
 const ROUNDS_MAX: usize = 200;
 
 impl Cluster {
-    /// A node's clock moves: its pulses leave, and it looks who fell silent.
+    /// Ticks a node: it reports silent peers as down, sends its pulses and ticks Raft.
     pub(crate) fn tick(&mut self, id: u64) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.raft.is_some()) else { return };
         let (incarnation, silent, is_quiescent_unchecked) =
@@ -56,8 +56,8 @@ impl Cluster {
         });
     }
 
-    /// A follower that rests when it is asked to, whether it knows that its log is committed or not, and whoever sent `message` hears
-    /// that it rests. Says whether it did.
+    /// [`Fault::UncheckedQuiesce`]: a follower confirms a request for quiescence without checking its commit index.
+    /// Returns whether it did.
     pub(crate) fn quiesce_unchecked(&mut self, message: &PeerMessage) -> bool {
         let is_request = message.kind == PeerMessageKind::Heartbeat && message.index != RaftIndex::ZERO;
         let is_follower = |it: &thalweg_raft::GroupStatus| {
@@ -84,7 +84,7 @@ impl Cluster {
         node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.rests(GROUP))
     }
 
-    /// Who rests under a leader that rests knows that all of its log is committed.
+    /// Checks that each quiescent member under a quiescent leader knows the whole log to be committed.
     pub(crate) fn check_quiescence(&mut self) {
         let Some(leader) = self.leader().filter(|leader| self.is_quiescent(*leader)) else { return };
         let Some(leader_status) = self.status(leader) else { return };
@@ -99,7 +99,8 @@ impl Cluster {
 }
 
 impl Run {
-    /// Behind [`Run::heal`].
+    /// Lets the group quiesce, injects one failure, and requires it to recover and quiesce again. Runs after
+    /// [`Run::heal`].
     pub(crate) fn test_quiescence(&mut self) {
         let members = self.stop_former_members();
         self.await_quiescence(&members);
@@ -116,7 +117,8 @@ impl Run {
             false => others.into_iter().map(|(a, b)| (b, a)).collect(),
         };
         match self.random.below(5) {
-            // The leader's node is gone, comes back without its replica, or loses one direction: the others elect.
+            // The leader's node crashes, restarts without its replica, or loses its links in one direction. The other
+            // voters must elect a leader.
             0 if voters.len() > 2 => {
                 self.cluster.crash(leader, 0);
                 self.await_other_leader(leader);
@@ -132,12 +134,12 @@ impl Run {
                 self.await_other_leader(leader);
                 self.cluster.cut.clear();
             }
-            // A replica is closed on a node that goes on.
+            // The leader's replica is closed, and its node stays up.
             3 if voters.len() > 2 => {
                 self.cluster.with(leader, |raft| raft.close(GROUP));
                 self.await_other_leader(leader);
             }
-            // A follower comes back, and has forgotten whatever was not on its device.
+            // A follower restarts and loses its pending writes.
             _ => {
                 self.cluster.crash(follower, 0);
                 self.cluster.restart(follower);
@@ -153,9 +155,9 @@ impl Run {
         self.await_quiescence(&members);
     }
 
-    /// Nodes take away the replicas of who is no member any more, once a change that is under way has ended.
+    /// Waits for any membership change to finish, and stops the nodes that are no longer members. Returns the members.
     fn stop_former_members(&mut self) -> Vec<u64> {
-        // Votes may be split once more just then.
+        // A split vote may leave the group without a leader at the end of a batch of rounds.
         for _ in 0..5 {
             (0..30).for_each(|_| self.round());
             if self.cluster.leader().is_some() {
@@ -164,7 +166,7 @@ impl Run {
         }
         let leader = self.cluster.leader().unwrap();
         let members = self.cluster.with(leader, |raft| raft.membership(GROUP)).flatten().unwrap();
-        assert!(members.voters_outgoing.is_empty(), "a joint change does not end: {members:?}");
+        assert!(members.voters_outgoing.is_empty(), "the group does not leave its joint configuration: {members:?}");
         let members: Vec<u64> = members.voters.iter().chain(&members.learners).copied().collect();
         let all: Vec<u64> = self.cluster.nodes.keys().copied().collect();
         for id in all.into_iter().filter(|id| !members.contains(id)) {
@@ -194,21 +196,24 @@ impl Run {
             }
         }
         members.iter().for_each(|id| println!("{id}: {:?}", self.cluster.status(*id)));
-        assert_holds(Err("a group that has nothing to do does not come to rest".to_owned()));
+        assert_holds(Err("an idle group does not quiesce".to_owned()));
     }
 
-    /// All know all, and nothing happens any more.
+    /// Asserts that all members are up to date, and that no further message is sent.
     fn assert_stays_quiescent(&mut self, members: &[u64]) {
         let leader = self.cluster.leader().unwrap();
         let leader_status = self.cluster.status(leader).unwrap();
         for id in members {
             let status = self.cluster.status(*id).unwrap();
-            assert!(status.role == Role::Leader || status.leader == Some(leader), "{id} rests under nobody");
+            assert!(
+                status.role == Role::Leader || status.leader == Some(leader),
+                "{id} is quiescent without following the leader"
+            );
             assert_holds(self.cluster.checker.check_quiescent(*id, status.commit, leader_status.last));
         }
         let sent = self.cluster.sent;
         (0..30).for_each(|_| self.round());
-        assert_eq!(self.cluster.sent, sent, "a group that rests says something");
+        assert_eq!(self.cluster.sent, sent, "a quiescent group sent a message");
     }
 
     fn await_other_leader(&mut self, before: u64) {
@@ -220,6 +225,6 @@ impl Run {
                 return;
             }
         }
-        assert_holds(Err(format!("those who rest do not notice that {before} leads them no more")));
+        assert_holds(Err(format!("quiescent followers do not replace their lost leader {before}")));
     }
 }

@@ -1,5 +1,5 @@
-//! Text scripts: a command, `----`, and what it must say. `RAFT_SCRIPTS_REWRITE=1` writes what it says now; look at
-//! every difference before keeping it.
+//! Text scripts: a command, `----`, and its expected output. `RAFT_SCRIPTS_REWRITE=1` overwrites the expected output
+//! with the actual one. Review every difference before keeping it.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,7 +11,7 @@ use thalweg_raft_types::RaftIndex;
 use crate::harness::{Cluster, GROUP};
 
 fn number(word: &str) -> u64 {
-    word.parse().unwrap_or_else(|_| panic!("`{word}` is no number"))
+    word.parse().unwrap_or_else(|_| panic!("`{word}` is not a number"))
 }
 
 /// `v4 l5 r2`: voter, learner, remove.
@@ -145,7 +145,7 @@ fn kind(bytes: &Bytes) -> String {
     format!("{:?} term={} index={}{entries}{reject}", message.kind, message.term, message.index)
 }
 
-/// Runs one script, and gives it back with what was really said.
+/// Runs a script, and returns it with the actual output of each command.
 fn run_script(text: &str) -> String {
     let mut cluster = Cluster::new(1, 3, crate::fault::Fault::None);
     let mut out = String::new();
@@ -156,7 +156,7 @@ fn run_script(text: &str) -> String {
         if line.trim().is_empty() || line.starts_with('#') {
             continue;
         }
-        assert_eq!(lines.next(), Some("----"), "behind `{line}`");
+        assert_eq!(lines.next(), Some("----"), "after `{line}`");
         out.push_str("----\n");
         while lines.peek().is_some_and(|line| !line.trim().is_empty()) {
             lines.next();

@@ -1,4 +1,4 @@
-//! Random runs from seeds: everything that can go wrong does, then the network heals and all must agree.
+//! Random runs from seeds. Each run injects faults, then heals the cluster and requires all nodes to converge.
 
 use bytes::Bytes;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
@@ -10,13 +10,13 @@ use crate::random::Random;
 
 const STEPS: usize = 2000;
 
-/// Long enough for a group to come to rest, so that what happens next meets one that does.
+/// The length of a calm period. A group can quiesce within it, so that the next fault hits a quiescent group.
 const CALM_STEPS: usize = 120;
 
 pub(crate) struct Run {
     pub(crate) cluster: Cluster,
     pub(crate) random: Random,
-    /// Steps for which nothing new happens.
+    /// The remaining steps without proposals or injected faults.
     calm: usize,
     proposed: u64,
     founders: Membership,
@@ -41,7 +41,7 @@ impl Run {
         if self.calm == CALM_STEPS {
             self.cluster.cut.clear();
         }
-        // What is under way goes on; clients and faults pause.
+        // In a calm period, only ticks, messages and writes continue.
         match self.random.below(if self.calm > 0 { 75 } else { 100 }) {
             0..30 => self.cluster.tick(id),
             30..60 => self.network(),
@@ -57,7 +57,7 @@ impl Run {
                 let _refused_or_down = self.cluster.with(id, |raft| raft.transfer_leader(GROUP, to));
             }
             98..99 => {
-                // Said by whoever watches the nodes; it may be wrong.
+                // A failure detector's report, which may be wrong.
                 let down = self.any();
                 self.cluster.report_down(id, down);
             }
@@ -65,7 +65,7 @@ impl Run {
         }
     }
 
-    /// Messages arrive in any order, twice, or never.
+    /// Delivers messages, sometimes reordered, duplicated or lost.
     fn network(&mut self) {
         if self.cluster.network.is_empty() {
             return;
@@ -123,7 +123,6 @@ impl Run {
         self.cluster.crash(id, survive);
     }
 
-    /// Entries leave memory, or the log.
     fn evict_or_compact(&mut self, id: u64) {
         let applied = self.cluster.nodes[&id].applied.0;
         let up_to = RaftIndex(applied.0.saturating_sub(self.random.below(6) as u64));
@@ -147,21 +146,22 @@ impl Run {
         if matches!(proposed, Some(Ok(_))) {
             for one in &change.changes {
                 if !self.cluster.nodes.contains_key(&one.id) {
-                    // A new replica begins empty, with the members that the group began with.
+                    // A new replica starts with an empty log and the founders as its membership.
                     self.cluster.add(one.id, self.founders.clone());
                 }
             }
         }
     }
 
-    /// Whoever ships snapshots notices that one was lost, and says so: Raft waits for that.
+    /// Reports every snapshot transfer as failed, as the sender of a lost one would. Raft waits for that report.
     fn fail_snapshots(&mut self, id: u64, peers: &[u64]) {
         for peer in peers {
             self.cluster.with(id, |raft| raft.snapshot_sent(GROUP, *peer, false));
         }
     }
 
-    /// Everybody is up, and everything arrives: there must be a leader, and what it is given must be applied by all.
+    /// Restarts all nodes and restores all links. A leader must then be elected, and all members must apply its
+    /// proposal.
     fn heal(&mut self) {
         self.cluster.cut.clear();
         let ids: Vec<_> = self.cluster.nodes.keys().copied().collect();
@@ -207,7 +207,7 @@ impl Run {
     }
 }
 
-/// One whole run: its trace, how many entries were committed, and what it saw.
+/// Runs one seed. Returns its trace, the number of committed entries, and its coverage.
 pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Coverage) {
     let mut run = Run::new(seed, fault);
     for step in 0..STEPS {
@@ -229,7 +229,7 @@ pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Coverage) {
     )
 }
 
-/// How a seed is run again.
+/// The command that reproduces a seed.
 pub(crate) fn reproduce_command(seed: u64, fault: Fault) -> String {
     let end = seed + 1;
     format!("RAFT_FAULT={fault:?} RAFT_SEEDS={seed}..{end} cargo test -p thalweg-raft --test cluster selected_seeds")
@@ -241,7 +241,7 @@ fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
     let (mut committed, mut all) = (0, Coverage::default());
     for seed in seeds {
         let Ok((_, entries, coverage)) = std::panic::catch_unwind(|| run(seed, fault)) else {
-            panic!("seed {seed} failed: what it says is above. Again: {}", reproduce_command(seed, fault));
+            panic!("seed {seed} failed with the message above. To reproduce: {}", reproduce_command(seed, fault));
         };
         committed += usize::try_from(entries).unwrap();
         all.elections += coverage.elections;
@@ -253,7 +253,7 @@ fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
         all.quiescent_steps += coverage.quiescent_steps;
         all.readies_in_flight_max = all.readies_in_flight_max.max(coverage.readies_in_flight_max);
     }
-    // A simulation in which nothing happens finds nothing.
+    // The runs must cover the rarer events, or passing them proves little.
     println!("{runs} runs: {committed} entries committed, {all:?}");
     assert!(all.acknowledged > 10 * runs, "{all:?}");
     assert!(committed > 20 * runs && all.elections > 2 * runs && all.membership_changes > runs, "{all:?}");
@@ -261,8 +261,7 @@ fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
     assert!(all.readies_in_flight_max > 3 && all.quiescent_steps > runs, "{all:?}");
 }
 
-/// `RAFT_SEEDS=1000..5000` looks further than a build has time for; with `RAFT_FAULT` at one of the wrong hosts, and with `RAFT_TRACE`
-/// set everything that happens is printed.
+/// `RAFT_SEEDS=1000..5000` selects the seeds. `RAFT_FAULT` plants a [`Fault`], and `RAFT_TRACE` prints every event.
 #[test]
 fn selected_seeds_keep_the_invariants() {
     let Ok(range) = std::env::var("RAFT_SEEDS") else { return run_all(3000..3010, Fault::None) };
