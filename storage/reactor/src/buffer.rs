@@ -80,7 +80,7 @@ impl AlignedBuffer {
     /// # Safety
     /// It must have.
     #[expect(unsafe_code, reason = "the caller vouches for the kernel")]
-    pub(crate) unsafe fn filled(&mut self, len: usize) {
+    pub(crate) unsafe fn set_filled(&mut self, len: usize) {
         assert!(len <= self.memory.capacity, "the kernel cannot have written {len} bytes here");
         self.memory.initialised = self.memory.initialised.max(len);
         self.len = len;
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_aligned_and_used_again() {
+    fn memory_is_aligned_and_reused() {
         let mut first = AlignedBuffer::for_writing(8192);
         assert!(first.as_mut_ptr().addr().is_multiple_of(ALIGNMENT_BYTES));
         first.as_mut_slice().fill(7);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_keeps_only_so_much() {
+    fn the_pool_of_a_thread_is_bounded() {
         let many: Vec<_> = (0..32).map(|_| AlignedBuffer::for_writing(POOLED_SIZE_MAX_BYTES)).collect();
         drop(many);
         assert_eq!(POOL.with_borrow(|pool| pool.bytes), POOL_MAX_BYTES);

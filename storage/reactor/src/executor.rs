@@ -54,10 +54,10 @@ impl Local {
     }
 
     fn new() -> io::Result<Self> {
-        Self::over(Ring::new()?)
+        Self::with_ring(Ring::new()?)
     }
 
-    fn over(ring: Ring) -> io::Result<Self> {
+    fn with_ring(ring: Ring) -> io::Result<Self> {
         let ring = Rc::new(ring);
         let inbox = Arc::new(Inbox::new(&ring)?);
         Ok(Self {
@@ -94,11 +94,11 @@ impl Local {
     fn turn(&self) -> io::Result<()> {
         let mut now = Instant::now();
         self.load.end_turn(now);
-        let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.fall_asleep();
+        let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.try_mark_asleep();
         let wait = if asleep { Wait::For(self.timers.next_in(now)) } else { Wait::No };
-        let entered = self.ring.enter(wait, self.inbox.bell());
+        let entered = self.ring.enter(wait, self.inbox.eventfd());
         if asleep {
-            self.inbox.awake();
+            self.inbox.mark_awake();
             now = Instant::now();
         }
         self.load.begin_turn(now);
@@ -109,7 +109,7 @@ impl Local {
 
     /// Hands the kernel now what is queued for it. If it refuses the ring, the next turn says so.
     pub(crate) fn submit(&self) {
-        let _ = self.ring.enter(Wait::No, self.inbox.bell());
+        let _ = self.ring.enter(Wait::No, self.inbox.eventfd());
     }
 
     /// Goes on looking for something to do, for as long as [`poll_before_sleep`] allows; whether there is something.
@@ -119,7 +119,7 @@ impl Local {
         if time_max.is_zero() {
             return Ok(false);
         }
-        self.ring.enter(Wait::No, self.inbox.bell())?;
+        self.ring.enter(Wait::No, self.inbox.eventfd())?;
         if !self.ready.borrow().is_empty() {
             return Ok(true);
         }
@@ -127,7 +127,7 @@ impl Local {
         let until = began + self.timers.next_in(began).map_or(time_max, |due| due.min(time_max));
         let has_work = loop {
             *now = Instant::now();
-            let has_work = self.ring.has_news() || !self.inbox.is_empty();
+            let has_work = self.ring.has_completions() || !self.inbox.is_empty();
             if has_work || *now >= until {
                 break has_work;
             }
@@ -157,7 +157,7 @@ impl Local {
             }
         }
         while self.ring.is_busy() && began.elapsed() < DRAIN_TIME_MAX {
-            if self.ring.enter(Wait::For(Some(Duration::from_millis(10))), self.inbox.bell()).is_err() {
+            if self.ring.enter(Wait::For(Some(Duration::from_millis(10))), self.inbox.eventfd()).is_err() {
                 break;
             }
         }
@@ -205,7 +205,7 @@ fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> 
     let local = Local::current();
     let mut alive = local.alive.borrow_mut();
     let place = alive.vacant_entry();
-    let done = Alive(place.key());
+    let done = TaskGuard(place.key());
     let future = async move {
         let _done = done;
         future.await
@@ -219,9 +219,9 @@ fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> 
 }
 
 /// Strikes a task off the list when its future is dropped.
-struct Alive(usize);
+struct TaskGuard(usize);
 
-impl Drop for Alive {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         if let Some(local) = Local::try_current() {
             local.alive.borrow_mut().try_remove(self.0);
@@ -358,21 +358,21 @@ mod tests {
 
     use super::*;
     use crate::file::File;
-    use crate::ring::Completing;
+    use crate::ring::CompletionMode;
     use crate::{sleep, unblock};
 
     /// What older kernels do is there on newer ones as well.
     #[test]
-    fn every_way_of_completing_serves_files_timers_and_other_threads() {
-        for when in [Completing::OnDemand, Completing::Cooperatively, Completing::Anytime] {
-            let Ok(ring) = Ring::completing(when) else {
-                assert_ne!(when, Completing::Anytime, "every kernel has this");
-                println!("this kernel cannot complete {when:?}: left out");
+    fn every_completion_mode_serves_files_timers_and_other_threads() {
+        for mode in [CompletionMode::OnDemand, CompletionMode::Cooperatively, CompletionMode::Anytime] {
+            let Ok(ring) = Ring::with_mode(mode) else {
+                assert_ne!(mode, CompletionMode::Anytime, "every kernel has this");
+                println!("this kernel cannot complete {mode:?}: left out");
                 continue;
             };
             let file = tempfile::tempfile().unwrap();
             file.set_len(8192).unwrap();
-            let read = enter(Rc::new(Local::over(ring).unwrap()), async move {
+            let read = enter(Rc::new(Local::with_ring(ring).unwrap()), async move {
                 let file = File::new(file);
                 let mut read = 0;
                 for _ in 0..100 {
@@ -382,12 +382,12 @@ mod tests {
                 }
                 read
             });
-            assert_eq!(read, 100 * 8193, "{when:?}");
+            assert_eq!(read, 100 * 8193, "{mode:?}");
         }
     }
 
     #[test]
-    fn a_reactor_that_polls_misses_nothing_and_sleeps_in_the_end() {
+    fn a_polling_reactor_misses_no_event_and_eventually_sleeps() {
         const POLL_TIME: Duration = Duration::from_millis(20);
         let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
         let file = tempfile::tempfile().unwrap();

@@ -57,7 +57,7 @@ impl File {
         #[expect(unsafe_code, reason = "the kernel filled the buffer")]
         // SAFETY: the kernel wrote this many bytes from the start on.
         unsafe {
-            buffer.filled(read);
+            buffer.set_filled(read);
         }
         Ok(buffer)
     }

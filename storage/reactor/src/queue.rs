@@ -9,12 +9,12 @@ use futures::task::AtomicWaker;
 /// A queue for `capacity` values.
 pub fn bounded<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     let (producer, consumer) = rtrb::RingBuffer::new(capacity);
-    let bells = Arc::new(Bells::default());
-    (Sender { producer, bells: Last(Arc::clone(&bells)) }, Receiver { consumer, bells: Last(bells) })
+    let wakers = Arc::new(Wakers::default());
+    (Sender { producer, wakers: WakeOnDrop(Arc::clone(&wakers)) }, Receiver { consumer, wakers: WakeOnDrop(wakers) })
 }
 
 #[derive(Default)]
-struct Bells {
+struct Wakers {
     /// The receiver waits for a value.
     filled: AtomicWaker,
     /// The sender waits for room.
@@ -24,18 +24,18 @@ struct Bells {
 pub struct Sender<T> {
     producer: rtrb::Producer<T>,
     // Behind the producer: fields are dropped in order, and the bell must ring when the other side can see it gone.
-    bells: Last,
+    wakers: WakeOnDrop,
 }
 
 pub struct Receiver<T> {
     consumer: rtrb::Consumer<T>,
-    bells: Last,
+    wakers: WakeOnDrop,
 }
 
 /// Rings both bells when it is dropped.
-struct Last(Arc<Bells>);
+struct WakeOnDrop(Arc<Wakers>);
 
-impl Drop for Last {
+impl Drop for WakeOnDrop {
     fn drop(&mut self) {
         self.0.filled.wake();
         self.0.drained.wake();
@@ -48,7 +48,7 @@ impl<T> Sender<T> {
     pub fn try_send(&mut self, value: T) -> Result<(), T> {
         match self.producer.push(value) {
             Ok(()) => {
-                self.bells.0.filled.wake();
+                self.wakers.0.filled.wake();
                 Ok(())
             }
             Err(rtrb::PushError::Full(value)) => Err(value),
@@ -62,7 +62,7 @@ impl<T> Sender<T> {
 
     /// Registers the waker for when there is room, or the receiver is gone.
     pub fn poll_room(&self, context: &std::task::Context<'_>) -> Poll<()> {
-        self.bells.0.drained.register(context.waker());
+        self.wakers.0.drained.register(context.waker());
         if self.producer.slots() > 0 || self.is_closed() { Poll::Ready(()) } else { Poll::Pending }
     }
 }
@@ -74,7 +74,7 @@ impl<T> Receiver<T> {
             if let Some(value) = self.take() {
                 return Poll::Ready(Some(value));
             }
-            self.bells.0.filled.register(context.waker());
+            self.wakers.0.filled.register(context.waker());
             let gone = self.consumer.is_abandoned();
             match self.take() {
                 Some(value) => Poll::Ready(Some(value)),
@@ -87,7 +87,7 @@ impl<T> Receiver<T> {
 
     fn take(&mut self) -> Option<T> {
         let value = self.consumer.pop().ok()?;
-        self.bells.0.drained.wake();
+        self.wakers.0.drained.wake();
         Some(value)
     }
 }

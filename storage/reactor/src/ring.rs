@@ -30,12 +30,12 @@ const NO_MEMORY_RETRIES: usize = 20;
 const NO_MEMORY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Completions that belong to no operation of a task.
-const OF_CANCEL: u64 = u64::MAX;
-const OF_BELL: u64 = u64::MAX - 1;
-const OF_MESSAGE: u64 = u64::MAX - 2;
+const USER_DATA_CANCEL: u64 = u64::MAX;
+const USER_DATA_EVENTFD: u64 = u64::MAX - 1;
+const USER_DATA_MESSAGE: u64 = u64::MAX - 2;
 
 /// What the kernel reads the bells into. Nobody looks at it; being static, it outlives every ring.
-static BELL_COUNT: AtomicU64 = AtomicU64::new(0);
+static EVENTFD_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// Whether entering the kernel may sleep.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,7 +47,7 @@ pub(crate) enum Wait {
 
 /// When the kernel may put completions into the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Completing {
+pub(crate) enum CompletionMode {
     /// Only within a system call of this thread (Linux 6.1).
     OnDemand,
     /// At any system call or interrupt of this thread (Linux 5.19).
@@ -61,7 +61,7 @@ pub(crate) struct Ring {
     ops: RefCell<Slab<Slot>>,
     /// Kept from one round to the next for its memory only.
     woken: RefCell<Vec<Waker>>,
-    bell_armed: Cell<bool>,
+    eventfd_armed: Cell<bool>,
     no_iowait: bool,
 }
 
@@ -70,22 +70,22 @@ enum Slot {
     Waiting(Option<Waker>),
     Done(i32),
     /// Nobody waits any more. What the kernel may still use is kept until it is done.
-    Abandoned(Kept, Gives),
+    Abandoned(Resources, ResultKind),
     /// A message that is to wake another reactor.
     WakeUp(Arc<Inbox>),
 }
 
-type Kept = Box<dyn Any>;
+type Resources = Box<dyn Any>;
 
 /// What the result of an operation is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Gives {
+pub(crate) enum ResultKind {
     Count,
     /// A descriptor, which somebody must close.
     Descriptor,
 }
 
-impl Gives {
+impl ResultKind {
     /// Nobody takes this result.
     #[expect(unsafe_code, reason = "the kernel gives a descriptor as a number")]
     fn discard(self, result: i32) {
@@ -103,7 +103,7 @@ impl Gives {
 pub fn try_rings(count: usize) -> io::Result<()> {
     let rings = (0..count).map(|_| Ring::new()).collect::<io::Result<Vec<_>>>()?;
     rings.iter().try_for_each(|ring| match ring.system_call(Wait::For(Some(Duration::ZERO))) {
-        Err(error) if !is_passing(&error) => Err(error),
+        Err(error) if !is_transient(&error) => Err(error),
         _ => Ok(()),
     })
 }
@@ -111,28 +111,28 @@ pub fn try_rings(count: usize) -> io::Result<()> {
 impl Ring {
     pub(crate) fn new() -> io::Result<Self> {
         for _ in 0..NO_MEMORY_RETRIES {
-            match Self::newest() {
+            match Self::with_best_mode() {
                 Err(error) if error.kind() == io::ErrorKind::OutOfMemory => std::thread::sleep(NO_MEMORY_PAUSE),
                 result => return result,
             }
         }
-        Self::newest()
+        Self::with_best_mode()
     }
 
     /// A ring that completes in the newest way this kernel has.
-    fn newest() -> io::Result<Self> {
-        Self::completing(Completing::OnDemand)
-            .or_else(|_| Self::completing(Completing::Cooperatively))
-            .or_else(|_| Self::completing(Completing::Anytime))
+    fn with_best_mode() -> io::Result<Self> {
+        Self::with_mode(CompletionMode::OnDemand)
+            .or_else(|_| Self::with_mode(CompletionMode::Cooperatively))
+            .or_else(|_| Self::with_mode(CompletionMode::Anytime))
     }
 
-    pub(crate) fn completing(when: Completing) -> io::Result<Self> {
+    pub(crate) fn with_mode(mode: CompletionMode) -> io::Result<Self> {
         let mut builder = IoUring::builder();
         builder.setup_cqsize(COMPLETIONS_MAX).dontfork();
-        match when {
-            Completing::OnDemand => builder.setup_single_issuer().setup_defer_taskrun().setup_taskrun_flag(),
-            Completing::Cooperatively => builder.setup_coop_taskrun().setup_taskrun_flag(),
-            Completing::Anytime => &mut builder,
+        match mode {
+            CompletionMode::OnDemand => builder.setup_single_issuer().setup_defer_taskrun().setup_taskrun_flag(),
+            CompletionMode::Cooperatively => builder.setup_coop_taskrun().setup_taskrun_flag(),
+            CompletionMode::Anytime => &mut builder,
         };
         let uring = builder.build(SUBMISSIONS_MAX)?;
         let params = uring.params();
@@ -147,14 +147,14 @@ impl Ring {
             uring: RefCell::new(uring),
             ops: RefCell::default(),
             woken: RefCell::default(),
-            bell_armed: Cell::new(false),
+            eventfd_armed: Cell::new(false),
             no_iowait,
         })
     }
 
     /// Where other rings may send messages, if this kernel has them (Linux 5.18).
     #[expect(unsafe_code, reason = "the ring lends its descriptor as a number")]
-    pub(crate) fn for_messages(&self) -> io::Result<Option<OwnedFd>> {
+    pub(crate) fn message_fd(&self) -> io::Result<Option<OwnedFd>> {
         let uring = self.uring.borrow();
         let mut probe = Probe::new();
         if uring.submitter().register_probe(&mut probe).is_err() || !probe.is_supported(opcode::MsgRingData::CODE) {
@@ -168,8 +168,8 @@ impl Ring {
     /// Ends another reactor's sleep, with the next system call that this one makes.
     #[expect(unsafe_code, reason = "an operation is pushed")]
     pub(crate) fn send_wake_up(&self, inbox: Arc<Inbox>) {
-        let Some(ring) = inbox.ring() else { return inbox.ring_bell() };
-        let message = opcode::MsgRingData::new(Fd(ring.as_raw_fd()), 0, OF_MESSAGE, None).build();
+        let Some(ring) = inbox.ring() else { return inbox.signal_eventfd() };
+        let message = opcode::MsgRingData::new(Fd(ring.as_raw_fd()), 0, USER_DATA_MESSAGE, None).build();
         let key = self.ops.borrow_mut().insert(Slot::WakeUp(Arc::clone(&inbox)));
         // SAFETY: it has no pointers.
         unsafe { self.push(message.user_data(key as u64)) };
@@ -181,7 +181,7 @@ impl Ring {
     }
 
     /// Whether the kernel has completed something, as far as can be told without asking it.
-    pub(crate) fn has_news(&self) -> bool {
+    pub(crate) fn has_completions(&self) -> bool {
         let mut uring = self.uring.borrow_mut();
         !uring.completion().is_empty() || uring.submission().taskrun()
     }
@@ -195,12 +195,12 @@ impl Ring {
         self: &Rc<Self>,
         entry: squeue::Entry,
         resources: T,
-        gives: Gives,
+        result_kind: ResultKind,
     ) -> Op<T> {
         let key = self.ops.borrow_mut().insert(Slot::Waiting(None));
         // SAFETY: the caller's promise, and the op keeps `resources` until the completion.
         unsafe { self.push(entry.user_data(key as u64)) };
-        Op { ring: Rc::clone(self), key, resources: Some(resources), gives }
+        Op { ring: Rc::clone(self), key, resources: Some(resources), result_kind }
     }
 
     /// # Safety
@@ -218,7 +218,7 @@ impl Ring {
             match submitted {
                 Ok(_) => {}
                 // Older kernels take nothing more until there is room for completions.
-                Err(error) if is_passing(&error) => self.reap(),
+                Err(error) if is_transient(&error) => self.reap(),
                 Err(error) => panic!("cannot submit to io_uring: {error}"),
             }
         }
@@ -229,14 +229,14 @@ impl Ring {
     ///
     /// # Errors
     /// When the kernel refuses the ring itself.
-    pub(crate) fn enter(&self, wait: Wait, bell: BorrowedFd<'_>) -> io::Result<()> {
+    pub(crate) fn enter(&self, wait: Wait, eventfd: BorrowedFd<'_>) -> io::Result<()> {
         if matches!(wait, Wait::For(_)) {
-            self.arm_bell(bell);
+            self.arm_eventfd(eventfd);
         }
         let entered = self.system_call(wait);
         self.reap();
         match entered {
-            Err(error) if !is_passing(&error) => Err(error),
+            Err(error) if !is_transient(&error) => Err(error),
             _ => Ok(()),
         }
     }
@@ -273,13 +273,13 @@ impl Ring {
 
     /// Has the kernel tell when somebody rings the bell. The read that is under way stays so between sleeps.
     #[expect(unsafe_code, reason = "the kernel is given a pointer")]
-    fn arm_bell(&self, bell: BorrowedFd<'_>) {
-        if self.bell_armed.replace(true) {
+    fn arm_eventfd(&self, eventfd: BorrowedFd<'_>) {
+        if self.eventfd_armed.replace(true) {
             return;
         }
-        let read = opcode::Read::new(Fd(bell.as_raw_fd()), BELL_COUNT.as_ptr().cast(), size_of::<u64>() as u32);
+        let read = opcode::Read::new(Fd(eventfd.as_raw_fd()), EVENTFD_COUNT.as_ptr().cast(), size_of::<u64>() as u32);
         // SAFETY: the counter is static.
-        unsafe { self.push(read.build().user_data(OF_BELL)) };
+        unsafe { self.push(read.build().user_data(USER_DATA_EVENTFD)) };
     }
 
     fn reap(&self) {
@@ -289,9 +289,9 @@ impl Ring {
             let mut ops = self.ops.borrow_mut();
             for done in uring.completion() {
                 match done.user_data() {
-                    OF_CANCEL | OF_MESSAGE => {}
-                    OF_BELL => self.bell_armed.set(false),
-                    key => settle(&mut ops, key as usize, done.result(), &mut woken, &mut freed),
+                    USER_DATA_CANCEL | USER_DATA_MESSAGE => {}
+                    USER_DATA_EVENTFD => self.eventfd_armed.set(false),
+                    key => complete(&mut ops, key as usize, done.result(), &mut woken, &mut freed),
                 }
             }
         }
@@ -303,26 +303,26 @@ impl Ring {
 
     /// Nobody wants the result any more: the kernel is asked to stop, and keeps the memory until it has.
     #[expect(unsafe_code, reason = "an operation is pushed")]
-    fn abandon(&self, key: usize, resources: Kept, gives: Gives) {
+    fn abandon(&self, key: usize, resources: Resources, result_kind: ResultKind) {
         let mut ops = self.ops.borrow_mut();
         match ops.get_mut(key) {
-            Some(slot @ Slot::Waiting(_)) => *slot = Slot::Abandoned(resources, gives),
+            Some(slot @ Slot::Waiting(_)) => *slot = Slot::Abandoned(resources, result_kind),
             // It is done already.
             _ => {
                 if let Some(Slot::Done(result)) = ops.try_remove(key) {
-                    gives.discard(result);
+                    result_kind.discard(result);
                 }
                 return;
             }
         }
         drop(ops);
         // SAFETY: it has no pointers.
-        unsafe { self.push(opcode::AsyncCancel::new(key as u64).build().user_data(OF_CANCEL)) };
+        unsafe { self.push(opcode::AsyncCancel::new(key as u64).build().user_data(USER_DATA_CANCEL)) };
     }
 }
 
 /// Notes the result of an operation: who waits for it is to be woken, what was kept for it is to be freed.
-fn settle(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>, freed: &mut Vec<Kept>) {
+fn complete(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>, freed: &mut Vec<Resources>) {
     match ops.get_mut(key) {
         Some(slot @ Slot::Waiting(_)) => {
             if let Slot::Waiting(waker) = std::mem::replace(slot, Slot::Done(result)) {
@@ -330,11 +330,11 @@ fn settle(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>,
             }
         }
         Some(Slot::Abandoned(..) | Slot::WakeUp(_)) => match ops.remove(key) {
-            Slot::Abandoned(kept, gives) => {
-                gives.discard(result);
-                freed.push(kept);
+            Slot::Abandoned(resources, result_kind) => {
+                result_kind.discard(result);
+                freed.push(resources);
             }
-            Slot::WakeUp(inbox) if result < 0 => inbox.ring_bell(), // or that reactor would sleep on
+            Slot::WakeUp(inbox) if result < 0 => inbox.signal_eventfd(), // or that reactor would sleep on
             _ => {}
         },
         Some(Slot::Done(_)) | None => debug_assert!(false, "operation {key} completed twice"),
@@ -342,7 +342,7 @@ fn settle(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>,
 }
 
 /// The sleep was interrupted, its time is over, or the kernel is short of something for now: the loop tries again.
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINTR | libc::ETIME | libc::EAGAIN | libc::EBUSY))
 }
 
@@ -351,7 +351,7 @@ pub(crate) struct Op<T: 'static> {
     ring: Rc<Ring>,
     key: usize,
     resources: Option<T>,
-    gives: Gives,
+    result_kind: ResultKind,
 }
 
 impl<T: Unpin + 'static> Future for Op<T> {
@@ -382,7 +382,7 @@ impl<T: Unpin + 'static> Future for Op<T> {
 impl<T: 'static> Drop for Op<T> {
     fn drop(&mut self) {
         if let Some(resources) = self.resources.take() {
-            self.ring.abandon(self.key, Box::new(resources), self.gives);
+            self.ring.abandon(self.key, Box::new(resources), self.result_kind);
         }
     }
 }

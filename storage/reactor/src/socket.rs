@@ -111,15 +111,15 @@ impl Stream {
         self.send_and_tell(pieces, || ()).await
     }
 
-    /// The same; `begins` is called before each portion, so that one who reads slowly can be told from one who does not read.
+    /// The same; `on_progress` is called before each portion, so that one who reads slowly can be told from one who does not read.
     ///
     /// # Errors
     /// As [`Self::send`].
-    pub async fn send_and_tell(&self, pieces: Vec<Bytes>, begins: impl Fn()) -> io::Result<()> {
+    pub async fn send_and_tell(&self, pieces: Vec<Bytes>, on_progress: impl Fn()) -> io::Result<()> {
         let mut pieces = VecDeque::from(pieces);
         loop {
             let mut portion = next_portion(&mut pieces);
-            begins();
+            on_progress();
             match portion.len() {
                 0 => return Ok(()),
                 1 => self.send_piece(portion.swap_remove(0)).await?,
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_leaves_in_portions() {
+    fn a_send_is_split_into_portions() {
         const MAX: usize = SEND_MAX_BYTES;
         assert_eq!(portions(&[]), Vec::<Vec<usize>>::new());
         assert_eq!(portions(&[0, 5, 0, 7, 0]), [[5, 7]]);

@@ -18,7 +18,7 @@ pub(crate) struct Inbox {
     tasks: SegQueue<Runnable>,
     /// The reactor sleeps, or is about to: whoever adds a task must end that.
     asleep: AtomicBool,
-    bell: OwnedFd,
+    eventfd: OwnedFd,
     /// The reactor's ring, where it takes messages.
     ring: Option<OwnedFd>,
 }
@@ -26,9 +26,9 @@ pub(crate) struct Inbox {
 impl Inbox {
     pub(crate) fn new(ring: &Ring) -> io::Result<Self> {
         // Not non-blocking: the ring's read of it is to wait.
-        let bell = eventfd(0, EventfdFlags::CLOEXEC)?;
-        let ring = ring.for_messages()?;
-        Ok(Self { tasks: SegQueue::new(), asleep: AtomicBool::new(false), bell, ring })
+        let eventfd = eventfd(0, EventfdFlags::CLOEXEC)?;
+        let ring = ring.message_fd()?;
+        Ok(Self { tasks: SegQueue::new(), asleep: AtomicBool::new(false), eventfd, ring })
     }
 
     /// Called on other threads; `sender` is the reactor that this thread is, if it is one.
@@ -39,14 +39,14 @@ impl Inbox {
         if self.asleep.load(Ordering::Relaxed) && self.asleep.swap(false, Ordering::AcqRel) {
             match sender {
                 Some(sender) if self.ring.is_some() => sender.send_wake_up(Arc::clone(self)),
-                _ => self.ring_bell(),
+                _ => self.signal_eventfd(),
             }
         }
     }
 
-    pub(crate) fn ring_bell(&self) {
+    pub(crate) fn signal_eventfd(&self) {
         // It fails only if the counter is at its end, and then the bell rings already.
-        let _ = rustix::io::write(&self.bell, &1_u64.to_ne_bytes());
+        let _ = rustix::io::write(&self.eventfd, &1_u64.to_ne_bytes());
     }
 
     pub(crate) fn ring(&self) -> Option<BorrowedFd<'_>> {
@@ -62,22 +62,22 @@ impl Inbox {
     }
 
     /// Announces that the reactor is going to sleep; false if it must not, because there is something to do.
-    pub(crate) fn fall_asleep(&self) -> bool {
+    pub(crate) fn try_mark_asleep(&self) -> bool {
         self.asleep.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
         let may_sleep = self.tasks.is_empty();
         if !may_sleep {
-            self.awake();
+            self.mark_awake();
         }
         may_sleep
     }
 
-    pub(crate) fn awake(&self) {
+    pub(crate) fn mark_awake(&self) {
         self.asleep.store(false, Ordering::Relaxed);
     }
 
     /// Readable once somebody ended the sleep.
-    pub(crate) fn bell(&self) -> BorrowedFd<'_> {
-        self.bell.as_fd()
+    pub(crate) fn eventfd(&self) -> BorrowedFd<'_> {
+        self.eventfd.as_fd()
     }
 }

@@ -18,12 +18,12 @@ use thalweg_reactor::{
 };
 
 /// How long a test waits for what should come at once.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn connect(address: std::net::SocketAddr) -> TcpStream {
     let client = TcpStream::connect(address).unwrap();
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
-    client.set_write_timeout(Some(PATIENCE)).unwrap();
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
+    client.set_write_timeout(Some(TIMEOUT)).unwrap();
     client
 }
 
@@ -39,7 +39,7 @@ fn pattern(len: usize) -> Bytes {
 }
 
 #[test]
-fn a_task_takes_its_first_step_at_once_and_yields_to_the_others() {
+fn spawn_polls_a_task_at_once_and_yield_runs_the_others() {
     let order = run(async {
         let order = Rc::new(RefCell::new(Vec::new()));
         for name in ["a", "b"] {
@@ -59,7 +59,7 @@ fn a_task_takes_its_first_step_at_once_and_yields_to_the_others() {
 }
 
 #[test]
-fn timers_end_in_order_of_time_and_a_limit_ends_a_wait() {
+fn timers_fire_in_order_and_within_times_out() {
     let (order, waited, limited) = run(async {
         let began = Instant::now();
         let order = Rc::new(RefCell::new(Vec::new()));
@@ -103,7 +103,7 @@ fn files_are_written_and_read_with_o_direct() {
     let path = dir.path().join("file");
     let content = pattern(3 * ALIGNMENT_BYTES);
     let expected = content.clone();
-    let (read, behind, len) = run(async move {
+    let (read, past_end, len) = run(async move {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true);
         // Where the tests run on a file system without it, through the page cache.
@@ -117,15 +117,15 @@ fn files_are_written_and_read_with_o_direct() {
         assert_eq!(written.unwrap(), ALIGNMENT_BYTES, "the last page again, where it was");
         file.fdatasync().await.unwrap();
         let read = file.read_at(0, 1 << 20).await.unwrap();
-        let behind = file.read_at(1 << 20, 1).await.unwrap();
+        let past_end = file.read_at(1 << 20, 1).await.unwrap();
         let len = file.len().unwrap();
         file.truncate(10).await.unwrap();
         assert_eq!(file.len().unwrap(), 10);
-        (Bytes::from_owner(read), behind.len(), len)
+        (Bytes::from_owner(read), past_end.len(), len)
     })
     .unwrap();
     assert_eq!(len as usize, 4 * ALIGNMENT_BYTES);
-    assert_eq!(behind, 0);
+    assert_eq!(past_end, 0);
     assert!(read[..expected.len()] == expected[..]);
     assert!(read[expected.len()..] == expected[2 * ALIGNMENT_BYTES..]);
 }
@@ -169,7 +169,7 @@ fn large_messages_of_many_pieces_go_through_a_small_socket() {
 }
 
 #[test]
-fn a_receive_nobody_waits_for_is_cancelled_and_takes_nothing_of_what_comes() {
+fn a_dropped_receive_is_cancelled_and_consumes_no_data() {
     let (mut client, server) = pair();
     run(async move {
         let stream = Stream::new(server);
@@ -238,9 +238,9 @@ fn connections_are_accepted_here_and_served_on_another_thread() {
     for _ in 0..20 {
         let mut client = connect(address);
         client.write_all(b"hello").unwrap();
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).unwrap();
-        assert_eq!(answer, "hello!");
+        let mut response = String::new();
+        client.read_to_string(&mut response).unwrap();
+        assert_eq!(response, "hello!");
     }
     accepting.join().unwrap();
     assert_eq!(serving.join().unwrap(), 20);
@@ -250,46 +250,46 @@ fn connections_are_accepted_here_and_served_on_another_thread() {
 #[test]
 fn no_wake_up_between_two_cores_is_lost() {
     const COUNT: u64 = 200_000;
-    let (mut ask, mut asked) = bounded::<u64>(8);
-    let (mut answer, mut answers) = bounded::<u64>(8);
+    let (mut request_sender, mut requests) = bounded::<u64>(8);
+    let (mut response_sender, mut responses) = bounded::<u64>(8);
     let echo = spawn_thread("echo", None, move || async move {
-        while let Some(value) = asked.receive().await {
-            while answer.try_send(value).is_err() {
-                std::future::poll_fn(|context| answer.poll_room(context)).await;
+        while let Some(value) = requests.receive().await {
+            while response_sender.try_send(value).is_err() {
+                std::future::poll_fn(|context| response_sender.poll_room(context)).await;
             }
         }
     })
     .unwrap();
-    let asking = spawn_thread("asking", None, move || async move {
+    let requester = spawn_thread("asking", None, move || async move {
         let (mut sent, mut received) = (0, 0);
         while received < COUNT {
-            while sent < COUNT && ask.try_send(sent).is_ok() {
+            while sent < COUNT && request_sender.try_send(sent).is_ok() {
                 sent += 1;
                 if sent % 1000 == 0 {
                     break; // now and then with the queue half full
                 }
             }
             let began = Instant::now();
-            assert_eq!(within(PATIENCE, answers.receive()).await, Some(Some(received)));
+            assert_eq!(within(TIMEOUT, responses.receive()).await, Some(Some(received)));
             // The limit's own timer would wake a receiver that nobody else woke.
-            assert!(began.elapsed() < PATIENCE / 2, "a wake-up was lost");
+            assert!(began.elapsed() < TIMEOUT / 2, "a wake-up was lost");
             received += 1;
         }
     })
     .unwrap();
-    asking.join().unwrap();
+    requester.join().unwrap();
     echo.join().unwrap();
 }
 
 #[test]
 fn blocking_work_leaves_the_core_free() {
-    let (go_on, waits) = std::sync::mpsc::channel();
+    let (release, released) = std::sync::mpsc::channel();
     let ended = run(async move {
-        let blocked = spawn(unblock(move || waits.recv_timeout(PATIENCE)));
+        let blocked = spawn(unblock(move || released.recv_timeout(TIMEOUT)));
         for _ in 0..2 {
             sleep(Duration::from_millis(5)).await;
         }
-        go_on.send(()).unwrap();
+        release.send(()).unwrap();
         blocked.await
     });
     assert_eq!(ended.unwrap(), Ok(()), "the core waited for it");
@@ -312,7 +312,7 @@ fn more_operations_than_the_ring_has_room_for() {
 }
 
 #[test]
-fn a_connection_accepted_for_nobody_is_closed() {
+fn a_dropped_accept_closes_its_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let mut client = run(async move {
@@ -332,7 +332,7 @@ fn a_connection_accepted_for_nobody_is_closed() {
 }
 
 #[test]
-fn a_connection_is_made_from_here_and_a_closed_port_refuses_it() {
+fn connect_succeeds_on_an_open_port_and_is_refused_on_a_closed_one() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let accepted = std::thread::spawn(move || {
@@ -342,21 +342,21 @@ fn a_connection_is_made_from_here_and_a_closed_port_refuses_it() {
         received
     });
     run(async move {
-        let stream = within(PATIENCE, Stream::connect(address)).await.unwrap().unwrap();
+        let stream = within(TIMEOUT, Stream::connect(address)).await.unwrap().unwrap();
         stream.send(vec![Bytes::from_static(b"hello")]).await.unwrap();
     })
     .unwrap();
     assert_eq!(&accepted.join().unwrap(), b"hello");
     // The listener is gone with its thread.
-    let refused = run(async move { within(PATIENCE, Stream::connect(address)).await.unwrap().err() }).unwrap();
+    let refused = run(async move { within(TIMEOUT, Stream::connect(address)).await.unwrap().err() }).unwrap();
     assert_eq!(refused.unwrap().kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 #[test]
-fn connections_over_ipv6_and_attempts_that_nobody_waits_for() {
+fn connect_supports_ipv6_and_can_be_cancelled() {
     if let Ok(listener) = TcpListener::bind("[::1]:0") {
         let address = listener.local_addr().unwrap();
-        run(async move { within(PATIENCE, Stream::connect(address)).await.unwrap().unwrap() }).unwrap();
+        run(async move { within(TIMEOUT, Stream::connect(address)).await.unwrap().unwrap() }).unwrap();
         assert!(listener.accept().is_ok());
     } else {
         println!("this host has no IPv6: only the rest is tested");
