@@ -1,4 +1,4 @@
-//! Memory for direct I/O: aligned, and used again and again, so that neither the allocator nor page faults show.
+//! Aligned buffers for direct I/O. They are pooled, to avoid allocations and page faults.
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::cell::RefCell;
@@ -7,9 +7,9 @@ use std::ptr::NonNull;
 /// Alignment of addresses, positions and lengths for O_DIRECT, in bytes.
 pub const ALIGNMENT_BYTES: usize = 4096;
 
-/// Memory of at most this size is kept for the next buffer of its size.
+/// The largest allocation that is pooled.
 const POOLED_SIZE_MAX_BYTES: usize = 1 << 20;
-/// What one thread keeps at most.
+/// The limit on one thread's pool.
 const POOL_MAX_BYTES: usize = 8 << 20;
 /// Sizes from one page up, by powers of two.
 const CLASSES: usize = (POOLED_SIZE_MAX_BYTES / ALIGNMENT_BYTES).ilog2() as usize + 1;
@@ -35,7 +35,7 @@ unsafe impl Send for Memory {}
 unsafe impl Sync for Memory {}
 
 impl AlignedBuffer {
-    /// A buffer to be filled and written. What is in it is unspecified: an earlier buffer's bytes, or zeros.
+    /// A buffer to fill and write. Its initial contents are unspecified: zeros, or the bytes of an earlier buffer.
     pub fn for_writing(len: usize) -> Self {
         let mut memory = Memory::take(len);
         memory.initialise(len);
@@ -75,10 +75,10 @@ impl AlignedBuffer {
         self.memory.start.as_ptr()
     }
 
-    /// The kernel has written the first `len` bytes.
+    /// Sets the length after a read.
     ///
     /// # Safety
-    /// It must have.
+    /// The kernel must have written the first `len` bytes.
     #[expect(unsafe_code, reason = "the caller vouches for the kernel")]
     pub(crate) unsafe fn set_filled(&mut self, len: usize) {
         assert!(len <= self.memory.capacity, "the kernel cannot have written {len} bytes here");
@@ -117,8 +117,8 @@ impl Memory {
         Self { start, capacity, initialised: 0 }
     }
 
-    /// Makes sure that the first `len` bytes may be looked at.
-    #[expect(unsafe_code, reason = "it writes behind what is initialised")]
+    /// Zeroes any uninitialised part of the first `len` bytes.
+    #[expect(unsafe_code, reason = "it writes to uninitialised memory")]
     fn initialise(&mut self, len: usize) {
         assert!(len <= self.capacity, "a buffer of {} bytes cannot hold {len}", self.capacity);
         if let Some(missing) = len.checked_sub(self.initialised) {
@@ -134,7 +134,7 @@ impl Drop for AlignedBuffer {
         let nothing = Memory { start: NonNull::dangling(), capacity: 0, initialised: 0 };
         let memory = std::mem::replace(&mut self.memory, nothing);
         let Some(class) = class_of(memory.capacity) else { return };
-        // Memory that is dropped on another core serves that core; at a thread's end there is no pool any more.
+        // The memory joins the pool of the thread that drops it. It is freed if that thread is exiting.
         let _ = POOL.try_with(|pool| pool.borrow_mut().put(class, memory));
     }
 }
@@ -149,7 +149,7 @@ impl Drop for Memory {
     }
 }
 
-/// Which free list serves this size; none does for large ones.
+/// The size class for `len`; `None` if that size is not pooled.
 fn class_of(len: usize) -> Option<usize> {
     let size = (ALIGNMENT_BYTES..=POOLED_SIZE_MAX_BYTES).contains(&len).then(|| len.next_power_of_two())?;
     Some((size / ALIGNMENT_BYTES).ilog2() as usize)
@@ -206,7 +206,7 @@ mod tests {
         drop(many);
         assert_eq!(POOL.with_borrow(|pool| pool.bytes), POOL_MAX_BYTES);
         drop(AlignedBuffer::for_writing(POOLED_SIZE_MAX_BYTES + 1));
-        assert_eq!(POOL.with_borrow(|pool| pool.bytes), POOL_MAX_BYTES, "large ones are not kept");
+        assert_eq!(POOL.with_borrow(|pool| pool.bytes), POOL_MAX_BYTES, "large buffers are not pooled");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The loop of a reactor: run what is ready, then ask the kernel, then sleep if there is nothing left to do.
+//! A reactor's loop: run the ready tasks, enter the kernel, and sleep there if no task is ready.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -19,20 +19,20 @@ use crate::ring::{Ring, Wait};
 use crate::timer::Timers;
 use crate::wake::Inbox;
 
-/// Tasks that run before the kernel is asked again.
+/// The most tasks that run between two polls for I/O.
 const TASKS_PER_ROUND: usize = 32;
 
-/// How long the end of a reactor waits for the kernel to let go of what operations use.
+/// How long a stopping reactor waits for the kernel to release the memory of its operations.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
     static CURRENT: RefCell<Option<Rc<Local>>> = const { RefCell::new(None) };
 }
 
-/// A reactor, on its own thread.
+/// The thread-local state of a reactor.
 pub(crate) struct Local {
     ready: RefCell<VecDeque<Runnable>>,
-    /// Every task that is not done, so that the end of the reactor can drop them.
+    /// Every unfinished task, so that shutdown can drop them.
     alive: RefCell<Slab<Waker>>,
     pub(crate) timers: Timers,
     pub(crate) ring: Rc<Ring>,
@@ -48,7 +48,7 @@ impl Local {
         Self::try_current().unwrap_or_else(|| panic!("this thread has no reactor"))
     }
 
-    /// `None` on other threads, and while a reactor's thread is going away.
+    /// `None` on other threads, and while a reactor's thread is exiting.
     pub(crate) fn try_current() -> Option<Rc<Self>> {
         CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
     }
@@ -71,7 +71,7 @@ impl Local {
         })
     }
 
-    /// Runs tasks until `done` says so.
+    /// Runs tasks until `done` is set.
     fn run_until(&self, done: &Cell<bool>) -> io::Result<()> {
         while !done.get() {
             for _ in 0..TASKS_PER_ROUND {
@@ -90,7 +90,8 @@ impl Local {
         self.ready.borrow_mut().pop_front()
     }
 
-    /// The kernel, time, other threads; sleeps if nothing is ready. A timer that is due already makes it a short sleep.
+    /// Polls for completions, expired timers and wake-ups from other threads. If no task is ready, it sleeps at most
+    /// until the next timer is due.
     fn turn(&self) -> io::Result<()> {
         let mut now = Instant::now();
         self.load.end_turn(now);
@@ -107,13 +108,12 @@ impl Local {
         entered
     }
 
-    /// Hands the kernel now what is queued for it. If it refuses the ring, the next turn says so.
+    /// Submits the queued operations at once. If the ring has failed, the next turn reports that.
     pub(crate) fn submit(&self) {
         let _ = self.ring.enter(Wait::No, self.inbox.eventfd());
     }
 
-    /// Goes on looking for something to do, for as long as [`poll_before_sleep`] allows; whether there is something.
-    /// Advances `now`.
+    /// Busy-polls for as long as [`poll_before_sleep`] allows, and returns whether it found work. Advances `now`.
     fn poll_idly(&self, now: &mut Instant) -> io::Result<bool> {
         let time_max = self.idle_poll_max.get();
         if time_max.is_zero() {
@@ -146,7 +146,7 @@ impl Local {
     /// Drops every task, which cancels their operations, and waits until the kernel uses none of their memory.
     fn shut_down(&self) {
         let began = Instant::now();
-        // Again and again: a task's drop may spawn or wake others, and another thread may be waking one just now.
+        // Loop, because dropping a task may spawn or wake others, and another thread may be waking one concurrently.
         while !self.alive.borrow().is_empty() && began.elapsed() < DRAIN_TIME_MAX {
             let wakers: Vec<Waker> = self.alive.borrow().iter().map(|(_, waker)| waker.clone()).collect();
             wakers.into_iter().for_each(Waker::wake);
@@ -164,7 +164,7 @@ impl Local {
     }
 }
 
-/// Puts a woken task where its reactor finds it.
+/// Queues a woken task on its reactor.
 fn schedule(inbox: &Arc<Inbox>, task: Runnable) {
     match Local::try_current() {
         Some(local) if Arc::ptr_eq(&local.inbox, inbox) => local.ready.borrow_mut().push_back(task),
@@ -172,7 +172,7 @@ fn schedule(inbox: &Arc<Inbox>, task: Runnable) {
     }
 }
 
-/// A running task. Dropping it cancels the task; [`Task::detach`] lets it go on alone.
+/// A running task. Dropping the handle cancels the task, unless it was detached with [`Task::detach`].
 pub struct Task<T>(async_task::Task<T>);
 
 impl<T> Task<T> {
@@ -189,7 +189,7 @@ impl<T> Future for Task<T> {
     }
 }
 
-/// Runs a future on this core beside everything else. Its first step is taken before this returns.
+/// Spawns a task on this core, and polls it once before returning.
 ///
 /// # Panics
 /// When the thread has no reactor.
@@ -218,7 +218,7 @@ fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> 
     Task(handle)
 }
 
-/// Strikes a task off the list when its future is dropped.
+/// Removes a task from `Local::alive` when its future is dropped.
 struct TaskGuard(usize);
 
 impl Drop for TaskGuard {
@@ -229,9 +229,9 @@ impl Drop for TaskGuard {
     }
 }
 
-/// Has this reactor look for work for so long, without rest, before it sleeps. Zero, which it begins with, is never.
+/// Makes this reactor busy-poll for up to `time_max` before it sleeps. The default, zero, disables polling.
 ///
-/// What comes in that time finds the core awake and its caches warm, and costs the CPU whatever else it could have done.
+/// An event within that time finds the core awake and its caches warm, at the cost of the CPU time spent polling.
 ///
 /// # Panics
 /// When the thread has no reactor.
@@ -239,7 +239,7 @@ pub fn poll_before_sleep(time_max: Duration) {
     Local::current().idle_poll_max.set(time_max);
 }
 
-/// Lets everything that is ready run first.
+/// Lets all other ready tasks run first.
 pub async fn yield_now() {
     let mut yielded = false;
     poll_fn(|context| {
@@ -253,13 +253,13 @@ pub async fn yield_now() {
     .await;
 }
 
-/// Makes this thread a reactor until the future is done; what else was spawned is dropped then.
+/// Runs a reactor on this thread until the future completes, then drops all other tasks.
 ///
 /// # Errors
-/// When the kernel gives no ring.
+/// When the ring cannot be created.
 ///
 /// # Panics
-/// When the thread is a reactor already, or the ring fails later: nothing can go on without it.
+/// When the thread already has a reactor, or the ring fails later: no task can continue without it.
 pub fn run<F: Future + 'static>(future: F) -> io::Result<F::Output>
 where
     F::Output: 'static,
@@ -291,10 +291,10 @@ where
     }
 }
 
-/// Starts a thread that is a reactor until the future that `make` gives is done.
+/// Starts a thread that runs a reactor until the future returned by `make` completes.
 ///
 /// # Errors
-/// When there can be no thread, the CPU cannot be had, or the kernel gives no ring.
+/// When the thread cannot be spawned or pinned to `cpu`, or the ring cannot be created.
 pub fn spawn_thread<F, T>(
     name: &str,
     cpu: Option<usize>,
@@ -315,7 +315,7 @@ where
             }
         };
         let _ = report.send(Ok(()));
-        // The future is made on its own thread: what it holds may stay there.
+        // The future is created on the reactor's thread, so it need not be `Send`.
         Some(enter(local, async move { make().await }))
     };
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(body)?;
@@ -327,18 +327,18 @@ where
     Ok(Thread(thread))
 }
 
-/// A thread that is a reactor.
+/// A reactor's thread.
 pub struct Thread<T>(JoinHandle<Option<T>>);
 
 impl<T> Thread<T> {
-    /// Waits for its end.
+    /// Waits for the thread to exit.
     ///
     /// # Errors
     /// When it panicked.
     pub fn join(self) -> std::thread::Result<T> {
         self.0.join().map(|result| match result {
             Some(result) => result,
-            None => unreachable!("a reactor that began has a result"),
+            None => unreachable!("a reactor that started has a result"),
         })
     }
 }
@@ -361,13 +361,13 @@ mod tests {
     use crate::ring::CompletionMode;
     use crate::{sleep, unblock};
 
-    /// What older kernels do is there on newer ones as well.
+    /// Newer kernels also support the modes of older ones, so one kernel can test them all.
     #[test]
     fn every_completion_mode_serves_files_timers_and_other_threads() {
         for mode in [CompletionMode::OnDemand, CompletionMode::Cooperatively, CompletionMode::Anytime] {
             let Ok(ring) = Ring::with_mode(mode) else {
-                assert_ne!(mode, CompletionMode::Anytime, "every kernel has this");
-                println!("this kernel cannot complete {mode:?}: left out");
+                assert_ne!(mode, CompletionMode::Anytime, "every kernel supports this mode");
+                println!("this kernel lacks the mode {mode:?}: left out");
                 continue;
             };
             let file = tempfile::tempfile().unwrap();
@@ -406,7 +406,7 @@ mod tests {
             (busy, cpu_time() - began - busy)
         })
         .unwrap();
-        assert!(busy > Duration::from_millis(5), "50 ms of waiting, and it slept through them: {busy:?}");
+        assert!(busy > Duration::from_millis(5), "the reactor did not poll during 50 ms of waiting: {busy:?}");
         assert!(idle < 5 * POLL_TIME, "{idle:?}");
     }
 }

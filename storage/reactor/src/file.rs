@@ -1,4 +1,4 @@
-//! Files, through the ring. Opened with O_DIRECT they want aligned memory, positions and lengths.
+//! File I/O through the ring. With O_DIRECT, memory, positions and lengths must be aligned.
 
 use std::fs;
 use std::io;
@@ -22,7 +22,7 @@ impl File {
         Self { fd: Rc::new(OwnedFd::from(file)), writes_at_once: false }
     }
 
-    /// Its writes are with the kernel as soon as they are asked for, not only when the tasks that are ready have run.
+    /// Submits each write immediately, instead of after the ready tasks have run.
     #[must_use]
     pub fn writing_at_once(self) -> Self {
         Self { writes_at_once: true, ..self }
@@ -45,7 +45,7 @@ impl File {
         (written.map(|written| written as usize), buffer)
     }
 
-    /// One read, which may be short, of as many bytes as fit whole pages around `len`.
+    /// One read, which may be short, of `len` bytes rounded up to whole pages.
     ///
     /// # Errors
     /// The kernel's.

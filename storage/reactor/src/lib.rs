@@ -1,14 +1,15 @@
-//! A core's event loop: one thread, one io_uring, and everything on it.
+//! A core's event loop: one thread and one io_uring, with tasks, timers, files and sockets.
 //!
-//! A *reactor* runs tasks that never leave their thread. Each round it runs what is ready, hands all new operations to
-//! the kernel and takes all completions in **one** system call, which is also where it sleeps when nothing is ready. Other
-//! threads reach it only by waking a task (an eventfd, and only while it sleeps) or through a [`queue`] between two cores.
+//! A *reactor* runs tasks that never leave their thread. Each round it runs the ready tasks, then submits all new
+//! operations and reaps all completions in **one** system call. It sleeps in that call if no task is ready. Other
+//! threads reach it only by waking a task, which signals it only if it sleeps, or through a [`queue`] between two
+//! cores.
 //!
-//! Memory that the kernel reads or writes is owned by the operation until its completion: dropping a future cancels the
-//! operation and leaves its memory with the ring until the kernel has let go of it. That is what [`ops`] and [`buffer`]
-//! guard; they and the sleeping in [`ring`] are the only unsafe code.
+//! An operation owns the memory that the kernel reads or writes until it completes. Dropping its future cancels the
+//! operation, and the ring keeps the memory until the completion arrives. Unsafe code serves only this purpose
+//! ([`ops`], [`buffer`]) and the system calls in [`ring`].
 //!
-//! **Invariant:** nothing here waits except in [`ring::Ring::enter`]; what blocks goes to [`unblock`]'s threads.
+//! **Invariant:** a reactor waits only in [`ring::Ring::enter`]. Blocking calls go to [`unblock`]'s threads.
 
 mod budget;
 mod buffer;
@@ -37,7 +38,7 @@ pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
 pub use self::timer::{sleep, within};
 
-/// Runs what may block on a thread of its own, and gives its result back to the caller's core.
+/// Runs blocking work on a worker thread, and returns its result to the caller's core.
 pub async fn unblock<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     // Boxed, so that the task is compiled once for each type of result.
     let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);

@@ -1,4 +1,4 @@
-//! The operations of a ring, each with the memory that its pointers lead to.
+//! The operations of a ring. Each owns the memory that it points to.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ pub(crate) type SharedFd = Rc<OwnedFd>;
 /// The largest count of pieces in one message: the kernel's UIO_MAXIOV.
 pub(crate) const PIECES_MAX: usize = 1024;
 
-/// Longer transfers are several: the kernel's counts are 32 bits.
+/// The limit on one transfer, because the kernel's counts have 32 bits. Longer transfers take several operations.
 const TRANSFER_MAX_BYTES: usize = 1 << 30;
 
 fn fd(descriptor: &SharedFd) -> types::Fd {
@@ -61,7 +61,7 @@ impl Ring {
         unsafe { self.submit(entry, Rc::clone(file), ResultKind::Count) }
     }
 
-    /// Receives up to `room` bytes into the spare capacity behind what the buffer has; all of them, if `whole`.
+    /// Appends up to `room` received bytes to the buffer, in its spare capacity. With `whole`, waits for all of them.
     pub(crate) fn receive(
         self: &Rc<Self>,
         socket: &SharedFd,
@@ -112,7 +112,7 @@ impl Ring {
     }
 }
 
-/// An address as the kernel wants to be told of it.
+/// A socket address in the kernel's format.
 pub(crate) enum Address {
     V4(libc::sockaddr_in),
     V6(libc::sockaddr_in6),
@@ -164,12 +164,12 @@ impl Address {
     }
 }
 
-/// Pieces that go out one behind the other, as the kernel wants to be told of them.
+/// The `msghdr` of a vectored send, with the memory that it points to.
 pub(crate) struct Message {
     header: libc::msghdr,
-    /// What the header points to.
+    /// `header` points to these.
     vectors: Vec<libc::iovec>,
-    /// What the vectors point to.
+    /// `vectors` point to these.
     _pieces: Vec<Bytes>,
 }
 

@@ -23,7 +23,7 @@ struct Wakers {
 
 pub struct Sender<T> {
     producer: rtrb::Producer<T>,
-    // Behind the producer: fields are dropped in order, and the bell must ring when the other side can see it gone.
+    // Declared after `producer`, so that it is dropped later: the woken receiver must see the queue as abandoned.
     wakers: WakeOnDrop,
 }
 
@@ -32,7 +32,7 @@ pub struct Receiver<T> {
     wakers: WakeOnDrop,
 }
 
-/// Rings both bells when it is dropped.
+/// Wakes both sides when it is dropped.
 struct WakeOnDrop(Arc<Wakers>);
 
 impl Drop for WakeOnDrop {
@@ -44,7 +44,7 @@ impl Drop for WakeOnDrop {
 
 impl<T> Sender<T> {
     /// # Errors
-    /// The value, when there is no room for it. Nobody may be there to make room any more: see [`Sender::is_closed`].
+    /// Returns the value if the queue is full. It stays full if the receiver is gone: see [`Sender::is_closed`].
     pub fn try_send(&mut self, value: T) -> Result<(), T> {
         match self.producer.push(value) {
             Ok(()) => {

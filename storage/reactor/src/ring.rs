@@ -1,4 +1,4 @@
-//! One io_uring: operations go in, completions come out, and it is where a reactor sleeps.
+//! A reactor's io_uring: submissions, completions and sleeping.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -18,9 +18,9 @@ use slab::Slab;
 
 use crate::wake::Inbox;
 
-/// Operations that are handed over in one system call; more are handed over in several.
+/// The size of the submission queue. More operations take several system calls.
 const SUBMISSIONS_MAX: u32 = 256;
-/// Completions that find room at once; the kernel keeps more for later.
+/// The size of the completion queue. The kernel buffers any overflow.
 const COMPLETIONS_MAX: u32 = 4096;
 
 /// The memory of one ring, rounded up. Some kernels count it as locked, for each user.
@@ -29,19 +29,19 @@ pub const RING_LOCKED_BYTES: u64 = 96 * 1024;
 const NO_MEMORY_RETRIES: usize = 20;
 const NO_MEMORY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Completions that belong to no operation of a task.
+/// The `user_data` of completions that belong to no task's operation.
 const USER_DATA_CANCEL: u64 = u64::MAX;
 const USER_DATA_EVENTFD: u64 = u64::MAX - 1;
 const USER_DATA_MESSAGE: u64 = u64::MAX - 2;
 
-/// What the kernel reads the bells into. Nobody looks at it; being static, it outlives every ring.
+/// The target of all eventfd reads. Its value is unused. It is static so that it outlives every ring.
 static EVENTFD_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// Whether entering the kernel may sleep.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Wait {
     No,
-    /// Until something completes, at most this long.
+    /// Sleep until a completion arrives, for at most this long.
     For(Option<Duration>),
 }
 
@@ -59,38 +59,38 @@ pub(crate) enum CompletionMode {
 pub(crate) struct Ring {
     uring: RefCell<IoUring>,
     ops: RefCell<Slab<Slot>>,
-    /// Kept from one round to the next for its memory only.
+    /// Empty between rounds, and kept to reuse its allocation.
     woken: RefCell<Vec<Waker>>,
     eventfd_armed: Cell<bool>,
     no_iowait: bool,
 }
 
-/// An operation, as the ring knows it.
+/// The state of a submitted operation.
 enum Slot {
     Waiting(Option<Waker>),
     Done(i32),
-    /// Nobody waits any more. What the kernel may still use is kept until it is done.
+    /// The future was dropped. Its resources are kept until the completion, because the kernel may still use them.
     Abandoned(Resources, ResultKind),
-    /// A message that is to wake another reactor.
+    /// A MSG_RING operation that wakes another reactor.
     WakeUp(Arc<Inbox>),
 }
 
 type Resources = Box<dyn Any>;
 
-/// What the result of an operation is.
+/// The meaning of an operation's result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ResultKind {
     Count,
-    /// A descriptor, which somebody must close.
+    /// A descriptor, which must be closed.
     Descriptor,
 }
 
 impl ResultKind {
-    /// Nobody takes this result.
+    /// Disposes of the result of an abandoned operation.
     #[expect(unsafe_code, reason = "the kernel gives a descriptor as a number")]
     fn discard(self, result: i32) {
         if self == Self::Descriptor && result >= 0 {
-            // SAFETY: the kernel has just opened it for an operation that nobody waits for.
+            // SAFETY: the kernel has just opened this descriptor for an abandoned operation, so it has no other owner.
             drop(unsafe { OwnedFd::from_raw_fd(result) });
         }
     }
@@ -119,7 +119,7 @@ impl Ring {
         Self::with_best_mode()
     }
 
-    /// A ring that completes in the newest way this kernel has.
+    /// Creates a ring with the newest completion mode that this kernel supports.
     fn with_best_mode() -> io::Result<Self> {
         Self::with_mode(CompletionMode::OnDemand)
             .or_else(|_| Self::with_mode(CompletionMode::Cooperatively))
@@ -152,7 +152,7 @@ impl Ring {
         })
     }
 
-    /// Where other rings may send messages, if this kernel has them (Linux 5.18).
+    /// A descriptor to which other rings can send messages, if the kernel supports MSG_RING (Linux 5.18).
     #[expect(unsafe_code, reason = "the ring lends its descriptor as a number")]
     pub(crate) fn message_fd(&self) -> io::Result<Option<OwnedFd>> {
         let uring = self.uring.borrow();
@@ -165,7 +165,7 @@ impl Ring {
         borrowed.try_clone_to_owned().map(Some)
     }
 
-    /// Ends another reactor's sleep, with the next system call that this one makes.
+    /// Wakes another reactor with this ring's next system call.
     #[expect(unsafe_code, reason = "an operation is pushed")]
     pub(crate) fn send_wake_up(&self, inbox: Arc<Inbox>) {
         let Some(ring) = inbox.ring() else { return inbox.signal_eventfd() };
@@ -175,12 +175,12 @@ impl Ring {
         unsafe { self.push(message.user_data(key as u64)) };
     }
 
-    /// Whether the kernel has something of ours.
+    /// Whether any operation is outstanding.
     pub(crate) fn is_busy(&self) -> bool {
         !self.ops.borrow().is_empty()
     }
 
-    /// Whether the kernel has completed something, as far as can be told without asking it.
+    /// Whether a completion is pending, as far as is visible without a system call.
     pub(crate) fn has_completions(&self) -> bool {
         let mut uring = self.uring.borrow_mut();
         !uring.completion().is_empty() || uring.submission().taskrun()
@@ -198,7 +198,7 @@ impl Ring {
         result_kind: ResultKind,
     ) -> Op<T> {
         let key = self.ops.borrow_mut().insert(Slot::Waiting(None));
-        // SAFETY: the caller's promise, and the op keeps `resources` until the completion.
+        // SAFETY: the caller guarantees the pointers, and the op keeps `resources` until the completion.
         unsafe { self.push(entry.user_data(key as u64)) };
         Op { ring: Rc::clone(self), key, resources: Some(resources), result_kind }
     }
@@ -209,7 +209,7 @@ impl Ring {
     unsafe fn push(&self, entry: squeue::Entry) {
         loop {
             let mut uring = self.uring.borrow_mut();
-            // SAFETY: the caller's promise.
+            // SAFETY: the caller guarantees the pointers.
             if unsafe { uring.submission().push(&entry) }.is_ok() {
                 return;
             }
@@ -217,18 +217,18 @@ impl Ring {
             drop(uring);
             match submitted {
                 Ok(_) => {}
-                // Older kernels take nothing more until there is room for completions.
+                // Older kernels refuse submissions until the completion queue has room.
                 Err(error) if is_transient(&error) => self.reap(),
                 Err(error) => panic!("cannot submit to io_uring: {error}"),
             }
         }
     }
 
-    /// Hands over what was queued, waits if asked to, and wakes the tasks whose operations are done. Without anything to
-    /// hand over or to wait for this is no system call.
+    /// Submits the queued operations, sleeps as `wait` allows, and wakes the tasks whose operations completed. Makes no
+    /// system call if there is nothing to submit or wait for.
     ///
     /// # Errors
-    /// When the kernel refuses the ring itself.
+    /// When the ring itself has failed.
     pub(crate) fn enter(&self, wait: Wait, eventfd: BorrowedFd<'_>) -> io::Result<()> {
         if matches!(wait, Wait::For(_)) {
             self.arm_eventfd(eventfd);
@@ -241,7 +241,7 @@ impl Ring {
         }
     }
 
-    #[expect(unsafe_code, reason = "the crate's safe calls cannot say NO_IOWAIT")]
+    #[expect(unsafe_code, reason = "the crate's safe calls cannot pass NO_IOWAIT")]
     fn system_call(&self, wait: Wait) -> io::Result<()> {
         let mut uring = self.uring.borrow_mut();
         let sleeps = wait != Wait::No && uring.completion().is_empty();
@@ -266,12 +266,12 @@ impl Ring {
             Some(limit) => arguments.timespec(limit),
             None => arguments,
         };
-        // SAFETY: the flags ask for what `SubmitArgs` is, and it lives through the call.
+        // SAFETY: EXT_ARG declares the argument to be a `SubmitArgs`, which outlives the call.
         unsafe { uring.submitter().enter(queued as u32, u32::from(sleeps), flags.bits(), Some(&arguments)) }?;
         Ok(())
     }
 
-    /// Has the kernel tell when somebody rings the bell. The read that is under way stays so between sleeps.
+    /// Submits a read of the eventfd, unless one from an earlier sleep is still in flight.
     #[expect(unsafe_code, reason = "the kernel is given a pointer")]
     fn arm_eventfd(&self, eventfd: BorrowedFd<'_>) {
         if self.eventfd_armed.replace(true) {
@@ -295,19 +295,19 @@ impl Ring {
                 }
             }
         }
-        // With nothing borrowed: a wake-up, or the end of what was kept, may itself use the ring.
+        // Only after the borrows end, because a waker or a dropped resource may use the ring.
         drop(freed);
         woken.drain(..).for_each(Waker::wake);
         self.woken.replace(woken);
     }
 
-    /// Nobody wants the result any more: the kernel is asked to stop, and keeps the memory until it has.
+    /// Cancels an operation whose future was dropped, and keeps its resources until the completion.
     #[expect(unsafe_code, reason = "an operation is pushed")]
     fn abandon(&self, key: usize, resources: Resources, result_kind: ResultKind) {
         let mut ops = self.ops.borrow_mut();
         match ops.get_mut(key) {
             Some(slot @ Slot::Waiting(_)) => *slot = Slot::Abandoned(resources, result_kind),
-            // It is done already.
+            // The operation has already completed.
             _ => {
                 if let Some(Slot::Done(result)) = ops.try_remove(key) {
                     result_kind.discard(result);
@@ -321,7 +321,7 @@ impl Ring {
     }
 }
 
-/// Notes the result of an operation: who waits for it is to be woken, what was kept for it is to be freed.
+/// Records an operation's result. Adds its waker to `woken`, or its resources to `freed` if it was abandoned.
 fn complete(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>, freed: &mut Vec<Resources>) {
     match ops.get_mut(key) {
         Some(slot @ Slot::Waiting(_)) => {
@@ -334,19 +334,19 @@ fn complete(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker
                 result_kind.discard(result);
                 freed.push(resources);
             }
-            Slot::WakeUp(inbox) if result < 0 => inbox.signal_eventfd(), // or that reactor would sleep on
+            Slot::WakeUp(inbox) if result < 0 => inbox.signal_eventfd(), // MSG_RING failed
             _ => {}
         },
         Some(Slot::Done(_)) | None => debug_assert!(false, "operation {key} completed twice"),
     }
 }
 
-/// The sleep was interrupted, its time is over, or the kernel is short of something for now: the loop tries again.
+/// Whether the call should be retried: it was interrupted or timed out, or the kernel is briefly short of resources.
 fn is_transient(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINTR | libc::ETIME | libc::EAGAIN | libc::EBUSY))
 }
 
-/// An operation under way, with the memory it uses. Resolves to the kernel's answer and that memory.
+/// An operation in flight, with the resources that it uses. Resolves to the kernel's result and those resources.
 pub(crate) struct Op<T: 'static> {
     ring: Rc<Ring>,
     key: usize,
@@ -391,7 +391,7 @@ impl Drop for Ring {
     fn drop(&mut self) {
         let ops = self.ops.get_mut();
         if !ops.is_empty() {
-            // The kernel did not let go of these in time: leaked rather than freed under its hands.
+            // These operations did not complete in time. Leak their memory, because the kernel may still use it.
             std::mem::forget(std::mem::take(ops));
         }
     }

@@ -12,8 +12,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::executor::Local;
 use crate::ops::{Address, Message, PIECES_MAX, SharedFd};
 
-/// Bytes that one operation sends. The kernel copies them within the reactor's own system call, at some GiB/s: a large answer
-/// that went out in one piece would hold up everybody else on this core for milliseconds.
+/// The limit on one send operation. The kernel copies the bytes within the reactor's system call, at a few GiB/s, so a
+/// large response sent at once would stall the core for milliseconds.
 const SEND_MAX_BYTES: usize = 256 << 10;
 
 /// A listening socket of this core.
@@ -25,12 +25,12 @@ impl Listener {
     /// # Errors
     /// The kernel's.
     pub fn new(listener: TcpListener) -> io::Result<Self> {
-        // The kernel is to wait for a connection, not to say that there is none.
+        // Accept must wait for a connection instead of failing with EAGAIN.
         listener.set_nonblocking(false)?;
         Ok(Self { fd: Rc::new(listener.into()) })
     }
 
-    /// The next connection. It may be sent to the core that is to have it.
+    /// Accepts a connection, which may be sent to another core.
     ///
     /// # Errors
     /// The kernel's.
@@ -55,11 +55,10 @@ impl Stream {
         Self { fd: Rc::new(stream.into()) }
     }
 
-    /// Connects to a peer. The kernel may take minutes to give up on one that does not answer: whoever is less patient drops
-    /// the future, which ends the attempt.
+    /// Connects to a peer. The kernel may take minutes to time out; dropping the future cancels the attempt.
     ///
     /// # Errors
-    /// The kernel's; refused where nobody listens.
+    /// The kernel's, such as ECONNREFUSED.
     pub async fn connect(address: SocketAddr) -> io::Result<Self> {
         let address = Address::new(address);
         let fd: SharedFd = Rc::new(address.socket()?);
@@ -71,31 +70,31 @@ impl Stream {
         Ok(Self { fd })
     }
 
-    /// The connection itself, to be sent to another core.
+    /// Unwraps the connection, so that it can be sent to another core.
     ///
     /// # Errors
-    /// The kernel's, where operations are still under way and a second descriptor cannot be had.
+    /// When operations are still in flight and the descriptor cannot be duplicated.
     pub fn into_inner(self) -> io::Result<TcpStream> {
         let fd = Rc::try_unwrap(self.fd).or_else(|shared| shared.try_clone())?;
         Ok(TcpStream::from(fd))
     }
 
-    /// Whether the peer has closed its side, whatever it sent before that.
+    /// Whether the peer has closed its side, even if unread data remains.
     pub fn is_hung_up(&self) -> bool {
         let mut polled = [PollFd::new(&self.fd, PollFlags::RDHUP)];
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
         poll(&mut polled, Some(&at_once)).is_ok_and(|ready| ready > 0)
     }
 
-    /// Receives up to `room` bytes behind what the buffer has, into capacity that it has already; with `whole` it waits for
-    /// all of them. 0 means that the peer has closed its side, and fewer than `room` with `whole` that it did so meanwhile.
+    /// Appends up to `room` received bytes to the buffer, in its spare capacity. With `whole`, waits for all of them. A
+    /// result of 0, or of less than `room` with `whole`, means that the peer has closed its side.
     pub async fn receive(&self, buffer: BytesMut, room: usize, whole: bool) -> (io::Result<usize>, BytesMut) {
         let held = buffer.len();
         let op = Local::current().ring.receive(&self.fd, buffer, room, whole);
         let (received, (_, mut buffer)) = op.await;
         if let Ok(received) = received {
             #[expect(unsafe_code, reason = "the kernel filled the buffer")]
-            // SAFETY: the kernel wrote this many bytes behind the first `held`.
+            // SAFETY: the kernel wrote this many bytes after the first `held`.
             unsafe {
                 buffer.set_len(held + received as usize);
             }
@@ -103,7 +102,7 @@ impl Stream {
         (received.map(|received| received as usize), buffer)
     }
 
-    /// Sends the pieces in order, all of them, from where they lie.
+    /// Sends all pieces in order, without copying them in user space.
     ///
     /// # Errors
     /// The kernel's. How much was sent is then unknown.
@@ -111,7 +110,8 @@ impl Stream {
         self.send_and_tell(pieces, || ()).await
     }
 
-    /// The same; `on_progress` is called before each portion, so that one who reads slowly can be told from one who does not read.
+    /// Like [`Self::send`], but calls `on_progress` before each portion, so that the caller can tell a slow reader from
+    /// a stalled one.
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -154,7 +154,7 @@ impl Stream {
     }
 }
 
-/// What one operation is to send: as many pieces as a message takes, and no more bytes than the kernel copies in a moment.
+/// Takes the pieces for one send operation, up to [`PIECES_MAX`] and [`SEND_MAX_BYTES`].
 fn next_portion(pieces: &mut VecDeque<Bytes>) -> Vec<Bytes> {
     let (mut portion, mut room) = (Vec::with_capacity(pieces.len().min(PIECES_MAX)), SEND_MAX_BYTES);
     while room > 0

@@ -1,4 +1,4 @@
-//! Time: tasks that wait for a moment, ordered by it.
+//! Timers, ordered by deadline.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Wakes who waited for a moment that has come.
+    /// Wakes the tasks whose deadlines have passed.
     pub(crate) fn fire(&self, now: Instant) {
         loop {
             let mut waiting = self.waiting.borrow_mut();
@@ -50,7 +50,7 @@ pub fn sleep(time: Duration) -> impl Future<Output = ()> {
     Sleep { due: Instant::now() + time.min(SLEEP_MAX), registered: None }
 }
 
-/// What the future gave, or `None` if it took longer than `limit`. Costs no timer where the future is ready at once.
+/// The future's output, or `None` if it takes longer than `limit`. A future that is ready at once needs no timer.
 pub async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);
     if let Poll::Ready(result) = futures::poll!(future.as_mut()) {

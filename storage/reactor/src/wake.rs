@@ -1,6 +1,7 @@
-//! How another thread makes a reactor run a task: the task goes into a queue, and a completion ends the reactor's sleep.
+//! Waking a task from another thread: the task goes into a queue, and a completion ends the reactor's sleep.
 //!
-//! Another reactor posts that completion with its own next system call (MSG_RING); any other thread writes to an eventfd.
+//! Another reactor posts that completion with its own next system call (MSG_RING). Any other thread writes to an
+//! eventfd.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -13,28 +14,28 @@ use rustix::event::{EventfdFlags, eventfd};
 
 use crate::ring::Ring;
 
-/// What other threads see of a reactor.
+/// The part of a reactor that other threads share.
 pub(crate) struct Inbox {
     tasks: SegQueue<Runnable>,
-    /// The reactor sleeps, or is about to: whoever adds a task must end that.
+    /// The reactor sleeps or is about to. A thread that adds a task must wake it.
     asleep: AtomicBool,
     eventfd: OwnedFd,
-    /// The reactor's ring, where it takes messages.
+    /// The reactor's ring, if the kernel supports MSG_RING.
     ring: Option<OwnedFd>,
 }
 
 impl Inbox {
     pub(crate) fn new(ring: &Ring) -> io::Result<Self> {
-        // Not non-blocking: the ring's read of it is to wait.
+        // Blocking, so that the ring's read waits for a signal.
         let eventfd = eventfd(0, EventfdFlags::CLOEXEC)?;
         let ring = ring.message_fd()?;
         Ok(Self { tasks: SegQueue::new(), asleep: AtomicBool::new(false), eventfd, ring })
     }
 
-    /// Called on other threads; `sender` is the reactor that this thread is, if it is one.
+    /// Queues a task from another thread. `sender` is the calling thread's ring, if it has one.
     pub(crate) fn push(self: &Arc<Self>, task: Runnable, sender: Option<&Ring>) {
         self.tasks.push(task);
-        // Before the look at `asleep`, as the reactor's own fence is before its look at `tasks`: one of them sees the other.
+        // Pairs with the fence in `try_mark_asleep`: either this thread sees `asleep`, or the reactor sees the task.
         fence(Ordering::SeqCst);
         if self.asleep.load(Ordering::Relaxed) && self.asleep.swap(false, Ordering::AcqRel) {
             match sender {
@@ -45,7 +46,7 @@ impl Inbox {
     }
 
     pub(crate) fn signal_eventfd(&self) {
-        // It fails only if the counter is at its end, and then the bell rings already.
+        // The write fails only if the counter is at its maximum, and then the eventfd is already readable.
         let _ = rustix::io::write(&self.eventfd, &1_u64.to_ne_bytes());
     }
 
@@ -61,7 +62,7 @@ impl Inbox {
         self.tasks.is_empty()
     }
 
-    /// Announces that the reactor is going to sleep; false if it must not, because there is something to do.
+    /// Marks the reactor as asleep. Returns false if a task is queued, so that it must not sleep.
     pub(crate) fn try_mark_asleep(&self) -> bool {
         self.asleep.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
@@ -76,7 +77,7 @@ impl Inbox {
         self.asleep.store(false, Ordering::Relaxed);
     }
 
-    /// Readable once somebody ended the sleep.
+    /// Becomes readable when another thread wakes the reactor.
     pub(crate) fn eventfd(&self) -> BorrowedFd<'_> {
         self.eventfd.as_fd()
     }

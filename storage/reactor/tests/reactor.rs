@@ -1,4 +1,4 @@
-//! The reactor on the real kernel: files, sockets, timers, other threads, and what happens to operations nobody awaits.
+//! The reactor on the real kernel: files, sockets, timers, other threads and cancelled operations.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -17,7 +17,7 @@ use thalweg_reactor::{
     ALIGNMENT_BYTES, AlignedBuffer, File, Listener, Stream, run, sleep, spawn, spawn_thread, unblock, within, yield_now,
 };
 
-/// How long a test waits for what should come at once.
+/// The limit on waits that should end at once.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn connect(address: std::net::SocketAddr) -> TcpStream {
@@ -94,7 +94,7 @@ fn a_reactor_with_nothing_to_do_sleeps() {
         sleep(Duration::from_millis(300)).await;
         used() - before
     });
-    assert!(ticks.unwrap() <= 3, "of 30 that a busy loop would use");
+    assert!(ticks.unwrap() <= 3, "a busy loop would use 30 ticks");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn files_are_written_and_read_with_o_direct() {
     let (read, past_end, len) = run(async move {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true);
-        // Where the tests run on a file system without it, through the page cache.
+        // Falls back to the page cache on a file system without O_DIRECT.
         let direct = options.clone().custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(&path);
         let file = File::new(direct.or_else(|_| options.create(true).create_new(false).open(&path)).unwrap());
         let mut buffer = AlignedBuffer::for_writing(content.len());
@@ -114,7 +114,7 @@ fn files_are_written_and_read_with_o_direct() {
         let (written, buffer) = file.write_at(0, buffer, 0).await;
         assert_eq!(written.unwrap(), content.len());
         let (written, _) = file.write_at(ALIGNMENT_BYTES as u64, buffer, 2 * ALIGNMENT_BYTES).await;
-        assert_eq!(written.unwrap(), ALIGNMENT_BYTES, "the last page again, where it was");
+        assert_eq!(written.unwrap(), ALIGNMENT_BYTES, "only the buffer's last page is written");
         file.fdatasync().await.unwrap();
         let read = file.read_at(0, 1 << 20).await.unwrap();
         let past_end = file.read_at(1 << 20, 1).await.unwrap();
@@ -177,7 +177,7 @@ fn a_dropped_receive_is_cancelled_and_consumes_no_data() {
             let receive = stream.receive(BytesMut::with_capacity(4096), 4096, true);
             drop(select(Box::pin(receive), Box::pin(yield_now())).await);
         }
-        sleep(Duration::from_millis(20)).await; // the cancelled ones are gone: they take none of what comes
+        sleep(Duration::from_millis(20)).await; // lets the cancellations complete
         client.write_all(b"hello").unwrap();
         let (got, buffer) = stream.receive(BytesMut::with_capacity(4096), 4096, false).await;
         assert_eq!((got.unwrap(), &buffer[..]), (5, &b"hello"[..]));
@@ -246,7 +246,7 @@ fn connections_are_accepted_here_and_served_on_another_thread() {
     assert_eq!(serving.join().unwrap(), 20);
 }
 
-/// Both sides run dry and fill up many thousand times: a wake-up that is lost once stops the test.
+/// Both queues empty and fill thousands of times. One lost wake-up fails the test.
 #[test]
 fn no_wake_up_between_two_cores_is_lost() {
     const COUNT: u64 = 200_000;
@@ -271,7 +271,7 @@ fn no_wake_up_between_two_cores_is_lost() {
             }
             let began = Instant::now();
             assert_eq!(within(TIMEOUT, responses.receive()).await, Some(Some(received)));
-            // The limit's own timer would wake a receiver that nobody else woke.
+            // The timeout's own timer would also wake the receiver, and hide a lost wake-up.
             assert!(began.elapsed() < TIMEOUT / 2, "a wake-up was lost");
             received += 1;
         }
@@ -292,7 +292,7 @@ fn blocking_work_leaves_the_core_free() {
         release.send(()).unwrap();
         blocked.await
     });
-    assert_eq!(ended.unwrap(), Ok(()), "the core waited for it");
+    assert_eq!(ended.unwrap(), Ok(()), "the blocking work stalled the core");
 }
 
 #[test]
@@ -318,7 +318,7 @@ fn a_dropped_accept_closes_its_connection() {
     let mut client = run(async move {
         let listener = Listener::new(listener).unwrap();
         let accept = listener.accept();
-        // Handed to the kernel, then completed, then dropped before anybody looks.
+        // The accept is submitted and completes, but is dropped before it is polled again.
         let mut accept = Box::pin(accept);
         assert!(futures::poll!(accept.as_mut()).is_pending());
         sleep(Duration::from_millis(1)).await;
@@ -359,9 +359,9 @@ fn connect_supports_ipv6_and_can_be_cancelled() {
         run(async move { within(TIMEOUT, Stream::connect(address)).await.unwrap().unwrap() }).unwrap();
         assert!(listener.accept().is_ok());
     } else {
-        println!("this host has no IPv6: only the rest is tested");
+        println!("this host has no IPv6: only cancellation is tested");
     }
-    // An address that nobody has (RFC 5737): wherever that leads, the attempt ends with its future.
+    // A documentation address (RFC 5737). However it is routed, dropping the future ends the attempt.
     let nowhere = "192.0.2.1:9".parse().unwrap();
     let ended = run(async move { within(Duration::from_millis(50), Stream::connect(nowhere)).await });
     assert!(ended.unwrap().is_none_or(|connected| connected.is_err()));
