@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn one_at_a_time() {
+    fn a_gate_admits_one_task_at_a_time_in_order() {
         let gate = Gate::default();
         let first = block_on(gate.pass());
         let mut second = Box::pin(gate.pass());

@@ -43,13 +43,13 @@ fn main() {
 }
 
 /// A log whose writes are done as soon as they are begun, and whoever drives it.
-struct IdleLog {
+struct NullWal {
     disk: Rc<NullDisk>,
     wal: Wal,
     run: Pin<Box<dyn Future<Output = Result<(), StorageError>>>>,
 }
 
-impl IdleLog {
+impl NullWal {
     fn open() -> Self {
         let disk = Rc::new(NullDisk::default());
         let (dir, mut replay) = (PathBuf::from("/wal"), |_, _| panic!("a new log has nothing to replay"));
@@ -90,7 +90,7 @@ fn wal_blocks(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("wal block build");
     for (count, size, blocks) in [(1, 100, 1), (1000, 100, 1), (64, 16 << 10, 2), (1, 1 << 20, 2)] {
         let records: Vec<WalRecord> = (0..count).map(|group| entry(group, size)).collect();
-        let mut log = IdleLog::open();
+        let mut log = NullWal::open();
         let before = log.disk.written();
         log.write(&records);
         let after = log.disk.written();
@@ -176,8 +176,8 @@ fn index_lookup(criterion: &mut Criterion) {
     for offset in (ENTRIES / 2..RECORDS).step_by(ENTRIES as usize) {
         block_on(index_lookup_by_offset(&log, segment_of(offset), KafkaOffset(offset))).unwrap();
         block_on(index_lookup_by_timestamp(&log, segment_of(offset), TimestampMs(NOW.0 + offset))).unwrap();
-        let place = (offset % ENTRIES) as u64 * batch_len;
-        assert!((place - batch_len..=place).contains(&by_offset(offset)), "the batch before, or the very one");
+        let position = (offset % ENTRIES) as u64 * batch_len;
+        assert!((position - batch_len..=position).contains(&by_offset(offset)), "the batch before, or the very one");
         assert_eq!(by_timestamp(offset), KafkaOffset(offset));
     }
     let mut group = criterion.benchmark_group("index lookup");

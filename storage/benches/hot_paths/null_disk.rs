@@ -34,7 +34,7 @@ fn at_once<'a, T: 'a>(result: io::Result<T>) -> LocalBoxFuture<'a, io::Result<T>
     ready(result).boxed_local()
 }
 
-fn nothing_there<'a, T: 'a>() -> LocalBoxFuture<'a, io::Result<T>> {
+fn not_found<'a, T: 'a>() -> LocalBoxFuture<'a, io::Result<T>> {
     at_once(Err(io::ErrorKind::NotFound.into()))
 }
 
@@ -62,7 +62,7 @@ impl Disk for NullDisk {
         at_once(Ok(()))
     }
     fn read_file<'a>(&'a self, _: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>> {
-        nothing_there()
+        not_found()
     }
     fn replace_file<'a>(&'a self, _: &'a Path, _: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
         at_once(Ok(()))

@@ -130,7 +130,7 @@ impl SimDisk {
         self.medium.borrow().writes_begun
     }
 
-    fn now<'a, T: 'a>(
+    fn run_at<'a, T: 'a>(
         &'a self,
         path: &'a Path,
         action: impl FnOnce(&mut Medium) -> io::Result<T> + 'a,
@@ -152,7 +152,7 @@ async fn pause(medium: &RefCell<Medium>) {
 
 impl Disk for SimDisk {
     fn open<'a>(&'a self, path: &'a Path, mode: OpenMode) -> LocalBoxFuture<'a, io::Result<Rc<dyn DiskFile>>> {
-        self.now(path, move |medium| {
+        self.run_at(path, move |medium| {
             let inode = medium.open(path, mode.create_new)?;
             let (path, power_cuts) = (path.to_path_buf(), medium.power_cuts);
             let file = SimFile { medium: Rc::clone(&self.medium), path, inode, power_cuts, mode };
@@ -161,42 +161,42 @@ impl Disk for SimDisk {
     }
 
     fn create_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| {
+        self.run_at(path, move |medium| {
             medium.create_dir_all(path);
             Ok(())
         })
     }
 
     fn read_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Vec<PathBuf>>> {
-        self.now(path, move |medium| medium.read_dir(path))
+        self.run_at(path, move |medium| medium.read_dir(path))
     }
 
     fn remove_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| medium.remove_file(path))
+        self.run_at(path, move |medium| medium.remove_file(path))
     }
 
     fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| medium.remove_dir_all(path))
+        self.run_at(path, move |medium| medium.remove_dir_all(path))
     }
 
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(from, move |medium| medium.rename(from, to))
+        self.run_at(from, move |medium| medium.rename(from, to))
     }
 
     fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| medium.sync_dir(path))
+        self.run_at(path, move |medium| medium.sync_dir(path))
     }
 
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>> {
-        self.now(path, move |medium| medium.read_file(path))
+        self.run_at(path, move |medium| medium.read_file(path))
     }
 
     fn replace_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| medium.replace_file(path, &content))
+        self.run_at(path, move |medium| medium.replace_file(path, &content))
     }
 
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.now(path, move |medium| medium.write_file(path, &content))
+        self.run_at(path, move |medium| medium.write_file(path, &content))
     }
 
     fn allocate(&self, len: usize) -> DmaBuffer {
@@ -204,7 +204,7 @@ impl Disk for SimDisk {
     }
 
     fn space<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<DiskSpace>> {
-        self.now(path, move |medium| {
+        self.run_at(path, move |medium| {
             let total_bytes = medium.faults.capacity_bytes.unwrap_or(1 << 40);
             let used_bytes = medium.used_bytes() + medium.faults.others_bytes;
             Ok(DiskSpace { free_bytes: total_bytes.saturating_sub(used_bytes), total_bytes })

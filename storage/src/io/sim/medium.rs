@@ -17,7 +17,7 @@ use crate::io::{BLOCK_SIZE_BYTES, DmaBuffer};
 pub(super) struct InodeId(u64);
 
 /// How many writes begin, on average, before one of a killed process lands; see also [`SimFaults::late_by_writes`].
-const WRITES_PER_LATE_ONE: u64 = 6;
+const WRITES_PER_LATE_WRITE: u64 = 6;
 
 /// Identity of a write in flight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -32,31 +32,31 @@ struct Inode {
     /// Sectors of `content` that differ from `durable`, perhaps.
     unsynced: BTreeSet<usize>,
     /// The bytes that a sync has to copy: outside of them both are the same. Empty when there are none.
-    stale: Range<usize>,
+    dirty: Range<usize>,
 }
 
 impl Inode {
     /// Notes that readers see something else here than what is durable.
-    fn differs(&mut self, bytes: Range<usize>) {
-        self.stale = if self.stale.is_empty() {
+    fn mark_dirty(&mut self, bytes: Range<usize>) {
+        self.dirty = if self.dirty.is_empty() {
             bytes
         } else {
-            self.stale.start.min(bytes.start)..self.stale.end.max(bytes.end)
+            self.dirty.start.min(bytes.start)..self.dirty.end.max(bytes.end)
         };
     }
 
     fn sync(&mut self) {
         self.durable.resize(self.content.len(), 0);
-        let stale = self.stale.start.min(self.content.len())..self.stale.end.min(self.content.len());
-        if let (Some(to), Some(from)) = (self.durable.get_mut(stale.clone()), self.content.get(stale)) {
+        let dirty = self.dirty.start.min(self.content.len())..self.dirty.end.min(self.content.len());
+        if let (Some(to), Some(from)) = (self.durable.get_mut(dirty.clone()), self.content.get(dirty)) {
             to.copy_from_slice(from);
         }
-        self.lose_unsynced();
+        self.mark_clean();
     }
 
     /// Readers still see it.
-    fn lose_unsynced(&mut self) {
-        self.stale = 0..0;
+    fn mark_clean(&mut self) {
+        self.dirty = 0..0;
         self.unsynced.clear();
     }
 }
@@ -189,7 +189,7 @@ impl Medium {
 
     pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         self.check_directory(path)?;
-        self.durable_names.take_directory(&self.names, path);
+        self.durable_names.copy_directory_from(&self.names, path);
         Ok(())
     }
 
@@ -213,7 +213,7 @@ impl Medium {
             self.check_growth(growth)?;
         }
         let inode = self.inode(inode)?;
-        inode.differs(0..content.len().max(inode.content.len()));
+        inode.mark_dirty(0..content.len().max(inode.content.len()));
         inode.content = content.to_vec();
         inode.unsynced.extend(sectors(0, content.len()));
         Ok(())
@@ -273,7 +273,7 @@ impl Medium {
             self.check_growth(growth)?;
         }
         self.writes_begun = (self.writes_begun.0 + 1, self.writes_begun.1 + buffer.len() as u64);
-        if !self.late.is_empty() && self.random.one_in(WRITES_PER_LATE_ONE + self.faults.late_by_writes) {
+        if !self.late.is_empty() && self.random.one_in(WRITES_PER_LATE_WRITE + self.faults.late_by_writes) {
             let write = self.late.swap_remove(self.random.below(self.late.len() as u64) as usize);
             self.land(&write);
         }
@@ -301,7 +301,7 @@ impl Medium {
             put(&mut inode.durable, write.position, write.buffer.as_slice());
         } else {
             inode.unsynced.extend(sectors(write.position, write.buffer.len()));
-            inode.differs(start..end);
+            inode.mark_dirty(start..end);
         }
         Ok(())
     }
@@ -318,7 +318,7 @@ impl Medium {
         match &mut self.faults.syncs_until_loss {
             Some(0) => {
                 self.faults.syncs_until_loss = None;
-                self.inode(inode)?.lose_unsynced();
+                self.inode(inode)?.mark_clean();
                 return if self.faults.believes_syncs { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) };
             }
             Some(left) => *left -= 1,
@@ -336,7 +336,7 @@ impl Medium {
             self.land_late_writes(inode);
         }
         let (inode, len) = (self.inode(inode)?, len as usize);
-        inode.differs(len.min(inode.content.len())..len.max(inode.content.len()));
+        inode.mark_dirty(len.min(inode.content.len())..len.max(inode.content.len()));
         inode.content.resize(len, 0);
         Ok(())
     }
@@ -374,7 +374,7 @@ impl Medium {
         }
         for inode in self.inodes.values_mut() {
             inode.content.clone_from(&inode.durable);
-            inode.stale = 0..0;
+            inode.dirty = 0..0;
         }
     }
 
@@ -406,7 +406,7 @@ impl Medium {
     fn land(&mut self, write: &InFlight) {
         let Some(inode) = self.inodes.get_mut(&write.inode) else { return };
         let end = write.position + write.buffer.len();
-        inode.differs(write.position.min(inode.content.len())..end);
+        inode.mark_dirty(write.position.min(inode.content.len())..end);
         put(&mut inode.content, write.position, write.buffer.as_slice());
         inode.unsynced.extend(sectors(write.position, write.buffer.len()));
     }

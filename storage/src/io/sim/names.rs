@@ -36,8 +36,8 @@ impl Names {
     }
 
     /// Makes a directory here what it is there.
-    pub(super) fn take_directory(&mut self, there: &Self, directory: &Path) {
-        match there.directories.get(directory) {
+    pub(super) fn copy_directory_from(&mut self, source: &Self, directory: &Path) {
+        match source.directories.get(directory) {
             Some(names) => drop(self.directories.insert(directory.to_owned(), names.clone())),
             None => drop(self.directories.remove(directory)),
         }
