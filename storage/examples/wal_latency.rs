@@ -1,5 +1,5 @@
-//! How long one durable record takes through the log, beside the device's own durable 4 KiB write into a zeroed file.
-//! The two alternate, so that a drift of the device meets both.
+//! Compares the latency of one durable record in the write-ahead log with that of a raw durable 4 KiB write into a
+//! zeroed file. The two alternate, so that drift in the drive's latency affects both.
 //!
 //! `cargo run --release -p thalweg-storage --example wal_latency -- <directory on the device> [rounds]`
 

@@ -2,7 +2,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-/// Why encoded bytes make no sense. The caller knows which file they came from.
+/// A decoding error. The caller adds the file's name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CodecError {
     #[error("truncated while reading {what}")]
@@ -21,7 +21,7 @@ pub enum CodecError {
     TrailingBytes { count: usize },
 }
 
-/// Takes values off the front of encoded bytes.
+/// Reads values from the front of encoded bytes.
 pub(crate) struct Reader {
     rest: Bytes,
 }
@@ -81,7 +81,7 @@ impl Reader {
         Ok(array)
     }
 
-    /// A count of items of which each takes at least `least_bytes`: never more than the input could hold.
+    /// Reads a count of items that each take at least `least_bytes`. Rejects a count that the input cannot hold.
     pub(crate) fn count(&mut self, least_bytes: usize, what: &'static str) -> Result<usize, CodecError> {
         let count = self.u32(what)? as usize;
         if count.saturating_mul(least_bytes) > self.rest.len() {
@@ -90,7 +90,7 @@ impl Reader {
         Ok(count)
     }
 
-    /// All that was not read.
+    /// The unread bytes.
     pub(crate) fn rest(self) -> Bytes {
         self.rest
     }
@@ -107,7 +107,7 @@ pub(crate) trait WriteExt {
 }
 
 impl WriteExt for BytesMut {
-    #[expect(clippy::expect_used, reason = "nothing in this crate gathers four thousand million of anything")]
+    #[expect(clippy::expect_used, reason = "no count or length in this crate reaches 2^32")]
     fn put_count(&mut self, count: usize) {
         self.put_u32_le(u32::try_from(count).expect("a count fits 32 bits"));
     }

@@ -1,4 +1,4 @@
-//! Two tiny meeting points for tasks of one core: a signal, and a gate that one task at a time passes.
+//! Synchronisation between the tasks of one core: a signal, and a gate that works as a FIFO mutex.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// Wakes whoever waits. A signal given while nobody waits is kept for the next one who does.
+/// Wakes the waiting tasks. A signal given while no task waits is kept for the next wait.
 #[derive(Default)]
 pub(crate) struct Signal {
     given: Cell<bool>,
@@ -27,7 +27,7 @@ impl Signal {
                 return Poll::Ready(());
             }
             let mut waiting = self.waiting.borrow_mut();
-            // The same task waits again and again, beside a clock: it is noted once.
+            // A task that also waits for a timer polls this repeatedly. Register its waker only once.
             if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
                 waiting.push(context.waker().clone());
             }
@@ -46,11 +46,11 @@ pub(crate) struct Gate {
 #[derive(Default)]
 struct GateState {
     next_ticket: Cell<u64>,
-    /// The first is through.
+    /// Tickets in order of arrival. The first one holds the gate.
     queue: RefCell<VecDeque<(u64, Option<Waker>)>>,
 }
 
-/// A place in the queue, and from [`Gate::pass`] the first; dropping it lets the next one through.
+/// A task's place in the queue. Once [`Gate::pass`] has returned it, it holds the gate until it is dropped.
 pub(crate) struct Passage {
     gate: Rc<GateState>,
     ticket: u64,
@@ -106,7 +106,7 @@ mod tests {
         let mut second = Box::pin(gate.pass());
         assert!((&mut second).now_or_never().is_none());
         drop(first);
-        assert!(gate.pass().now_or_never().is_none(), "a later one does not overtake");
+        assert!(gate.pass().now_or_never().is_none(), "a later task does not overtake");
         assert!((&mut second).now_or_never().is_some());
     }
 }

@@ -1,7 +1,7 @@
-//! Durable bytes on one core: the write-ahead log, partition logs, segments, indexes, recovery, retention.
+//! One core's storage: the write-ahead log, partition logs, segments, indexes, recovery and retention.
 //!
-//! Everything here belongs to one core and stays on it: `Rc` and `RefCell`, no locks. This crate decides neither what
-//! is committed nor what a client may see; it keeps bytes and finds them again.
+//! All state belongs to one core, so it uses `Rc` and `RefCell` and no locks. This crate stores and reads data. Its
+//! callers decide which entries are committed, and which a client may see.
 
 pub mod codec;
 pub mod error;

@@ -1,9 +1,9 @@
-//! What a core pays for a batch besides the device: building a block of the write-ahead log, finding a place in a
-//! segment, judging a producer's sequence.
+//! The CPU cost of a batch in storage: building a block of the write-ahead log, an index lookup, and a producer's
+//! sequence check.
 //!
 //! `cargo bench -p thalweg-storage --bench hot_paths`.
 
-#![expect(clippy::unwrap_used, reason = "a benchmark that cannot begin says why and ends")]
+#![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 
 use std::hint::black_box;
 use std::path::PathBuf;
@@ -42,7 +42,7 @@ fn main() {
     criterion.final_summary();
 }
 
-/// A log whose writes are done as soon as they are begun, and whoever drives it.
+/// A write-ahead log whose writes complete at once, and the future that runs it.
 struct NullWal {
     disk: Rc<NullDisk>,
     wal: Wal,
@@ -65,7 +65,7 @@ impl NullWal {
         assert!(self.run.poll_unpin(&mut Context::from_waker(Waker::noop())).is_pending(), "the log ended");
     }
 
-    /// Takes the records into as few blocks as they fit, and lets go of the file when it is full.
+    /// Writes the records in as few blocks as possible, then trims the log so that full files are recycled.
     fn write(&mut self, records: &[WalRecord]) {
         for record in records {
             self.wal.append(record);
@@ -84,8 +84,8 @@ fn entry(group: u64, size: usize) -> WalRecord {
     WalRecord::Entry { group: GroupId(group), entry }
 }
 
-/// From records to sealed blocks: gathered, framed, copied, their checksum. Through the log's own writer, on a disk that
-/// does nothing with the blocks.
+/// Measures gathering, framing, copying and checksumming records into blocks. It uses the log's own writer, on a disk
+/// that discards the blocks.
 fn wal_blocks(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("wal block build");
     for (count, size, blocks) in [(1, 100, 1), (1000, 100, 1), (64, 16 << 10, 2), (1, 1 << 20, 2)] {
@@ -105,7 +105,7 @@ fn wal_blocks(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Segments of a log, and index entries in each: one per batch, so that a small log has a large index.
+/// The log's segments, and the index entries in each. Every batch is indexed, so that a small log has a large index.
 const SEGMENTS: i64 = 8;
 const ENTRIES: i64 = 8192;
 const RECORDS: i64 = SEGMENTS * ENTRIES;
@@ -158,8 +158,8 @@ fn indexed_log() -> (Store, LogRef) {
     })
 }
 
-/// Where in which segment to begin looking, from indexes that are in memory. Readers jump about, so that neither the
-/// segment nor the place can be guessed.
+/// Measures lookups in indexes that are in memory. The offsets are scattered, so that neither the segment nor the
+/// position is predictable.
 fn index_lookup(criterion: &mut Criterion) {
     let (_store, log) = indexed_log();
     let batch_len = batch_at(0).len() as u64;
@@ -172,12 +172,15 @@ fn index_lookup(criterion: &mut Criterion) {
         let found = index_lookup_by_timestamp(&log, segment_of(offset), TimestampMs(NOW.0 + offset));
         found.now_or_never().unwrap().unwrap()
     };
-    // Once through all indexes, which loads them.
+    // Load every index.
     for offset in (ENTRIES / 2..RECORDS).step_by(ENTRIES as usize) {
         block_on(index_lookup_by_offset(&log, segment_of(offset), KafkaOffset(offset))).unwrap();
         block_on(index_lookup_by_timestamp(&log, segment_of(offset), TimestampMs(NOW.0 + offset))).unwrap();
         let position = (offset % ENTRIES) as u64 * batch_len;
-        assert!((position - batch_len..=position).contains(&by_offset(offset)), "the batch before, or the very one");
+        assert!(
+            (position - batch_len..=position).contains(&by_offset(offset)),
+            "the lookup finds the batch or its predecessor"
+        );
         assert_eq!(by_timestamp(offset), KafkaOffset(offset));
     }
     let mut group = criterion.benchmark_group("index lookup");
@@ -204,7 +207,7 @@ fn header(producer: i64, number: i64) -> BatchHeader {
     BatchHeader { last_offset_delta: 9, ..BatchHeader::parse(&builder.build().unwrap()).unwrap() }
 }
 
-/// Whether a batch may follow its producer's last one; and the same with that noted, so that it could be taken back.
+/// Measures the sequence check alone, and together with recording the batch and undoing that.
 fn producers(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("producer state");
     group.throughput(Throughput::Elements(1));
@@ -233,7 +236,7 @@ fn producers(criterion: &mut Criterion) {
                 state.undo(undo);
             });
         });
-        assert_eq!(state.len(), count as usize, "none came, none went");
+        assert_eq!(state.len(), count as usize, "the number of producers is unchanged");
     }
     group.finish();
 }

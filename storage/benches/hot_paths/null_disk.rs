@@ -1,4 +1,4 @@
-//! A disk that is done with every write at once and keeps nothing: what is left is the work before the disk.
+//! A disk that completes every write at once and stores nothing, so that a benchmark measures only CPU work.
 
 use std::cell::Cell;
 use std::io;
@@ -12,7 +12,7 @@ use futures::future::{LocalBoxFuture, pending, ready};
 use thalweg_protocol::TimestampMs;
 use thalweg_storage::io::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, direct_disk};
 
-/// What was written so far.
+/// The totals of all writes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Written {
     pub(crate) writes: u64,
@@ -70,7 +70,7 @@ impl Disk for NullDisk {
     fn write_file<'a>(&'a self, _: &'a Path, _: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
         at_once(Ok(()))
     }
-    /// The real disk's memory, aligned as it must be.
+    /// Allocates aligned buffers, as the real disk does.
     fn allocate(&self, len: usize) -> DmaBuffer {
         direct_disk().allocate(len)
     }

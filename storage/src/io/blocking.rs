@@ -1,5 +1,5 @@
-//! File system calls that may take long (creation, removal, whole small files). They run on threads of their own,
-//! so that a directory with ten thousand entries does not stop a core.
+//! File system calls that may block: creation, removal and whole small files. They run on worker threads, so that a
+//! directory with ten thousand entries does not stall a core.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -30,7 +30,7 @@ pub(super) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let (directory, temporary) = (parent(path), temporary_name(path)?);
     let written = write_synced(&temporary, content).and_then(|()| fs::rename(&temporary, path));
     if let Err(error) = written {
-        // Leave no half-written file behind on a full disk; the first error is the one worth telling.
+        // Remove the partial file, as the drive may be full. Only the first error is reported.
         let _ = fs::remove_file(&temporary);
         return Err(error);
     }

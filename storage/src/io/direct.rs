@@ -51,7 +51,7 @@ impl Disk for DirectDisk {
         async move {
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
             let file = File::new(unblock(move || open(&path, mode)).await?);
-            // Somebody waits for what is written durably.
+            // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
             Ok(Rc::new(DirectFile { file, meter, write }) as Rc<dyn DiskFile>)
@@ -184,8 +184,9 @@ impl DiskFile for DirectFile {
         self.file.truncate(len).boxed_local()
     }
 
-    /// Shortening is what file systems wait for direct writes in flight with (`inode_dio_wait`), as they must not free blocks under them.
-    /// Neither a sync does, nor, on ext4, cutting a file to the length that it has.
+    /// Grows the file by a byte and shrinks it again. File systems wait for direct writes in flight before they shrink
+    /// a file (`inode_dio_wait`), because they must not free blocks under them. A sync does not wait, and on ext4
+    /// neither does truncating a file to its current length.
     fn await_earlier_writes(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         async {
             let len = self.file.len()?;
@@ -200,7 +201,7 @@ impl DiskFile for DirectFile {
     }
 }
 
-/// A write may end early, as on a disk that becomes full: the rest is tried once more, and then gets the error.
+/// Continues after a short write, as on a drive that fills up. The write of the remainder then returns the error.
 async fn write(file: &File, position: u64, buffer: DmaBuffer) -> io::Result<()> {
     assert!(position.is_multiple_of(BLOCK_SIZE_BYTES as u64), "write at {position}: not aligned");
     assert!(buffer.len().is_multiple_of(BLOCK_SIZE_BYTES), "write of {} bytes: not aligned", buffer.len());
@@ -219,7 +220,7 @@ async fn write(file: &File, position: u64, buffer: DmaBuffer) -> io::Result<()> 
     Ok(())
 }
 
-/// Reads whole blocks around what was asked for. What comes in one piece, as nearly everything does, is not copied.
+/// Reads the whole blocks that cover the range. The data is copied only in the rare case that it takes several reads.
 async fn read(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
     let skip = (position % BLOCK_SIZE_BYTES as u64) as usize;
     let aligned = position - skip as u64;
@@ -243,7 +244,7 @@ async fn read(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
     Ok(read.freeze().slice(skip..))
 }
 
-/// A read that ends within a block ended at the end of the file; any other may only have been short.
+/// Whether a read reached the end of the file: it is empty or ends within a block. Any other may just be short.
 fn is_last(piece: &AlignedBuffer) -> bool {
     piece.is_empty() || !piece.len().is_multiple_of(BLOCK_SIZE_BYTES)
 }

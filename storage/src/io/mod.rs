@@ -1,9 +1,10 @@
-//! The disk, as the rest of the crate sees it: two implementations, O_DIRECT files through the reactor and a simulated disk.
+//! The crate's interface to the disk. It has two implementations: O_DIRECT files through the reactor, and a simulated
+//! disk.
 //!
-//! `Rc<dyn Disk>` rather than a type parameter: the seam stays out of every other signature, and one boxed future is
-//! nothing beside an I/O.
+//! It is used as `Rc<dyn Disk>`, because a type parameter would spread to every signature. A boxed future costs little
+//! compared with an I/O.
 //!
-//! **Invariant:** the reactor is named only below this folder (and in `broker`'s reactor and net modules).
+//! **Invariant:** within this crate, only this folder uses the reactor.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -32,7 +33,7 @@ pub struct OpenMode {
     pub write: bool,
     /// Create the file; an error if it exists.
     pub create_new: bool,
-    /// Every write returns only once it is on the device (O_DSYNC).
+    /// Every write returns only once it is durable (O_DSYNC).
     pub durable_writes: bool,
 }
 
@@ -47,24 +48,24 @@ pub trait Disk {
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
     /// Makes creations, removals and renames in this directory durable.
     fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
-    /// Whole small files (checkpoints, indexes, metadata), through the page cache.
+    /// Reads a whole small file, such as a checkpoint, an index or metadata, through the page cache.
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>>;
     /// Writes a whole file under a temporary name, syncs it, renames it into place and syncs the directory.
     fn replace_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>>;
-    /// Writes a whole small file that is only an aid to others: not synced, so a crash may leave it old, torn or empty.
+    /// Writes a whole small auxiliary file without syncing it. A crash may leave it old, torn or empty.
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>>;
-    /// A buffer for `DiskFile::write_at`, with anything in it. `len` is a multiple of [`BLOCK_SIZE_BYTES`].
+    /// A buffer for `DiskFile::write_at`, with unspecified contents. `len` is a multiple of [`BLOCK_SIZE_BYTES`].
     fn allocate(&self, len: usize) -> DmaBuffer;
     /// Free and total bytes of the file system that holds `path`.
     fn space<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<DiskSpace>>;
-    /// The background's clock: the reactor's timer. On the simulated disk no time passes, and this never ends.
+    /// The timer for background work. On the simulated disk no time passes, so it never completes.
     fn sleep(&self, time: std::time::Duration) -> LocalBoxFuture<'_, ()>;
-    /// The host's wall clock. On the simulated disk, what [`sim::SimDisk::set_wall_clock`] said.
+    /// The host's wall clock. On the simulated disk, the time set by [`sim::SimDisk::set_wall_clock`].
     fn wall_clock(&self) -> TimestampMs;
 }
 
 /// An open file, read and written directly.
-#[expect(clippy::len_without_is_empty, reason = "whether a file is empty is not what anybody asks")]
+#[expect(clippy::len_without_is_empty, reason = "no caller asks whether a file is empty")]
 pub trait DiskFile {
     /// Writes the whole buffer at an aligned position. Several may be in flight; they may reach the device in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
@@ -72,8 +73,8 @@ pub trait DiskFile {
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>>;
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>>;
     fn truncate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>>;
-    /// Waits for writes that a killed process left in flight. The kernel finishes them after the process is gone, and they could land on
-    /// what is written here. Nobody else may write to the file meanwhile.
+    /// Waits for writes that a killed process left in flight. The kernel completes them after the process has exited,
+    /// so they could overwrite later writes. The file must have no other writer meanwhile.
     fn await_earlier_writes(&self) -> LocalBoxFuture<'_, io::Result<()>>;
     fn len(&self) -> LocalBoxFuture<'_, io::Result<u64>>;
 }
@@ -96,7 +97,7 @@ enum Inner {
 }
 
 impl DmaBuffer {
-    /// Memory on the heap, for disks that need no alignment. Not zeros, so that nobody relies on them.
+    /// A heap buffer, for disks that need no alignment. It holds a non-zero pattern, to expose code that expects zeros.
     pub(crate) fn heap(len: usize) -> Self {
         Self { inner: Inner::Heap(vec![0xa5; len]) }
     }

@@ -1,8 +1,8 @@
-//! A disk in memory that behaves as badly as a real one may: writes in flight land in any order, a power cut keeps any
-//! part of what was not synced, sectors rot, the device fills up or fails.
+//! An in-memory disk with the faults of a real one: writes in flight complete in any order, a power cut keeps any
+//! subset of the unsynced data, sectors rot, and the drive fills up or fails.
 //!
-//! Everything is decided by a seed, and nothing takes real time: the same seed and the same calls give the same disk.
-//! Works under any single-threaded executor.
+//! A seed decides everything and no real time passes, so the same seed and calls give the same disk. It works under any
+//! single-threaded executor.
 
 use std::cell::RefCell;
 use std::io;
@@ -25,38 +25,38 @@ mod random;
 
 pub use self::random::SimRandom;
 
-/// A place on the medium that cannot be read.
+/// A range of a file that cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Unreadable {
     pub path: PathBuf,
     pub bytes: Range<u64>,
 }
 
-/// What goes wrong, besides power cuts. Changed at any time with [`SimDisk::set_faults`].
+/// The injected faults, apart from power cuts. [`SimDisk::set_faults`] changes them at any time.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SimFaults {
     /// A write takes up to this many polls, so that later ones overtake it. 0: every write is done at once.
     pub write_delay_polls_max: u64,
-    /// Every operation ends a poll after it was done, so that a test can stop in between.
+    /// Each operation returns one poll after it takes effect, so that a test can stop between any two.
     pub one_at_a_time: bool,
     /// This many more writes succeed, every later one fails with EIO.
     pub writes_until_error: Option<u64>,
-    /// This many more syncs of files succeed, the next fails with ENOSPC and loses what it was for. Later ones succeed again, without that, as
-    /// Linux has it.
+    /// This many more file syncs succeed. The next fails with ENOSPC and drops its dirty data. As on Linux, later syncs
+    /// succeed without writing that data.
     pub syncs_until_loss: Option<u64>,
     /// Reads of the file with this name fail with EIO where they touch these bytes.
     pub unreadable: Option<Unreadable>,
-    /// Bytes of all files together; growing beyond that fails with ENOSPC.
+    /// The limit on the total size of all files. Growth beyond it fails with ENOSPC.
     pub capacity_bytes: Option<u64>,
-    /// Of the capacity, what somebody else's files take.
+    /// The part of the capacity that other programs' files use.
     pub others_bytes: u64,
-    /// A drive that is mounted here is dead: all that is below this directory fails with EIO.
+    /// The mount point of a failed drive. Every operation below it fails with EIO.
     pub dead: Option<PathBuf>,
-    /// How many more writes begin, on average, before one of a killed process lands.
+    /// Delays a killed process's writes by this many further writes, on average.
     pub late_by_writes: u64,
-    /// What a wrong program does, to see that it is found: it takes a failed sync for a good one.
+    /// A planted bug that tests must detect: a failed sync is treated as successful.
     pub believes_syncs: bool,
-    /// The same: it does not wait for earlier writes.
+    /// A planted bug: [`DiskFile::await_earlier_writes`] does not wait.
     pub awaits_nothing: bool,
 }
 
@@ -71,7 +71,6 @@ impl SimDisk {
         Self { medium: Rc::new(RefCell::new(Medium::new(seed))) }
     }
 
-    /// This disk as the rest of the crate takes it.
     pub fn disk(&self) -> Rc<dyn Disk> {
         Rc::new(self.clone())
     }
@@ -88,7 +87,7 @@ impl SimDisk {
         change(&mut self.medium.borrow_mut().faults);
     }
 
-    /// What whoever uses the disk reads off from now on: no time passes by itself.
+    /// Sets the time that [`Disk::wall_clock`] returns. It does not advance by itself.
     pub fn set_wall_clock(&self, now: TimestampMs) {
         self.medium.borrow_mut().wall_clock = now;
     }
@@ -98,19 +97,19 @@ impl SimDisk {
         self.medium.borrow().used_bytes()
     }
 
-    /// Power is lost and comes back: every sector not synced, also of writes in flight, is there or not, each by the
-    /// seed. Files opened before fail from here on.
+    /// Simulates a power cut. The seed decides for each unsynced sector, including those of writes in flight, whether
+    /// it survives. Files opened earlier fail from then on.
     pub fn power_cut(&self) {
         self.medium.borrow_mut().power_cut();
     }
 
-    /// The process ends, and the host goes on: what was in flight is in the device's cache, was never sent, or lands while the next process
-    /// writes, unless that waits for it.
+    /// Simulates `kill -9`. Each write in flight is dropped, reaches the drive's cache, or lands during the next
+    /// process's writes unless that process waits for it.
     pub fn kill(&self) {
         self.medium.borrow_mut().kill();
     }
 
-    /// Writes of killed processes that are still to land.
+    /// The number of writes of killed processes that have yet to land.
     pub fn late_writes(&self) -> usize {
         self.medium.borrow().late.len()
     }
@@ -120,12 +119,12 @@ impl SimDisk {
         self.medium.borrow_mut().rot(path, position, flip)
     }
 
-    /// What a reader of the whole file would see now.
+    /// The file's current content, as a reader would see it.
     pub fn content(&self, path: &Path) -> Option<Vec<u8>> {
         self.medium.borrow().content(path)
     }
 
-    /// Writes begun so far, and their bytes: to see how much a flush costs.
+    /// The number of writes started and their bytes, for measuring the cost of a flush.
     pub fn writes(&self) -> (u64, u64) {
         self.medium.borrow().writes_begun
     }
@@ -144,7 +143,7 @@ impl SimDisk {
     }
 }
 
-/// After an operation, see [`SimFaults::one_at_a_time`].
+/// Yields after an operation if [`SimFaults::one_at_a_time`] is set.
 async fn pause(medium: &RefCell<Medium>) {
     let count = u64::from(medium.borrow().faults.one_at_a_time);
     polls(count).await;
@@ -222,10 +221,10 @@ impl Disk for SimDisk {
 
 struct SimFile {
     medium: Rc<RefCell<Medium>>,
-    /// Where it was opened.
+    /// The path at the time of opening.
     path: PathBuf,
     inode: InodeId,
-    /// Power cuts the disk had seen when this file was opened; after another one the handle is dead.
+    /// The disk's count of power cuts at the time of opening. Another power cut invalidates this handle.
     power_cuts: u64,
     mode: OpenMode,
 }

@@ -70,7 +70,7 @@ pub(super) fn descriptor(group: u64) -> LogDescriptor {
     }
 }
 
-/// A store that runs, on a disk that outlives it.
+/// A running store, on a disk that outlives it.
 pub(super) struct Running {
     pub(super) store: Store,
     pub(super) recovered: Vec<RecoveredGroup>,
@@ -86,7 +86,8 @@ impl Running {
         let mut pool = LocalPool::new();
         let (store, recovered) = pool.run_until(Store::open(sim.disk(), config))?;
         let (wal, background) = (store.wal().clone(), store.clone());
-        // Who waits for the log gets its errors; the background's are looked for where they are expected.
+        // Errors are ignored here. Waiters receive the WAL's, and tests check for background errors where they expect
+        // them.
         let spawn = pool.spawner();
         spawn.spawn_local(async move { wal.run().await.unwrap_or_default() }).unwrap();
         spawn.spawn_local(async move { background.run().await.unwrap_or_default() }).unwrap();
@@ -97,7 +98,7 @@ impl Running {
         self.pool.run_until(work)
     }
 
-    /// Starts something and leaves it behind after so many turns.
+    /// Spawns `work` and returns after `turns` turns, whether or not it has finished.
     pub(super) fn begin(&mut self, turns: u64, work: impl Future<Output = ()> + 'static) {
         self.pool.spawner().spawn_local(work).unwrap();
         self.pool.run_until(async {
@@ -112,7 +113,7 @@ impl Running {
         self.run(store.create(GroupId(group), descriptor(group), log_config())).unwrap()
     }
 
-    /// A group with so many durable, committed batches of 500 bytes and two records each.
+    /// A group with `batches` durable, committed batches, each with two records of 500 bytes.
     pub(super) fn filled(&mut self, group: u64, batches: u64) -> LogRef {
         let log = self.store.log(GroupId(group)).unwrap_or_else(|| self.create(group));
         for _ in 0..batches {
@@ -161,7 +162,7 @@ pub(super) fn noop(log: &LogRef, term: u64) -> LogEntry {
     LogEntry { index: log.borrow().last_index().next(), term: Term(term), kind: EntryKind::Noop, data: Bytes::new() }
 }
 
-/// Everything readable, from memory or disk, in small pieces.
+/// Reads all committed batches, from memory or disk, in small pieces.
 pub(super) async fn read_all(log: &LogRef) -> Vec<u8> {
     let (mut from, end) = (log.borrow().log_start_offset(), log.borrow().high_watermark());
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! What is on the simulated device, what only readers see yet, and what a power cut leaves of it.
+//! The simulated drive's state: durable data, unsynced data, and the effect of a power cut on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -12,11 +12,12 @@ use super::names::Names;
 use super::{SimFaults, SimRandom};
 use crate::io::{BLOCK_SIZE_BYTES, DmaBuffer};
 
-/// Identity of a file, whatever it is called.
+/// A file's identity, independent of its name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct InodeId(u64);
 
-/// How many writes begin, on average, before one of a killed process lands; see also [`SimFaults::late_by_writes`].
+/// The average number of writes that start before a killed process's write lands. [`SimFaults::late_by_writes`] adds to
+/// it.
 const WRITES_PER_LATE_WRITE: u64 = 6;
 
 /// Identity of a write in flight.
@@ -25,18 +26,18 @@ pub(super) struct WriteId(u64);
 
 #[derive(Default)]
 struct Inode {
-    /// What readers see.
+    /// The content that reads return.
     content: Vec<u8>,
-    /// What surely survives a power cut.
+    /// The content that is certain to survive a power cut.
     durable: Vec<u8>,
-    /// Sectors of `content` that differ from `durable`, perhaps.
+    /// The sectors of `content` that may differ from `durable`.
     unsynced: BTreeSet<usize>,
-    /// The bytes that a sync has to copy: outside of them both are the same. Empty when there are none.
+    /// The range that the next sync copies to `durable`. Empty if the file is clean.
     dirty: Range<usize>,
 }
 
 impl Inode {
-    /// Notes that readers see something else here than what is durable.
+    /// Extends the dirty range to cover `bytes`.
     fn mark_dirty(&mut self, bytes: Range<usize>) {
         self.dirty = if self.dirty.is_empty() {
             bytes
@@ -54,7 +55,7 @@ impl Inode {
         self.mark_clean();
     }
 
-    /// Readers still see it.
+    /// Marks the file clean without copying anything. Reads still return unsynced data, but no sync makes it durable.
     fn mark_clean(&mut self) {
         self.dirty = 0..0;
         self.unsynced.clear();
@@ -70,9 +71,8 @@ pub(super) struct InFlight {
 pub(super) struct Medium {
     pub(super) faults: SimFaults,
     pub(super) power_cuts: u64,
-    /// Of the host.
     pub(super) wall_clock: TimestampMs,
-    /// Count and bytes.
+    /// The number of writes, and their bytes.
     pub(super) writes_begun: (u64, u64),
     random: SimRandom,
     inodes: BTreeMap<InodeId, Inode>,
@@ -80,7 +80,7 @@ pub(super) struct Medium {
     durable_names: Names,
     directories: BTreeSet<PathBuf>,
     in_flight: BTreeMap<WriteId, InFlight>,
-    /// Of killed processes.
+    /// Writes of killed processes that have yet to land.
     pub(super) late: Vec<InFlight>,
     next_id: u64,
 }
@@ -103,7 +103,7 @@ impl Medium {
         }
     }
 
-    /// This medium, for something that is done to a file of this path.
+    /// Returns this medium for an operation on `path`, or EIO if that path's drive is dead.
     pub(super) fn at(&mut self, path: &Path) -> io::Result<&mut Self> {
         match &self.faults.dead {
             Some(dead) if path.starts_with(dead) => Err(io::Error::from_raw_os_error(libc::EIO)),
@@ -139,7 +139,7 @@ impl Medium {
         if self.directories.contains(path) { Ok(()) } else { Err(io::ErrorKind::NotFound.into()) }
     }
 
-    /// Directories are durable at once: only what is in them is put at risk.
+    /// Directories are durable at once. A power cut can lose only their files.
     pub(super) fn create_dir_all(&mut self, path: &Path) {
         self.directories.extend(path.ancestors().map(Path::to_path_buf));
     }
@@ -165,7 +165,7 @@ impl Medium {
         Ok(())
     }
 
-    /// Files only, or a directory with all below it.
+    /// Renames a file, or a directory with everything below it.
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         self.check_directory(to.parent().unwrap_or(Path::new("")))?;
         if let Some(inode) = self.names.remove(from) {
@@ -202,7 +202,7 @@ impl Medium {
         Ok(())
     }
 
-    /// In place, and nothing of it is durable before a sync.
+    /// Overwrites the file in place. The content is not durable before a sync.
     pub(super) fn write_file(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
         let inode = match self.open(path, false) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.create(path)?,
@@ -234,7 +234,7 @@ impl Medium {
         Ok(())
     }
 
-    // Bytes.
+    // Contents.
 
     fn inode(&mut self, inode: InodeId) -> io::Result<&mut Inode> {
         self.inodes.get_mut(&inode).ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -258,7 +258,7 @@ impl Medium {
         }
     }
 
-    /// The write, and how many polls it takes.
+    /// Starts a write. Returns its id and the number of polls that it takes.
     pub(super) fn begin_write(
         &mut self,
         inode: InodeId,
@@ -284,7 +284,7 @@ impl Medium {
 
     pub(super) fn finish_write(&mut self, id: WriteId, durable: bool) -> io::Result<()> {
         match &mut self.faults.writes_until_error {
-            // It stays in flight: whatever part of a failed write reached the device is found after the restart.
+            // The write stays in flight, because any part of a failed write may be found after a restart.
             Some(0) => return Err(io::Error::from_raw_os_error(libc::EIO)),
             Some(left) => *left -= 1,
             None => {}
@@ -294,7 +294,7 @@ impl Medium {
         };
         let inode = self.inode(write.inode)?;
         let end = write.position + write.buffer.len();
-        // Of a file that grows, what lies between was not there before.
+        // A write past the end also dirties the gap before it.
         let start = write.position.min(inode.content.len());
         put(&mut inode.content, write.position, write.buffer.as_slice());
         if durable {
@@ -345,7 +345,7 @@ impl Medium {
         Ok(self.inode(inode)?.content.len() as u64)
     }
 
-    // What goes wrong.
+    // Faults.
 
     pub(super) fn rot(&mut self, path: &Path, position: u64, flip: u8) -> bool {
         let inode = self.names.get(path).and_then(|inode| self.inodes.get_mut(&inode));
@@ -395,14 +395,14 @@ impl Medium {
         self.inode(inode).map(|_| ())
     }
 
-    /// Those of killed processes to one file.
+    /// Completes the writes of killed processes to one file.
     fn land_late_writes(&mut self, inode: InodeId) {
         for write in self.late.extract_if(.., |write| write.inode == inode).collect::<Vec<_>>() {
             self.land(&write);
         }
     }
 
-    /// It is in the device's cache now, if the file is still there.
+    /// Puts a write into the drive's cache, if its file still exists.
     fn land(&mut self, write: &InFlight) {
         let Some(inode) = self.inodes.get_mut(&write.inode) else { return };
         let end = write.position + write.buffer.len();
@@ -411,7 +411,7 @@ impl Medium {
         inode.unsynced.extend(sectors(write.position, write.buffer.len()));
     }
 
-    /// Changes of one directory that were not synced all happened, or none did: file systems journal them in order.
+    /// A directory's unsynced changes all survive or are all lost, because file systems journal them in order.
     fn cut_names(&mut self) {
         for directory in self.directories.clone() {
             if self.random.one_in(2) {
@@ -459,7 +459,7 @@ fn cut_in_flight(inodes: &mut BTreeMap<InodeId, Inode>, write: &InFlight, random
     let Some(inode) = inodes.get_mut(&write.inode) else {
         return;
     };
-    // Mostly all or nothing, sometimes torn: sectors of one write land each by itself.
+    // A write survives whole (0), is torn at sector boundaries (1), or is lost (2).
     let fate = random.below(3);
     for (index, sector) in write.buffer.as_slice().chunks(BLOCK_SIZE_BYTES).enumerate() {
         if fate == 0 || (fate == 1 && random.one_in(2)) {

@@ -1,4 +1,5 @@
-//! What files of the simulated device are called, by directory: most questions are about one name, or about one directory.
+//! The simulated disk's file names. They are grouped by directory, because most lookups concern one name or one
+//! directory.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::{OsStr, OsString};
@@ -30,12 +31,12 @@ impl Names {
         self.directories.get_mut(directory)?.remove(name)
     }
 
-    /// The names in a directory, without what is below them.
+    /// The file names directly in a directory.
     pub(super) fn list(&self, directory: &Path) -> impl Iterator<Item = &OsString> {
         self.directories.get(directory).into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Makes a directory here what it is there.
+    /// Replaces a directory's entries with those that it has in `source`.
     pub(super) fn copy_directory_from(&mut self, source: &Self, directory: &Path) {
         match source.directories.get(directory) {
             Some(names) => drop(self.directories.insert(directory.to_owned(), names.clone())),
@@ -51,7 +52,7 @@ impl Names {
         self.directories.iter().any(|(directory, names)| directory.starts_with(path) && !names.is_empty())
     }
 
-    /// Gives every directory the path that `moved` makes of its own.
+    /// Renames each directory to `moved(path)`.
     pub(super) fn move_directories(&mut self, moved: impl Fn(&PathBuf) -> PathBuf) {
         let directories = std::mem::take(&mut self.directories);
         self.directories = directories.into_iter().map(|(path, names)| (moved(&path), names)).collect();

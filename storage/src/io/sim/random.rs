@@ -1,6 +1,6 @@
-//! Randomness from a seed (SplitMix64: Steele, Lea, Flood 2014), so that a failing simulation can be run again.
+//! Randomness from a seed (SplitMix64: Steele, Lea, Flood 2014), so that a failing simulation can be reproduced.
 
-/// A small generator for simulations; nothing about it is secret.
+/// A small generator for simulations. It is not cryptographic.
 #[derive(Clone, Debug)]
 pub struct SimRandom {
     state: u64,
@@ -19,7 +19,7 @@ impl SimRandom {
         z ^ (z >> 31)
     }
 
-    /// A number from 0 to `end`, without `end`; 0 when `end` is 0.
+    /// A number in `0..end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         if end == 0 { 0 } else { self.next_u64() % end }
     }
