@@ -90,14 +90,14 @@ fn simulate(seed: u64) {
 }
 
 #[test]
-fn a_compacted_log_says_what_the_whole_one_said() {
+fn a_compacted_log_keeps_the_latest_value_of_every_key() {
     for seed in 0..150 {
         simulate(seed);
     }
 }
 
 #[test]
-fn retention_in_the_middle_of_a_pass_ends_nothing_but_that() {
+fn retention_during_a_pass_causes_no_error() {
     for turns in 0..80 {
         let (mut random, mut history) = (SimRandom::new(turns), History::new(turns));
         let mut running = Running::try_open(&SimDisk::new(turns), store_config(1 << 20)).unwrap();

@@ -19,8 +19,8 @@ impl Model {
     /// The log of a group when records up to `last` count.
     fn entries(&self, group: GroupId, last: WalSequence) -> Vec<LogEntry> {
         let mut entries: Vec<LogEntry> = Vec::new();
-        let mine = self.appended.iter().filter(|(sequence, owner, _)| *owner == group && *sequence <= last);
-        for (_, _, entry) in mine {
+        let of_group = self.appended.iter().filter(|(sequence, owner, _)| *owner == group && *sequence <= last);
+        for (_, _, entry) in of_group {
             entries.truncate(entry.index.previous().0 as usize);
             assert_eq!(entries.len() as u64, entry.index.previous().0);
             entries.push(entry.clone());
@@ -182,7 +182,7 @@ fn simulate(seed: u64) {
 }
 
 #[test]
-fn recovery_finds_what_was_durable() {
+fn recovery_finds_every_durable_record() {
     for seed in 0..60 {
         simulate(seed);
     }

@@ -3,13 +3,13 @@
 use super::*;
 
 /// What is acknowledged survives a stop and a power cut behind the `syncs`th sync, which fails.
-fn survives(syncs: u64, ends: impl FnOnce(&mut Running) -> Result<(), StorageError>) -> bool {
+fn check_with_failed_sync(syncs: u64, shut_down: impl FnOnce(&mut Running) -> Result<(), StorageError>) -> bool {
     let sim = SimDisk::new(syncs);
     let mut running = Running::open(&sim);
     let logs: Vec<LogRef> = (1..6).map(|group| running.filled(group, 60)).collect();
     let expected: Vec<Vec<u8>> = logs.iter().map(|log| running.run(read_all(log))).collect();
     sim.set_faults(SimFaults { syncs_until_loss: Some(syncs), ..SimFaults::default() });
-    let failed = match ends(&mut running) {
+    let failed = match shut_down(&mut running) {
         Ok(()) => false,
         Err(StorageError::SyncFailed { .. }) => true,
         Err(other) => panic!("{other}"),
@@ -26,9 +26,9 @@ fn survives(syncs: u64, ends: impl FnOnce(&mut Running) -> Result<(), StorageErr
 }
 
 #[test]
-fn a_failed_sync_ends_all_checkpoints() {
+fn a_failed_sync_fails_all_later_checkpoints() {
     let failures = (0..20).filter(|syncs| {
-        survives(*syncs, |running| {
+        check_with_failed_sync(*syncs, |running| {
             let store = running.store.clone();
             let first = running.run(store.checkpoint());
             let closed = running.run(store.close());
@@ -41,6 +41,7 @@ fn a_failed_sync_ends_all_checkpoints() {
 
 #[test]
 fn an_error_while_the_store_closes_is_not_lost() {
-    let failures = (0..20).filter(|syncs| survives(*syncs, |running| running.run(running.store.clone().close())));
+    let failures =
+        (0..20).filter(|syncs| check_with_failed_sync(*syncs, |running| running.run(running.store.clone().close())));
     assert!(failures.count() >= 5, "each log is synced at least once");
 }

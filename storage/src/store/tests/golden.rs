@@ -5,7 +5,7 @@ use thalweg_protocol::records::{Marker, control, stamp};
 use super::*;
 
 /// A batch of a transaction of this producer, or its end, at the log's end.
-fn of_transaction(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEntry {
+fn transaction_entry(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEntry {
     let (index, base) = (log.borrow().last_index().next(), log.borrow().next_offset());
     let (id, epoch) = (ProducerId(producer), ProducerEpoch(2));
     let data = match end {
@@ -30,7 +30,7 @@ fn checkpoint() -> Vec<u8> {
     let log = running.create(1);
     let other = running.create(2);
     for (producer, end) in [(7, None), (8, None), (7, Some(Marker::Abort))] {
-        let entry = of_transaction(&other, producer, end);
+        let entry = transaction_entry(&other, producer, end);
         running.store.persist_entry(GroupId(2), entry);
     }
     other.borrow_mut().commit(RaftIndex(3));
@@ -65,7 +65,7 @@ fn bytes_of(hex: &str) -> Vec<u8> {
 }
 
 #[test]
-fn the_format_is_what_it_was() {
+fn a_checkpoint_matches_the_golden_bytes() {
     let hex: Vec<String> = checkpoint().chunks(32).map(hex_line).collect();
     assert_eq!(hex.join("\n"), GOLDEN.trim());
 }
@@ -90,14 +90,14 @@ fn the_golden_checkpoint_opens() {
     let mut running = open(golden()).unwrap();
     let members = |running: &Running| running.recovered[0].log.borrow().members_at(RaftIndex(2));
     assert_eq!(members(&running), Some((RaftIndex(1), Bytes::from_static(b"us"))));
-    both_groups_are_as_they_were(&mut running);
+    assert_both_groups(&mut running);
     let mut before = open(bytes_of(GOLDEN_V2)).unwrap();
     assert_eq!(members(&before), None);
-    both_groups_are_as_they_were(&mut before);
+    assert_both_groups(&mut before);
 }
 
-fn both_groups_are_as_they_were(running: &mut Running) {
-    the_first_group_is_as_it_was(running);
+fn assert_both_groups(running: &mut Running) {
+    assert_first_group(running);
     let log = LogRef::clone(&running.recovered[1].log);
     assert_eq!(log.borrow().high_watermark(), KafkaOffset(3));
     assert_eq!(log.borrow().last_stable_offset(), KafkaOffset(1), "the transaction of producer 8 is open");
@@ -107,14 +107,14 @@ fn both_groups_are_as_they_were(running: &mut Running) {
 }
 
 #[test]
-fn a_checkpoint_of_before_transactions_opens() {
+fn a_version_1_checkpoint_opens() {
     let running = open(bytes_of(GOLDEN_V1)).unwrap();
-    the_first_group_is_as_it_was(&running);
+    assert_first_group(&running);
     let log = &running.recovered[0].log;
     assert_eq!(log.borrow().last_stable_offset(), KafkaOffset(2));
 }
 
-fn the_first_group_is_as_it_was(running: &Running) {
+fn assert_first_group(running: &Running) {
     let groups: Vec<_> = running.recovered.iter().map(|found| found.group.0).collect();
     assert_eq!(groups, [1, 2]);
     assert_eq!(running.recovered[0].descriptor, descriptor(1));
@@ -126,7 +126,7 @@ fn the_first_group_is_as_it_was(running: &Running) {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_noticed() {
+fn every_flipped_bit_and_truncation_is_detected() {
     let whole = golden();
     for at in 0..whole.len() {
         let mut rotten = whole.clone();

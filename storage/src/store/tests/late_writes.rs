@@ -4,14 +4,14 @@ use super::*;
 
 /// The first process pads the end of a segment to seal it. For the second one there is more room in segments, and records take that place.
 #[test]
-fn a_segment_that_was_being_sealed_goes_on() {
+fn late_padding_of_a_sealed_segment_overwrites_no_later_record() {
     for turns in 0..40 {
         let sim = SimDisk::new(turns);
         let mut running = Running::open(&sim);
         let log = running.filled(1, 40);
         running.run(running.store.clone().checkpoint()).unwrap();
-        let fits_no_more = batch(&log, 1, 1, 20_000);
-        running.store.persist_entry(GroupId(1), fits_no_more);
+        let forces_roll = batch(&log, 1, 1, 20_000);
+        running.store.persist_entry(GroupId(1), forces_roll);
         running.settle();
         log.borrow_mut().commit(RaftIndex(41));
         let mut expected = running.run(read_all(&log));

@@ -26,7 +26,7 @@ fn after_a_clean_shutdown_the_files_hold_every_batch() {
     let segments = log.borrow().segments.len();
     assert!(segments > 1, "several segments");
     running.close();
-    let names = running_names(&sim);
+    let names = file_names(&sim);
     let logs: Vec<_> = names.iter().filter(|name| name.ends_with(".log")).collect();
     assert_eq!(logs.len(), segments);
     let bytes: Vec<u8> =
@@ -52,23 +52,23 @@ fn after_a_clean_shutdown_the_files_hold_every_batch() {
     assert!(last.run(read_all(&log)) == whole);
 }
 
-fn running_names(sim: &SimDisk) -> Vec<String> {
+fn file_names(sim: &SimDisk) -> Vec<String> {
     let names = block_on(sim.disk().read_dir(Path::new("/data/t-1"))).unwrap();
     names.into_iter().map(|name| name.to_str().unwrap().to_owned()).collect()
 }
 
 #[test]
-fn a_new_partition_is_a_directory_until_its_first_block() {
+fn a_new_partition_has_no_files_until_its_first_block() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
-    assert!(running_names(&sim).is_empty());
+    assert!(file_names(&sim).is_empty());
     let entry = batch(&log, 1, 1, 10);
     running.store.persist_entry(GroupId(1), entry);
     log.borrow_mut().commit(RaftIndex(1));
     let store = running.store.clone();
     running.run(store.checkpoint()).unwrap();
-    assert!(running_names(&sim).is_empty(), "the fragment is in the checkpoint");
+    assert!(file_names(&sim).is_empty(), "the fragment is in the checkpoint");
     assert_eq!(log.borrow().evictable_up_to(), RaftIndex(1));
     assert_eq!(store.take_evictable(), [(GroupId(1), RaftIndex(1))]);
 }
@@ -86,12 +86,12 @@ fn retention_by_size_deletes_whole_old_segments() {
     assert!(start > KafkaOffset::ZERO && start < end);
     assert!(log.borrow().size_bytes() >= 60 << 10, "never less than the limit is kept");
     assert!(log.borrow().size_bytes() <= (60 << 10) + (48 << 10));
-    assert!(running_names(&sim).iter().any(|name| name == "00000000000000000000.log.deleted"));
+    assert!(file_names(&sim).iter().any(|name| name == "00000000000000000000.log.deleted"));
     let first = log.borrow().first_index();
     assert!(first > RaftIndex(1));
     assert_eq!(log.borrow().term_at(first.previous()), Some(Term(1)), "Raft still knows the term before");
     running.run(store.tick(TimestampMs(NOW.0 + 60_001 + 3_600_000_000_000))).unwrap();
-    assert!(!running_names(&sim).iter().any(|name| name.ends_with(".deleted")));
+    assert!(!file_names(&sim).iter().any(|name| name.ends_with(".deleted")));
     let expected = running.run(read_all(&log));
     drop(running);
     sim.power_cut();
@@ -105,7 +105,7 @@ fn retention_by_size_deletes_whole_old_segments() {
 
 /// The segment that was active when the checkpoint was taken is sealed, and deleted, before the next one: after a crash its file is gone.
 #[test]
-fn what_retention_deleted_since_the_checkpoint_is_not_missed_after_a_crash() {
+fn recovery_accepts_segments_that_retention_deleted_after_the_checkpoint() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 20, 500);
@@ -130,7 +130,7 @@ fn what_retention_deleted_since_the_checkpoint_is_not_missed_after_a_crash() {
 
 /// A checkpoint has a new start, and still the segments before it. They are deleted, and there is no other checkpoint before the crash.
 #[test]
-fn a_log_begins_with_what_there_is_after_a_crash() {
+fn a_recovered_log_starts_at_its_first_remaining_segment() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 200, 500);
@@ -151,7 +151,7 @@ fn a_log_begins_with_what_there_is_after_a_crash() {
 }
 
 #[test]
-fn retention_by_time_takes_the_active_segment_too_but_nothing_uncommitted() {
+fn retention_by_time_deletes_the_active_segment_only_if_it_is_committed() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 20, 500);
@@ -192,7 +192,7 @@ fn delete_records_survives_a_crash() {
 
 /// While a checkpoint is taken, records come that no segment has yet, and all are deleted.
 #[test]
-fn a_log_of_which_everything_was_deleted_opens_again() {
+fn a_log_reopens_after_all_its_records_were_deleted() {
     for turns in 0..60 {
         let sim = SimDisk::new(turns);
         let mut running = Running::open(&sim);
@@ -225,16 +225,16 @@ fn a_log_of_which_everything_was_deleted_opens_again() {
 }
 
 #[test]
-fn a_removed_replica_leaves_and_its_name_can_be_used_again() {
+fn a_removed_replica_is_deleted_and_its_directory_name_can_be_reused() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     fill(&mut running, 1, 50, 500);
     running.store.remove(GroupId(1));
     assert!(running.store.log(GroupId(1)).is_none());
     let store = running.store.clone();
-    let same_place = LogDescriptor { dir: PathBuf::from("/data/t-1"), ..descriptor(2) };
-    let log = running.run(store.create(GroupId(2), same_place, log_config())).unwrap();
-    assert!(running_names(&sim).is_empty());
+    let same_dir = LogDescriptor { dir: PathBuf::from("/data/t-1"), ..descriptor(2) };
+    let log = running.run(store.create(GroupId(2), same_dir, log_config())).unwrap();
+    assert!(file_names(&sim).is_empty());
     assert_eq!(log.borrow().next_offset(), KafkaOffset::ZERO);
     running.settle();
     running.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
@@ -247,7 +247,7 @@ fn a_removed_replica_leaves_and_its_name_can_be_used_again() {
 }
 
 #[test]
-fn a_full_disk_corrupts_nothing_and_passes() {
+fn a_full_disk_corrupts_nothing_and_the_store_resumes() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 10, 500);
@@ -278,7 +278,7 @@ fn a_full_disk_corrupts_nothing_and_passes() {
 }
 
 #[test]
-fn the_last_room_is_kept_for_what_makes_room() {
+fn the_space_reserve_lets_retention_free_a_full_disk() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let store = running.store.clone();
@@ -301,7 +301,7 @@ fn the_last_room_is_kept_for_what_makes_room() {
 
 /// Else flushing what was taken would fill the disk, and no checkpoint could make room in the write-ahead log.
 #[test]
-fn a_core_that_looks_late_takes_no_more_than_there_is_room_for() {
+fn appends_between_space_checks_do_not_exceed_the_free_space() {
     let sim = SimDisk::new(1);
     let capacity: u64 = 8 << 20;
     sim.set_faults(SimFaults { capacity_bytes: Some(capacity), ..SimFaults::default() });
@@ -323,7 +323,7 @@ fn a_core_that_looks_late_takes_no_more_than_there_is_room_for() {
 }
 
 #[test]
-fn room_that_comes_during_a_long_flush_is_seen() {
+fn space_freed_during_a_long_flush_is_noticed() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 10, 500);
@@ -364,7 +364,7 @@ fn the_write_ahead_log_does_not_grow_into_the_reserve() {
 }
 
 #[test]
-fn memory_is_given_back_beyond_the_budget() {
+fn cached_entries_are_evicted_above_the_budget() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let logs: Vec<_> = (1..=4).map(|group| fill(&mut running, group, 60, 500)).collect();
@@ -383,7 +383,7 @@ fn memory_is_given_back_beyond_the_budget() {
 }
 
 #[test]
-fn segments_that_the_checkpoint_does_not_know_are_cut() {
+fn recovery_discards_segments_that_the_checkpoint_does_not_list() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 20, 500);
@@ -405,7 +405,7 @@ fn segments_that_the_checkpoint_does_not_know_are_cut() {
     assert!(again.run(read_all(&log)) == expected);
     assert!(sim.content(&stray).is_none());
     again.close();
-    let names = running_names(&sim);
+    let names = file_names(&sim);
     let logs = names.iter().filter(|name| name.ends_with(".log"));
     let bytes: Vec<u8> = logs.flat_map(|name| sim.content(&Path::new("/data/t-1").join(name)).unwrap()).collect();
     assert!(bytes == expected);
@@ -428,22 +428,22 @@ fn groups_move_when_the_number_of_cores_changes() {
         ..config()
     };
     let groups = |running: &Running| running.recovered.iter().map(|found| found.group.0).collect::<Vec<_>>();
-    let even = Running::open(&sim);
-    assert_eq!(even.recovered.iter().map(|it| it.group.0).collect::<Vec<_>>(), [2]);
-    let mut odd = Running::try_open(&sim, core_1()).unwrap();
-    assert_eq!(groups(&odd), [1]);
-    let log = odd.store.log(GroupId(1)).unwrap();
+    let core_0_store = Running::open(&sim);
+    assert_eq!(core_0_store.recovered.iter().map(|it| it.group.0).collect::<Vec<_>>(), [2]);
+    let mut core_1_store = Running::try_open(&sim, core_1()).unwrap();
+    assert_eq!(groups(&core_1_store), [1]);
+    let log = core_1_store.store.log(GroupId(1)).unwrap();
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
-    assert!(odd.run(read_all(&log)) == expected);
-    drop((even, odd, log));
+    assert!(core_1_store.run(read_all(&log)) == expected);
+    drop((core_0_store, core_1_store, log));
     block_on(rehome(sim.disk(), &dirs, 2, &Lost::default())).unwrap();
     block_on(rehome(sim.disk(), &dirs, 1, &Lost::default())).unwrap();
     assert_eq!(groups(&Running::open(&sim)), [1, 2]);
 }
 
 #[test]
-fn what_cores_know_follows_the_directories_and_is_missed() {
+fn core_state_moves_with_the_directories_and_its_absence_is_an_error() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 10, 100);
@@ -462,12 +462,12 @@ fn what_cores_know_follows_the_directories_and_is_missed() {
         wal: WalConfig { dir: PathBuf::from("/more/thalweg/core-1/wal"), ..config().wal },
         ..config()
     };
-    let mut odd = Running::try_open(&sim, core_1).unwrap();
-    let log = odd.store.log(GroupId(1)).unwrap();
+    let mut core_1_store = Running::try_open(&sim, core_1).unwrap();
+    let log = core_1_store.store.log(GroupId(1)).unwrap();
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
-    assert!(odd.run(read_all(&log)) == expected);
-    drop((odd, log));
+    assert!(core_1_store.run(read_all(&log)) == expected);
+    drop((core_1_store, log));
     // Without that drive, or with an empty one in its place, core 1 would begin anew.
     for dirs in [&["/data"][..], &["/data", "/new"]] {
         let error = rehome(dirs, 2).unwrap_err().to_string();
@@ -479,7 +479,7 @@ fn what_cores_know_follows_the_directories_and_is_missed() {
 }
 
 #[test]
-fn a_lost_write_ahead_log_costs_only_its_own_groups_and_may_come_back() {
+fn a_lost_write_ahead_log_affects_only_its_groups_and_can_be_restored() {
     let (sim, both) = (SimDisk::new(1), [PathBuf::from("/data"), PathBuf::from("/more")]);
     let mut running = Running::open(&sim);
     let old = fill(&mut running, 1, 10, 100).borrow().last_index();
@@ -498,13 +498,13 @@ fn a_lost_write_ahead_log_costs_only_its_own_groups_and_may_come_back() {
     let lost = Lost { dirs: both[1..].to_vec(), cores: missing };
     block_on(rehome(disk(), &both[..1], 2, &lost)).unwrap();
     assert_eq!(block_on(missing_cores(disk(), &both[..1])).unwrap(), None);
-    let mut even = Running::open(&sim);
-    assert_eq!(even.recovered.iter().map(|found| found.group.0).collect::<Vec<_>>(), [2]);
-    let log = even.store.log(GroupId(2)).unwrap();
+    let mut core_0_store = Running::open(&sim);
+    assert_eq!(core_0_store.recovered.iter().map(|found| found.group.0).collect::<Vec<_>>(), [2]);
+    let log = core_0_store.store.log(GroupId(2)).unwrap();
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
-    assert!(even.run(read_all(&log)) == expected);
-    drop((even, log));
+    assert!(core_0_store.run(read_all(&log)) == expected);
+    drop((core_0_store, log));
 
     // It is back, and nobody else has group 1.
     block_on(disk().rename(gone, core_1)).unwrap();
@@ -515,24 +515,24 @@ fn a_lost_write_ahead_log_costs_only_its_own_groups_and_may_come_back() {
     block_on(rehome(disk(), &both, 2, &whole)).unwrap();
     assert!(block_on(with_returned(disk(), &both)).unwrap().is_empty());
     let wal = WalConfig { dir: core_1.join("wal"), ..config().wal };
-    let odd = Running::try_open(&sim, StoreConfig { core: 1, wal, ..config() }).unwrap();
-    assert_eq!(odd.store.log(GroupId(1)).unwrap().borrow().last_index(), old);
+    let core_1_store = Running::try_open(&sim, StoreConfig { core: 1, wal, ..config() }).unwrap();
+    assert_eq!(core_1_store.store.log(GroupId(1)).unwrap().borrow().last_index(), old);
 }
 
 #[test]
-fn a_log_begins_empty_where_files_of_a_lost_one_lie() {
+fn a_new_log_discards_the_files_of_a_lost_one() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     fill(&mut running, 1, 10, 100);
     running.close();
-    assert!(running_names(&sim).iter().any(|name| name.ends_with(".log")));
+    assert!(file_names(&sim).iter().any(|name| name.ends_with(".log")));
     block_on(sim.disk().remove_dir_all(Path::new("/data/thalweg"))).unwrap();
     Running::open(&sim).create(1);
-    assert_eq!(running_names(&sim), Vec::<String>::new());
+    assert_eq!(file_names(&sim), Vec::<String>::new());
 }
 
 fn snapshots(sim: &SimDisk) -> Vec<i64> {
-    let names = running_names(sim).into_iter();
+    let names = file_names(sim).into_iter();
     names.filter_map(|name| name.strip_suffix(".snapshot").map(|offset| offset.parse().unwrap())).collect()
 }
 
@@ -586,7 +586,7 @@ async fn flush_and_tidy(store: &Store) {
 }
 
 #[test]
-fn snapshots_go_with_their_segments() {
+fn producer_snapshots_are_deleted_with_their_segments() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 200, 500);
@@ -597,9 +597,9 @@ fn snapshots_go_with_their_segments() {
     assert_eq!(bases(&log), before[2..]);
     assert_eq!(snapshots(&sim), before[2..], "those of live segments stay");
     let deleted = format!("{:020}.snapshot.deleted", before[1]);
-    assert!(running_names(&sim).contains(&deleted));
+    assert!(file_names(&sim).contains(&deleted));
     running.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
-    assert!(!running_names(&sim).contains(&deleted));
+    assert!(!file_names(&sim).contains(&deleted));
 }
 
 #[test]
@@ -613,7 +613,7 @@ fn a_clean_shutdown_leaves_partitions_without_data_alone() {
     log.borrow_mut().commit(RaftIndex(1));
     drop(log);
     running.close();
-    assert!(running_names(&sim).is_empty());
+    assert!(file_names(&sim).is_empty());
     let again = Running::open(&sim);
     assert_eq!(again.store.log(GroupId(1)).unwrap().borrow().last_index(), RaftIndex(1));
 }
@@ -648,7 +648,7 @@ fn a_clean_shutdown_completes_only_files_that_changed() {
 }
 
 #[test]
-fn the_background_keeps_its_own_times_for_retention_and_for_producers() {
+fn retention_and_producer_expiration_run_at_their_own_intervals() {
     let sim = SimDisk::new(1);
     let settings = StoreConfig {
         initial_task_delay_ms: 10_000,
@@ -677,7 +677,7 @@ fn the_background_keeps_its_own_times_for_retention_and_for_producers() {
 }
 
 #[test]
-fn a_checkpoint_of_many_logs_lets_others_have_their_turns() {
+fn a_checkpoint_of_many_logs_yields_to_other_tasks() {
     const LOGS: u64 = 200;
     let sim = SimDisk::new(1);
     // Large enough that no checkpoint is wanted before.
@@ -685,15 +685,15 @@ fn a_checkpoint_of_many_logs_lets_others_have_their_turns() {
     large.wal.file_size_bytes = 4 << 20;
     let mut running = Running::try_open(&sim, large).unwrap();
     let logs: Vec<LogRef> = (1..=LOGS).map(|group| running.filled(group, 1)).collect();
-    let is_flushed = move || logs.iter().filter(|log| log.borrow().flushed.index == RaftIndex(1)).count();
-    assert_eq!(is_flushed(), 0, "a batch that fills no block stays in memory until there is a checkpoint");
+    let flushed_count = move || logs.iter().filter(|log| log.borrow().flushed.index == RaftIndex(1)).count();
+    assert_eq!(flushed_count(), 0, "a batch that fills no block stays in memory until there is a checkpoint");
     let done = std::rc::Rc::new(std::cell::Cell::new(false));
     let (watched, store) = (Rc::clone(&done), running.store.clone());
     let longest = running.run(async move {
         let others = async {
             let (mut before, mut longest) = (0, 0);
             while !watched.get() {
-                let flushed = is_flushed();
+                let flushed = flushed_count();
                 longest = longest.max(flushed - before);
                 before = flushed;
                 yield_now().await;

@@ -40,7 +40,7 @@ fn changes_left(log: &LogRef, from: RaftIndex) -> Vec<RaftIndex> {
 }
 
 #[test]
-fn they_are_known_again_after_a_power_cut_a_checkpoint_and_a_clean_stop() {
+fn membership_survives_a_power_cut_a_checkpoint_and_a_clean_stop() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
@@ -76,40 +76,40 @@ fn they_are_known_again_after_a_power_cut_a_checkpoint_and_a_clean_stop() {
 }
 
 #[test]
-fn a_log_that_retention_has_cut_still_knows_them() {
+fn membership_survives_retention() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
-    let noted = change(&mut running, &log);
-    running.store.persist_members(GROUP, noted, members("noted"));
-    let unnoted = change(&mut running, &log);
+    let stored = change(&mut running, &log);
+    running.store.persist_members(GROUP, stored, members("stored"));
+    let unstored = change(&mut running, &log);
     write(&mut running, &log, 200);
-    cut(&mut running, &log);
-    assert!(log.borrow().first_index() > unnoted, "the entries can be read no more");
-    assert_eq!(changes_left(&log, noted), [unnoted], "what nobody noted the outcome of is not lost");
+    apply_retention(&mut running, &log);
+    assert!(log.borrow().first_index() > unstored, "the entries can be read no more");
+    assert_eq!(changes_left(&log, stored), [unstored], "what nobody noted the outcome of is not lost");
     drop((running, log));
     sim.power_cut();
     let mut again = Running::open(&sim);
-    assert_eq!(members_at_end(&again), Some((noted, members("noted"))));
+    assert_eq!(members_at_end(&again), Some((stored, members("stored"))));
     let log = again.store.log(GROUP).unwrap();
-    assert_eq!(changes_left(&log, noted), [unnoted], "nor at a restart");
+    assert_eq!(changes_left(&log, stored), [unstored], "nor at a restart");
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
-    again.store.persist_members(GROUP, unnoted, members("then"));
+    again.store.persist_members(GROUP, unstored, members("then"));
     write(&mut again, &log, 200);
-    cut(&mut again, &log);
+    apply_retention(&mut again, &log);
     assert_eq!(changes_left(&log, RaftIndex::ZERO), [], "noted, and below the log's start");
-    assert_eq!(log.borrow().members_at(noted), None, "nothing begins there any more");
+    assert_eq!(log.borrow().members_at(stored), None, "nothing begins there any more");
     let (start, at_start) = log.borrow().beginning().unwrap();
-    assert_eq!((start.index.next(), at_start), (log.borrow().first_index(), Some((unnoted, members("then")))));
+    assert_eq!((start.index.next(), at_start), (log.borrow().first_index(), Some((unstored, members("then")))));
     drop((again, log));
     sim.power_cut();
     let last = Running::open(&sim);
-    assert_eq!(members_at_end(&last), Some((unnoted, members("then"))));
+    assert_eq!(members_at_end(&last), Some((unstored, members("then"))));
 }
 
 /// Retention, and a checkpoint behind it.
-fn cut(running: &mut Running, log: &LogRef) {
+fn apply_retention(running: &mut Running, log: &LogRef) {
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     let (store, first) = (running.store.clone(), log.borrow().first_index());
     running.run(store.check_retention(NOW)).unwrap();
@@ -118,7 +118,7 @@ fn cut(running: &mut Running, log: &LogRef) {
 }
 
 #[test]
-fn they_move_with_their_group_to_another_core() {
+fn membership_moves_with_its_group_to_another_core() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
@@ -134,7 +134,7 @@ fn they_move_with_their_group_to_another_core() {
 }
 
 #[test]
-fn a_group_that_is_created_again_begins_without_them() {
+fn a_recreated_group_has_no_stored_membership() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);

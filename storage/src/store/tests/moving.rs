@@ -51,7 +51,7 @@ pub(super) fn move_to(running: &mut Running, dir: &str) -> bool {
 }
 
 #[test]
-fn a_moved_log_reads_and_grows_where_it_is_and_after_a_restart() {
+fn a_moved_log_can_be_read_and_appended_to_before_and_after_a_restart() {
     let sim = SimDisk::new(1);
     let (mut running, log, bytes) = begin(&sim);
     assert!(!move_to(&mut running, "/data"), "it is there");
@@ -82,7 +82,7 @@ fn a_moved_log_reads_and_grows_where_it_is_and_after_a_restart() {
 }
 
 /// Lets the background work until nothing but the replica is left of its moves.
-fn settled(running: &mut Running, sim: &SimDisk) -> PathBuf {
+fn await_cleanup(running: &mut Running, sim: &SimDisk) -> PathBuf {
     let (store, sim) = (running.store.clone(), sim.clone());
     for _ in 0..20 {
         running.begin(500, async {});
@@ -97,7 +97,7 @@ fn settled(running: &mut Running, sim: &SimDisk) -> PathBuf {
 }
 
 #[test]
-fn a_move_that_a_stop_cuts_short_is_taken_up_again() {
+fn an_interrupted_move_resumes_after_a_restart() {
     for kill in [false, true] {
         let sim = SimDisk::new(4);
         let (mut running, log, bytes) = begin(&sim);
@@ -118,14 +118,14 @@ fn a_move_that_a_stop_cuts_short_is_taken_up_again() {
         assert_eq!(dir_of(&log), Path::new("/data/t-1"), "killed: {kill}");
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
-        assert_eq!(settled(&mut again, &sim), Path::new("/more/t-1"), "killed: {kill}");
+        assert_eq!(await_cleanup(&mut again, &sim), Path::new("/more/t-1"), "killed: {kill}");
         assert_eq!(again.run(read_all(&log)), bytes, "killed: {kill}");
         again.close();
     }
 }
 
 #[test]
-fn another_wish_calls_a_move_off_and_so_does_a_removal() {
+fn another_request_or_a_removal_cancels_a_move() {
     let sim = SimDisk::new(2);
     let (mut running, log, bytes) = begin(&sim);
     let store = running.store.clone();
@@ -151,7 +151,7 @@ fn another_wish_calls_a_move_off_and_so_does_a_removal() {
 }
 
 #[test]
-fn a_disk_without_room_leaves_the_log_where_it_is() {
+fn a_write_error_leaves_the_log_in_its_directory() {
     let sim = SimDisk::new(3);
     let (mut running, log, bytes) = begin(&sim);
     sim.set_faults(SimFaults { writes_until_error: Some(1), ..SimFaults::default() });
@@ -200,7 +200,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
         log.borrow_mut().commit(last);
         let found = running.run(read_all(&log));
         assert!(found.len() >= bytes.len() && appended.starts_with(&found), "{turns} turns, round {round}");
-        settled(&mut running, &sim);
+        await_cleanup(&mut running, &sim);
         append_some(&mut running, &log, 2);
         appended = running.run(read_all(&log));
         assert!(appended.starts_with(&found));
@@ -210,7 +210,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
 }
 
 #[test]
-fn power_goes_at_every_step_of_a_move() {
+fn a_move_survives_a_power_cut_at_every_step() {
     let mut turns = 0;
     while !cut_after(turns, turns) {
         turns += 2;

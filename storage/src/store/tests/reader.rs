@@ -12,19 +12,19 @@ pub(super) fn committed_records(bytes: &[u8], from: KafkaOffset, aborted: &[Abor
     let mut aborted: Vec<_> = aborted.to_vec();
     aborted.sort_by_key(|aborted| aborted.first_offset);
     let mut aborted = aborted.into_iter().peekable();
-    let (mut left_out, mut seen) = (BTreeSet::new(), Vec::new());
+    let (mut aborted_producers, mut seen) = (BTreeSet::new(), Vec::new());
     for view in batches(bytes) {
         let view = view.unwrap();
         while let Some(begun) = aborted.next_if(|aborted| aborted.first_offset <= view.header.last_offset()) {
-            left_out.insert(begun.producer.0);
+            aborted_producers.insert(begun.producer.0);
         }
         if view.header.attributes.is_control() {
             if is_abort(&view) {
-                left_out.remove(&view.header.producer_id.0);
+                aborted_producers.remove(&view.header.producer_id.0);
             }
             continue;
         }
-        if view.header.attributes.is_transactional() && left_out.contains(&view.header.producer_id.0) {
+        if view.header.attributes.is_transactional() && aborted_producers.contains(&view.header.producer_id.0) {
             continue;
         }
         let records = view.records(1 << 20).unwrap().map(|record| record.unwrap().offset);
@@ -36,6 +36,6 @@ pub(super) fn committed_records(bytes: &[u8], from: KafkaOffset, aborted: &[Abor
 /// A marker that compaction emptied says nothing.
 fn is_abort(view: &BatchView<'_>) -> bool {
     let record = view.records(1 << 20).unwrap().next();
-    let says = record.map(|record| ControlRecord::parse(&record.unwrap()).unwrap());
-    matches!(says, Some(ControlRecord::TransactionEnd { marker: Marker::Abort, .. }))
+    let control = record.map(|record| ControlRecord::parse(&record.unwrap()).unwrap());
+    matches!(control, Some(ControlRecord::TransactionEnd { marker: Marker::Abort, .. }))
 }

@@ -43,7 +43,7 @@ fn every_offset_is_found_in_its_batch() {
 }
 
 #[test]
-fn damaged_and_missing_indexes_are_built_again() {
+fn damaged_and_missing_indexes_are_rebuilt() {
     for damage in ["missing", "rotten", "short"] {
         let sim = SimDisk::new(1);
         let (mut running, log) = cold(&sim);
@@ -79,7 +79,7 @@ fn a_damaged_segment_is_an_error_and_not_a_panic() {
 }
 
 #[test]
-fn the_first_record_as_new_as_a_timestamp() {
+fn a_timestamp_lookup_finds_the_first_record_at_or_after_it() {
     let sim = SimDisk::new(1);
     let (mut running, log) = cold(&sim);
     let entry = batch(&log, 1, 3, 10);
@@ -101,7 +101,7 @@ fn the_first_record_as_new_as_a_timestamp() {
 
 /// DeleteRecords took the newest record of all; older ones behind it are left, on disk and then in memory.
 #[test]
-fn the_newest_timestamp_is_of_a_record_that_is_left() {
+fn the_max_timestamp_ignores_deleted_records() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
@@ -118,22 +118,22 @@ fn the_newest_timestamp_is_of_a_record_that_is_left() {
     };
     append(&mut running, &[900, 800, 300]);
     append(&mut running, &[100, 500, 200]);
-    let left = |running: &mut Running, start: i64| {
+    let max_from = |running: &mut Running, start: i64| {
         log.borrow_mut().set_log_start(KafkaOffset(start)).unwrap();
         let found = running.run(lookup_max_timestamp(&log)).unwrap();
         found.map(|found| (found.0.0 - NOW.0, found.1.0))
     };
-    assert_eq!(left(&mut running, 1), Some((800, 1)), "in memory");
+    assert_eq!(max_from(&mut running, 1), Some((800, 1)), "in memory");
     running.run(crate::log::flush(&log, crate::log::FlushMode::Shutdown)).unwrap();
-    assert_eq!(left(&mut running, 2), Some((500, 4)), "in a segment");
+    assert_eq!(max_from(&mut running, 2), Some((500, 4)), "in a segment");
     append(&mut running, &[700, 50]);
-    assert_eq!(left(&mut running, 5), Some((700, 6)));
-    assert_eq!(left(&mut running, 7), Some((50, 7)));
-    assert_eq!(left(&mut running, 8), None);
+    assert_eq!(max_from(&mut running, 5), Some((700, 6)));
+    assert_eq!(max_from(&mut running, 7), Some((50, 7)));
+    assert_eq!(max_from(&mut running, 8), None);
 }
 
 #[test]
-fn who_reads_on_reads_ahead() {
+fn sequential_reads_use_bounded_read_ahead() {
     let sim = SimDisk::new(1);
     let (mut running, log) = cold(&sim);
     let expected = running.run(read_all(&log));

@@ -8,7 +8,7 @@ const START: LogPoint = LogPoint { index: RaftIndex(100), term: Term(2), next_of
 const STATE: HardState = HardState { term: Term(2), vote: 3, commit: RaftIndex(40) };
 
 /// A log with segments, a vote, and then the snapshot, with some batches behind it.
-fn replaced(sim: &SimDisk, behind: u64) -> Running {
+fn replaced(sim: &SimDisk, later_batches: u64) -> Running {
     let mut running = Running::open(sim);
     running.filled(1, 40);
     let store = running.store.clone();
@@ -16,24 +16,24 @@ fn replaced(sim: &SimDisk, behind: u64) -> Running {
     store.persist_hard_state(GROUP, STATE);
     running.settle();
     let log = store.install_snapshot(GROUP, START, Bytes::from_static(MEMBERS));
-    for _ in 0..behind {
+    for _ in 0..later_batches {
         let entry = batch(&log, 2, 1, 800);
         store.persist_entry(GROUP, entry);
     }
     running
 }
 
-fn check(log: &LogRef, behind: u64) {
+fn check(log: &LogRef, later_batches: u64) {
     let held = log.borrow();
     assert_eq!((held.first_index(), held.log_start_offset()), (RaftIndex(101), KafkaOffset(500)));
-    assert_eq!(held.last_index(), RaftIndex(100 + behind));
+    assert_eq!(held.last_index(), RaftIndex(100 + later_batches));
     assert_eq!(held.term_at(RaftIndex(100)), Some(Term(2)));
     assert_eq!((held.hard_state().term, held.hard_state().vote), (STATE.term, STATE.vote));
     assert_eq!(held.members_at(RaftIndex(100)), Some((RaftIndex(100), Bytes::from_static(MEMBERS))));
 }
 
 #[test]
-fn the_log_goes_on_behind_it_and_the_old_files_go() {
+fn the_log_continues_after_a_snapshot_and_its_old_files_are_deleted() {
     let sim = SimDisk::new(1);
     let mut running = replaced(&sim, 200);
     let log = running.store.log(GROUP).unwrap();

@@ -98,19 +98,20 @@ impl Model {
         }
         let first_open = open.values().min().copied().unwrap_or(high_watermark);
         let last_stable = first_open.max(self.log_start);
-        let committed = records.range(..last_stable).filter(|(_, (_, stays))| *stays).map(|(offset, _)| *offset);
+        let committed =
+            records.range(..last_stable).filter(|(_, (_, is_visible))| *is_visible).map(|(offset, _)| *offset);
         Expected { high_watermark, last_stable, aborted, committed: committed.collect() }
     }
 }
 
-struct Bench {
+struct Harness {
     running: Running,
     log: LogRef,
     model: Model,
     term: u64,
 }
 
-impl Bench {
+impl Harness {
     fn open(sim: &SimDisk, model: Model, term: u64) -> Self {
         let mut running = Running::open(sim);
         let log = match running.store.log(GROUP) {
@@ -243,13 +244,13 @@ impl Bench {
             let read = self.running.run(crate::log::read(&self.log, from, end, size_max_bytes)).unwrap();
             let bytes = read.batches.concat();
             let headers = thalweg_protocol::records::batches(&bytes).map(|view| view.unwrap().header);
-            let behind = headers.last().unwrap_or_else(|| panic!("nothing at {from}, before {end}")).next_offset();
-            let found = self.running.run(aborted_transactions(&self.log, from, behind)).unwrap();
-            let overlaps = |aborted: &&AbortedTransaction| aborted.last_offset >= from && aborted.first_offset < behind;
+            let next = headers.last().unwrap_or_else(|| panic!("nothing at {from}, before {end}")).next_offset();
+            let found = self.running.run(aborted_transactions(&self.log, from, next)).unwrap();
+            let overlaps = |aborted: &&AbortedTransaction| aborted.last_offset >= from && aborted.first_offset < next;
             let wanted: Vec<_> = expected.aborted.iter().filter(overlaps).copied().collect();
-            assert_eq!(found, wanted, "aborted between {from} and {behind}");
+            assert_eq!(found, wanted, "aborted between {from} and {next}");
             seen.extend(committed_records(&bytes, from, &found));
-            from = behind;
+            from = next;
         }
         let wanted = expected.committed.iter().filter(|offset| **offset >= begin.0);
         assert_eq!(seen, wanted.map(|offset| KafkaOffset(*offset)).collect::<Vec<_>>(), "from {begin}");
@@ -278,58 +279,58 @@ impl Bench {
     }
 }
 
-fn simulate(seed: u64, rounds: u64, mut after_round: impl FnMut(&mut Bench, &mut SimRandom)) {
+fn simulate(seed: u64, rounds: u64, mut after_round: impl FnMut(&mut Harness, &mut SimRandom)) {
     let sim = SimDisk::new(seed);
     let mut random = SimRandom::new(seed ^ 0x7a25);
-    let mut bench = Bench::open(&sim, Model::default(), 1);
+    let mut harness = Harness::open(&sim, Model::default(), 1);
     for _ in 0..rounds {
         for _ in 0..30 + random.below(60) {
-            bench.step(&mut random);
+            harness.step(&mut random);
         }
-        bench.verify(&mut random);
-        after_round(&mut bench, &mut random);
-        bench.verify(&mut random);
+        harness.verify(&mut random);
+        after_round(&mut harness, &mut random);
+        harness.verify(&mut random);
         if random.one_in(2) {
-            bench = bench.crash(&sim, &mut random);
-            bench.verify(&mut random);
+            harness = harness.crash(&sim, &mut random);
+            harness.verify(&mut random);
         }
     }
 }
 
 #[test]
-fn readers_of_committed_records_see_what_was_committed() {
+fn read_committed_matches_the_model() {
     for seed in 0..60 {
         simulate(seed, 6, |_, _| {});
     }
 }
 
 #[test]
-fn also_where_the_beginning_of_the_log_is_deleted() {
+fn read_committed_matches_the_model_after_delete_records() {
     for seed in 100..130 {
-        simulate(seed, 6, Bench::delete_records);
+        simulate(seed, 6, Harness::delete_records);
     }
 }
 
 /// Indexes that are lost, cut or rotten are built again from the segments.
 #[test]
-fn a_damaged_index_is_built_again() {
+fn a_damaged_transaction_index_is_rebuilt() {
     let mut damaged = 0;
     for seed in 200..220 {
         let sim = SimDisk::new(seed);
         let mut random = SimRandom::new(seed);
-        let mut bench = Bench::open(&sim, Model::default(), 1);
+        let mut harness = Harness::open(&sim, Model::default(), 1);
         for _ in 0..300 {
-            bench.step(&mut random);
+            harness.step(&mut random);
         }
-        bench.commit(&mut random);
-        bench.running.run(flush(&bench.log, FlushMode::FullBlocks)).unwrap();
+        harness.commit(&mut random);
+        harness.running.run(flush(&harness.log, FlushMode::FullBlocks)).unwrap();
         let disk = sim.disk();
         let dir = Path::new("/data/t-1");
-        let names = bench.running.run(disk.read_dir(dir)).unwrap();
+        let names = harness.running.run(disk.read_dir(dir)).unwrap();
         for name in names.into_iter().filter(|name| name.extension().is_some_and(|suffix| suffix == "txnindex")) {
             let path = dir.join(name);
             let content = sim.content(&path).unwrap();
-            bench.running.run(async {
+            harness.running.run(async {
                 match random.below(3) {
                     0 => disk.remove_file(&path).await.unwrap(),
                     1 => disk.replace_file(&path, Bytes::from(content[..content.len() / 2].to_vec())).await.unwrap(),
@@ -339,9 +340,9 @@ fn a_damaged_index_is_built_again() {
             damaged += 1;
         }
         // As if nobody had looked yet.
-        bench.log.borrow().shared.indexes.forget(GROUP, |_| true);
-        bench.log.borrow().shared.files.close_matching(|_| true);
-        bench.verify(&mut random);
+        harness.log.borrow().shared.indexes.forget(GROUP, |_| true);
+        harness.log.borrow().shared.files.close_matching(|_| true);
+        harness.verify(&mut random);
     }
     assert!(damaged > 20, "only {damaged} indexes were there to damage");
 }
@@ -351,16 +352,16 @@ fn a_damaged_index_is_built_again() {
 fn the_files_hold_every_abort_after_a_clean_stop() {
     let sim = SimDisk::new(5);
     let mut random = SimRandom::new(5);
-    let mut bench = Bench::open(&sim, Model::default(), 1);
+    let mut harness = Harness::open(&sim, Model::default(), 1);
     for _ in 0..1200 {
-        bench.step(&mut random);
+        harness.step(&mut random);
     }
-    bench.running.settle();
-    let last = bench.log.borrow().last_index();
-    bench.log.borrow_mut().commit(last);
-    let expected = bench.model.expect(last);
-    let bases: Vec<_> = bench.log.borrow().segments.iter().map(|segment| segment.base_offset).collect();
-    bench.running.close();
+    harness.running.settle();
+    let last = harness.log.borrow().last_index();
+    harness.log.borrow_mut().commit(last);
+    let expected = harness.model.expect(last);
+    let bases: Vec<_> = harness.log.borrow().segments.iter().map(|segment| segment.base_offset).collect();
+    harness.running.close();
     let mut bytes = Vec::new();
     for base in bases {
         let path = crate::log::file_path(Path::new("/data/t-1"), base, crate::log::FileKind::TransactionIndex);
@@ -375,15 +376,15 @@ fn the_files_hold_every_abort_after_a_clean_stop() {
 fn aborts_move_with_their_log() {
     let sim = SimDisk::new(6);
     let mut random = SimRandom::new(6);
-    let mut bench = Bench::open(&sim, Model::default(), 1);
+    let mut harness = Harness::open(&sim, Model::default(), 1);
     for _ in 0..900 {
-        bench.step(&mut random);
+        harness.step(&mut random);
     }
-    bench.running.settle();
-    let last = bench.log.borrow().last_index();
-    bench.log.borrow_mut().commit(last);
-    let expected = bench.model.expect(last);
-    bench.running.close();
+    harness.running.settle();
+    let last = harness.log.borrow().last_index();
+    harness.log.borrow_mut().commit(last);
+    let expected = harness.model.expect(last);
+    harness.running.close();
     let mut running = Running::try_open(&sim, two_dirs()).unwrap();
     assert!(move_to(&mut running, "/more"));
     let log = running.store.log(GROUP).unwrap();

@@ -20,7 +20,7 @@ fn cold(sim: &SimDisk) -> Running {
 }
 
 #[test]
-fn a_reader_of_the_place_gets_an_error_that_names_it_and_others_nothing() {
+fn a_read_error_names_the_file_and_affects_no_other_read() {
     let sim = SimDisk::new(1);
     let mut running = cold(&sim);
     let segment = Path::new("/data/t-1/00000000000000000000.log");

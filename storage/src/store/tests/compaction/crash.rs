@@ -50,7 +50,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
 }
 
 #[test]
-fn power_goes_at_every_step() {
+fn compaction_survives_a_power_cut_at_every_step() {
     let mut turns = 0;
     // A step further each time, with another choice of what is lost, until the pass is through.
     while !cut_after(turns, turns) {

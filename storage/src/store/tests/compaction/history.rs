@@ -171,7 +171,7 @@ impl History {
     }
 
     /// Whether a tombstone may be gone: a pass saw it, and one after its time came.
-    fn may_be_gone(&self, offset: i64) -> bool {
+    fn tombstone_may_be_removed(&self, offset: i64) -> bool {
         let first = self.passes.iter().find(|(_, end)| offset < *end);
         let Some((first, _)) = first else { return false };
         self.passes.iter().any(|(at, _)| at.0 >= first.0 + compacted().delete_retention_ms)
@@ -205,10 +205,10 @@ impl History {
         while from < end {
             let bytes = running.run(crate::log::read(log, from, end, 5000)).unwrap().batches.concat();
             let Some(last) = batches(&bytes).last() else { break };
-            let behind = last.unwrap().header.next_offset();
-            let aborted = running.run(crate::log::aborted_transactions(log, from, behind)).unwrap();
+            let next_offset = last.unwrap().header.next_offset();
+            let aborted = running.run(crate::log::aborted_transactions(log, from, next_offset)).unwrap();
             seen.extend(committed_records(&bytes, from, &aborted));
-            from = behind;
+            from = next_offset;
         }
         let wanted = found.keys().copied().filter(|offset| *offset >= begin.0).map(KafkaOffset);
         assert_eq!(seen, wanted.collect::<Vec<_>>(), "from {begin} to {end}");
@@ -290,7 +290,7 @@ impl History {
                 Some(found) => assert_eq!(found, (offset, value), "of {key:?}"),
                 None => {
                     assert_eq!(value, None, "{key:?} lost its value of offset {offset}");
-                    assert!(self.may_be_gone(offset), "the tombstone of {key:?} at {offset} went early");
+                    assert!(self.tombstone_may_be_removed(offset), "the tombstone of {key:?} at {offset} went early");
                 }
             }
         }

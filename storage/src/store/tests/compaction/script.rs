@@ -35,7 +35,7 @@ fn compact_at(running: &mut Running, after_ms: i64) {
 }
 
 #[test]
-fn the_newest_of_each_key_stays_and_the_newest_segment_is_left_alone() {
+fn compaction_keeps_the_latest_record_of_each_key_and_skips_the_active_segment() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
@@ -49,7 +49,7 @@ fn the_newest_of_each_key_stays_and_the_newest_segment_is_left_alone() {
 }
 
 #[test]
-fn names_are_kafkas_once_a_checkpoint_is_durable() {
+fn compacted_files_get_kafka_names_after_a_checkpoint() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
@@ -77,7 +77,7 @@ fn is_due(log: &LogRef, now: TimestampMs) -> bool {
 }
 
 #[test]
-fn what_is_due_is_what_kafka_says_is_due() {
+fn a_log_is_due_for_compaction_by_kafkas_rules() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
@@ -108,7 +108,7 @@ fn what_is_due_is_what_kafka_says_is_due() {
 }
 
 #[test]
-fn a_reader_in_the_middle_goes_on() {
+fn a_reader_continues_across_a_compaction() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "c", "b", "d", "e", "f", "a"]);
@@ -126,7 +126,7 @@ fn a_reader_in_the_middle_goes_on() {
     }
 }
 #[test]
-fn a_damaged_log_is_left_alone() {
+fn a_damaged_log_is_marked_uncleanable() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
