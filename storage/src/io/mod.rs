@@ -4,7 +4,7 @@
 //! It is used as `Rc<dyn Disk>`, because a type parameter would spread to every signature. A boxed future costs little
 //! compared with an I/O.
 //!
-//! **Invariant:** within this crate, only this folder uses the reactor.
+//! **Invariant:** within this crate, only this folder uses the reactor, tests aside.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -67,7 +67,7 @@ pub trait Disk {
 /// An open file, read and written directly.
 #[expect(clippy::len_without_is_empty, reason = "no caller asks whether a file is empty")]
 pub trait DiskFile {
-    /// Writes the whole buffer at an aligned position. Several may be in flight; they may reach the device in any order.
+    /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Reads up to `len` bytes from any position; fewer only at the end of the file.
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>>;

@@ -1,5 +1,5 @@
-//! Compaction against a model: whatever was written, and wherever a pass or the power ends, readers of the compacted log
-//! see of each key what readers of the whole log see.
+//! Compaction, checked against a model. For any history, and wherever a pass or the power is cut off, each key has the
+//! same latest value in the compacted log as in the full log.
 
 use super::*;
 use crate::log::{FlushMode, flush};
@@ -11,7 +11,7 @@ mod shipping;
 
 use history::History;
 
-/// Everything is due at once.
+/// A compacted topic whose dirty segments are always due.
 fn compacted() -> LogConfig {
     LogConfig {
         segment_bytes: 3 << 10,
@@ -29,11 +29,11 @@ fn store_config(key_map_bytes: usize) -> StoreConfig {
     StoreConfig { log_config: compacted(), compaction, ..config() }
 }
 
-/// A pass of compaction that other things happen beside.
+/// A compaction pass that runs concurrently with the test.
 struct Pass(Rc<RefCell<Option<Result<(), StorageError>>>>);
 
 impl Pass {
-    /// Runs it for so many turns.
+    /// Starts a pass and runs it for `turns` turns.
     fn begin(running: &mut Running, now: TimestampMs, turns: u64) -> Self {
         let (store, result) = (running.store.clone(), Rc::default());
         let pass = Self(Rc::clone(&result));
@@ -58,7 +58,7 @@ fn simulate(seed: u64) {
     let sim = SimDisk::new(seed);
     let mut random = SimRandom::new(seed ^ 0xc1ea);
     let mut history = History::new(seed);
-    // From a handful of keys, which takes many passes, to more than there are.
+    // The key map ranges from a few keys, which takes many passes, to more than all keys.
     let key_map_bytes = [24 * 5, 24 * 9, 24 * 40, 1 << 20][random.below(4) as usize];
     let mut running = Running::try_open(&sim, store_config(key_map_bytes)).unwrap();
     let log = running.create(1);
@@ -83,7 +83,7 @@ fn simulate(seed: u64) {
     let stats = running.store.compaction_stats();
     assert_eq!(stats.uncleanable_logs, 0);
     running.close();
-    // And after a clean stop, from the files.
+    // Verify again from the files, after a clean stop.
     let mut running = Running::try_open(&sim, store_config(key_map_bytes)).unwrap();
     let log = running.store.log(GroupId(1)).unwrap();
     history.verify(&mut running, &log, &mut random);

@@ -1,5 +1,5 @@
-//! Crashes at any moment, against a model: what recovery finds is exactly what the records up to some point said, and
-//! that point is at or behind everything that was durable.
+//! Crashes at any moment, checked against a model. Recovery yields exactly the state after some prefix of the WAL's
+//! records, and that prefix includes every durable record.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use super::*;
 
 const GROUPS: u64 = 3;
 
-/// Every entry that was ever appended, with its place in the write-ahead log.
+/// Every entry ever appended, with its sequence number in the write-ahead log.
 #[derive(Default)]
 struct Model {
     appended: Vec<(WalSequence, GroupId, LogEntry)>,
-    /// The highest index committed: never taken back.
+    /// Each group's highest committed index, which recovery must never lose.
     committed: BTreeMap<GroupId, RaftIndex>,
 }
 
 impl Model {
-    /// The log of a group when records up to `last` count.
+    /// A group's log after the records up to `last`.
     fn entries(&self, group: GroupId, last: WalSequence) -> Vec<LogEntry> {
         let mut entries: Vec<LogEntry> = Vec::new();
         let of_group = self.appended.iter().filter(|(sequence, owner, _)| *owner == group && *sequence <= last);
@@ -48,7 +48,7 @@ fn verify(running: &mut Running, model: &mut Model, durable: WalSequence) {
         for entry in log.borrow().entries_in_memory() {
             assert_eq!(entry, &expected[entry.index.previous().0 as usize]);
         }
-        // Its only voter elects itself and commits all it has.
+        // As the only voter, the replica elects itself and commits its whole log.
         let last_index = log.borrow().last_index();
         log.borrow_mut().commit(last_index);
         model.committed.insert(group, last_index);
@@ -102,7 +102,7 @@ fn step(running: &mut Running, model: &mut Model, random: &mut SimRandom, term: 
             assert!(read.len() as u64 <= log.borrow().size_bytes());
         }
         _ => {
-            // A checkpoint may be ahead of the write-ahead log, which the model does not know.
+            // Settle first: a checkpoint could make entries durable before the WAL does, which the model ignores.
             running.settle();
             let store = running.store.clone();
             running.run(store.checkpoint()).unwrap();

@@ -1,8 +1,9 @@
-//! A sync that fails is never tried again and believed.
+//! A failed sync is fatal. A retry would succeed without writing the lost data.
 
 use super::*;
 
-/// What is acknowledged survives a stop and a power cut behind the `syncs`th sync, which fails.
+/// Fails the sync that follows `syncs` good ones, and checks that acknowledged data survives `shut_down` and a power
+/// cut. Returns whether `shut_down` reported the failure.
 fn check_with_failed_sync(syncs: u64, shut_down: impl FnOnce(&mut Running) -> Result<(), StorageError>) -> bool {
     let sim = SimDisk::new(syncs);
     let mut running = Running::open(&sim);
@@ -32,7 +33,7 @@ fn a_failed_sync_fails_all_later_checkpoints() {
             let store = running.store.clone();
             let first = running.run(store.checkpoint());
             let closed = running.run(store.close());
-            assert!(first.is_ok() || closed.is_err(), "closed as if nothing had been lost");
+            assert!(first.is_ok() || closed.is_err(), "the store closed cleanly after a failed sync");
             closed
         })
     });

@@ -4,7 +4,7 @@ use thalweg_protocol::records::{Marker, control, stamp};
 
 use super::*;
 
-/// A batch of a transaction of this producer, or its end, at the log's end.
+/// The log's next entry: a transactional batch of this producer, or with `end` its marker.
 fn transaction_entry(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEntry {
     let (index, base) = (log.borrow().last_index().next(), log.borrow().next_offset());
     let (id, epoch) = (ProducerId(producer), ProducerEpoch(2));
@@ -21,8 +21,8 @@ fn transaction_entry(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEnt
     LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: data.freeze() }
 }
 
-/// A small store's checkpoint: two groups, one with members, a fragment, a Raft-only entry and an entry behind the segments,
-/// the other with an aborted transaction and one that is open.
+/// The checkpoint of a small store with two groups. The first has a membership, a fragment, a no-op and an entry after
+/// its segments. The second has an aborted transaction and an open one.
 fn checkpoint() -> Vec<u8> {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
@@ -50,9 +50,9 @@ fn checkpoint() -> Vec<u8> {
 }
 
 const GOLDEN: &str = include_str!("golden_checkpoint.hex");
-/// Of before members were noted.
+/// Version 2, which stores no membership.
 const GOLDEN_V2: &str = include_str!("golden_checkpoint_v2.hex");
-/// Of before there were transactions, with nothing in the second group.
+/// Version 1, which stores no transactions. Its second group is empty.
 const GOLDEN_V1: &str = include_str!("golden_checkpoint_v1.hex");
 
 fn golden() -> Vec<u8> {
@@ -133,7 +133,7 @@ fn every_flipped_bit_and_truncation_is_detected() {
         rotten[at] ^= 0x10;
         let refused = open(rotten);
         let is_noticed = match at {
-            // Its version is looked at first.
+            // The version is checked before the checksum.
             8 | 9 => matches!(refused, Err(StorageError::NewerVersion { .. })),
             _ => matches!(refused, Err(StorageError::FileDamaged { .. })),
         };

@@ -1,8 +1,9 @@
-//! What a killed process had under way lands while the next one writes into the same files.
+//! A killed process's writes land while the next process writes to the same files.
 
 use super::*;
 
-/// The first process pads the end of a segment to seal it. For the second one there is more room in segments, and records take that place.
+/// The first process pads a segment's end to seal it. The second has a larger `segment_bytes`, and writes records to
+/// the same position.
 #[test]
 fn late_padding_of_a_sealed_segment_overwrites_no_later_record() {
     for turns in 0..40 {

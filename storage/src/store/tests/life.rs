@@ -1,4 +1,4 @@
-//! A store's life without accidents: shutdown, retention, removal, a full disk, a changed number of cores.
+//! A store's life cycle: shutdown, retention, removal, a full disk, and a changed number of cores.
 
 use futures::executor::block_on;
 
@@ -37,7 +37,7 @@ fn after_a_clean_shutdown_the_files_hold_every_batch() {
     }
     let epochs = sim.content(Path::new("/data/t-1/leader-epoch-checkpoint")).unwrap();
     assert_eq!(String::from_utf8(epochs).unwrap(), "0\n1\n0 0\n");
-    // And nothing is replayed or lost when it goes on.
+    // A restart replays nothing and loses nothing.
     let mut again = Running::open(&sim);
     let log = again.store.log(GroupId(1)).unwrap();
     assert_eq!(again.recovered.len(), 1);
@@ -99,11 +99,11 @@ fn retention_by_size_deletes_whole_old_segments() {
     let log = again.store.log(GroupId(1)).unwrap();
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
-    assert_eq!(log.borrow().log_start_offset(), start, "the new start was durable before files went");
+    assert_eq!(log.borrow().log_start_offset(), start, "the log start was durable before files were deleted");
     assert!(again.run(read_all(&log)) == expected);
 }
 
-/// The segment that was active when the checkpoint was taken is sealed, and deleted, before the next one: after a crash its file is gone.
+/// The checkpoint's active segment is sealed and deleted before the next checkpoint, so recovery finds no file for it.
 #[test]
 fn recovery_accepts_segments_that_retention_deleted_after_the_checkpoint() {
     let sim = SimDisk::new(1);
@@ -116,7 +116,7 @@ fn recovery_accepts_segments_that_retention_deleted_after_the_checkpoint() {
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     running.run(store.check_retention(NOW)).unwrap();
     let start = log.borrow().log_start_offset();
-    assert!(start > KafkaOffset(40), "more than the checkpoint knew is deleted");
+    assert!(start > KafkaOffset(40), "retention deletes past the checkpoint's end");
     let kept = running.run(read_all(&log));
     drop((running, store, log));
     sim.power_cut();
@@ -128,7 +128,8 @@ fn recovery_accepts_segments_that_retention_deleted_after_the_checkpoint() {
     assert!(again.run(read_all(&log)).starts_with(&kept));
 }
 
-/// A checkpoint has a new start, and still the segments before it. They are deleted, and there is no other checkpoint before the crash.
+/// The checkpoint has an advanced log start, but still lists the segments before it. Retention deletes them, and the
+/// crash comes before the next checkpoint.
 #[test]
 fn a_recovered_log_starts_at_its_first_remaining_segment() {
     let sim = SimDisk::new(1);
@@ -165,7 +166,7 @@ fn retention_by_time_deletes_the_active_segment_only_if_it_is_committed() {
     log.borrow_mut().commit(RaftIndex(21));
     running.run(store.check_retention(later)).unwrap();
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(41));
-    assert_eq!(log.borrow().next_offset(), KafkaOffset(41), "offsets go on");
+    assert_eq!(log.borrow().next_offset(), KafkaOffset(41), "offsets continue");
     let log = fill(&mut running, 1, 1, 10);
     assert_eq!(log.borrow().high_watermark(), KafkaOffset(43));
     assert!(!running.run(read_all(&log)).is_empty());
@@ -190,7 +191,7 @@ fn delete_records_survives_a_crash() {
     assert_eq!(again.store.log(GroupId(1)).unwrap().borrow().log_start_offset(), KafkaOffset(150));
 }
 
-/// While a checkpoint is taken, records come that no segment has yet, and all are deleted.
+/// During a checkpoint, a batch is appended that no segment holds yet, and then all records are deleted.
 #[test]
 fn a_log_reopens_after_all_its_records_were_deleted() {
     for turns in 0..60 {
@@ -257,7 +258,7 @@ fn a_full_disk_corrupts_nothing_and_the_store_resumes() {
     for _ in 0..60 {
         let entry = batch(&log, 1, 2, 500);
         store.persist_entry(GroupId(1), entry);
-        // What is in memory is committed here although the write-ahead log may wait for room as well.
+        // The test commits the entry in memory, although its WAL write may also be waiting for space.
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
     }
@@ -291,7 +292,7 @@ fn the_space_reserve_lets_retention_free_a_full_disk() {
     let used = (1 << 40) - free;
     sim.set_faults(SimFaults { capacity_bytes: Some(used + used / 50), ..SimFaults::default() });
     running.run(store.tick(NOW)).unwrap();
-    assert!(store.is_disk_full(), "nothing has failed yet");
+    assert!(store.is_disk_full(), "the disk counts as full before any write fails");
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     for days in 0..2 {
         running.run(store.tick(TimestampMs(i64::MAX / 2 + days * 86_400_000))).unwrap();
@@ -299,7 +300,7 @@ fn the_space_reserve_lets_retention_free_a_full_disk() {
     assert!(!store.is_disk_full());
 }
 
-/// Else flushing what was taken would fill the disk, and no checkpoint could make room in the write-ahead log.
+/// Otherwise flushing the accepted batches would fill the disk, and no checkpoint could free the write-ahead log.
 #[test]
 fn appends_between_space_checks_do_not_exceed_the_free_space() {
     let sim = SimDisk::new(1);
@@ -315,7 +316,7 @@ fn appends_between_space_checks_do_not_exceed_the_free_space() {
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
         taken += 16 << 10;
-        assert!(taken < capacity, "nobody has looked");
+        assert!(taken < capacity, "appends exceed the capacity without a space check");
     }
     running.run(store.inner.checkpoint()).unwrap();
     running.run(store.inner.look_for_space()).unwrap();
@@ -357,8 +358,8 @@ fn the_write_ahead_log_does_not_grow_into_the_reserve() {
         fill(&mut running, 1, 4, 16 << 10);
     }
     running.run(store.inner.look_for_space()).unwrap();
-    assert!(!store.is_disk_full(), "records are still taken");
-    assert!(store.wal().capacity_bytes() < 8 * file_bytes, "and another file would take what is left");
+    assert!(!store.is_disk_full(), "records are still accepted");
+    assert!(store.wal().capacity_bytes() < 8 * file_bytes, "another WAL file would use the reserve");
     running.run(store.checkpoint()).unwrap();
     fill(&mut running, 1, 40, 16 << 10);
 }
@@ -374,7 +375,7 @@ fn cached_entries_are_evicted_above_the_budget() {
     assert!(store.cached_bytes() <= CoreLimits::test_min().tail_cache_bytes);
     assert!(store.open_files() <= CoreLimits::test_min().open_files_max);
     assert_eq!(store.unflushed_bytes(), 0);
-    assert_eq!(logs[0].borrow().entries_in_memory().count(), 0, "the one flushed longest ago");
+    assert_eq!(logs[0].borrow().entries_in_memory().count(), 0, "the least recently flushed log is evicted");
     for log in &logs {
         assert_eq!(running.run(read_all(log)).len() as u64, log.borrow().size_bytes());
     }
@@ -397,7 +398,7 @@ fn recovery_discards_segments_that_the_checkpoint_does_not_list() {
     drop((running, store, log));
     let mut again = Running::open(&sim);
     let log = again.store.log(GroupId(1)).unwrap();
-    // Segments end elsewhere this time.
+    // The segments roll at different offsets this time.
     log.borrow_mut().set_config(LogConfig { segment_bytes: 31_000, ..log_config() });
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
@@ -455,7 +456,7 @@ fn core_state_moves_with_the_directories_and_its_absence_is_an_error() {
         block_on(super::super::rehome(sim.disk(), &dirs, cores, &Lost::default()))
     };
     rehome(&["/data"], 2).unwrap();
-    // A second drive: core 1 belongs there now.
+    // With a second drive, core 1 moves there.
     rehome(&["/data", "/more"], 2).unwrap();
     let core_1 = StoreConfig {
         core: 1,
@@ -468,7 +469,7 @@ fn core_state_moves_with_the_directories_and_its_absence_is_an_error() {
     log.borrow_mut().commit(last);
     assert!(core_1_store.run(read_all(&log)) == expected);
     drop((core_1_store, log));
-    // Without that drive, or with an empty one in its place, core 1 would begin anew.
+    // Without that drive, or with an empty replacement, core 1 would start with no data.
     for dirs in [&["/data"][..], &["/data", "/new"]] {
         let error = rehome(dirs, 2).unwrap_err().to_string();
         assert!(error.contains("the write-ahead log of core 1 is in no directory"), "{error}");
@@ -506,7 +507,7 @@ fn a_lost_write_ahead_log_affects_only_its_groups_and_can_be_restored() {
     assert!(core_0_store.run(read_all(&log)) == expected);
     drop((core_0_store, log));
 
-    // It is back, and nobody else has group 1.
+    // The drive returns, and no other core has group 1.
     block_on(disk().rename(gone, core_1)).unwrap();
     block_on(put_aside(disk(), &both[1])).unwrap();
     block_on(rehome(disk(), &both, 2, &whole)).unwrap();
@@ -554,22 +555,22 @@ fn every_sealed_segment_leaves_a_snapshot_of_the_producers() {
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 200, 500);
     assert!(bases(&log).len() > 3);
-    assert_eq!(snapshots(&sim), bases(&log)[1..], "one where each segment but the first begins");
+    assert_eq!(snapshots(&sim), bases(&log)[1..], "a snapshot at each base offset but the first");
     for offset in snapshots(&sim) {
-        assert_eq!(last_in_snapshot(&sim, offset), offset - 1, "as of that offset, whatever was appended since");
+        assert_eq!(last_in_snapshot(&sim, offset), offset - 1, "a snapshot ignores later appends");
     }
     let store = running.store.clone();
     running.run(store.checkpoint()).unwrap();
     drop((running, log, store));
     sim.power_cut();
-    // They are an aid: without them, or with what the power cut left of them, all is there.
+    // Recovery does not depend on the snapshots, which the power cut may have lost or torn.
     let mut again = Running::open(&sim);
     let log = fill(&mut again, 1, 200, 500);
     assert_eq!(log.borrow().next_offset(), KafkaOffset(800));
     let newest = *snapshots(&sim).last().unwrap();
-    assert!(newest > 400 && last_in_snapshot(&sim, newest) == newest - 1, "the state goes on behind the checkpoint");
+    assert!(newest > 400 && last_in_snapshot(&sim, newest) == newest - 1, "snapshots continue after recovery");
     again.close();
-    assert_eq!(*snapshots(&sim).last().unwrap(), 800, "and one at the clean end");
+    assert_eq!(*snapshots(&sim).last().unwrap(), 800, "a clean stop writes a snapshot at the log's end");
     let mut last = Running::open(&sim);
     fill(&mut last, 1, 1, 10);
     let store = last.store.clone();
@@ -595,7 +596,7 @@ fn producer_snapshots_are_deleted_with_their_segments() {
     let store = running.store.clone();
     running.run(store.check_retention(NOW)).unwrap();
     assert_eq!(bases(&log), before[2..]);
-    assert_eq!(snapshots(&sim), before[2..], "those of live segments stay");
+    assert_eq!(snapshots(&sim), before[2..], "the snapshots of live segments stay");
     let deleted = format!("{:020}.snapshot.deleted", before[1]);
     assert!(file_names(&sim).contains(&deleted));
     running.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
@@ -626,7 +627,7 @@ fn a_clean_shutdown_completes_only_files_that_changed() {
     fill(&mut running, 1, 10, 100);
     running.close();
     assert!(sim.content(snapshot).is_some());
-    // As after every start: the leader's entry of its own term, and nothing else.
+    // As after every start, the leader appends only the no-op of its term.
     let mut again = Running::open(&sim);
     let log = again.store.log(GroupId(1)).unwrap();
     let entry = noop(&log, 1);
@@ -636,8 +637,8 @@ fn a_clean_shutdown_completes_only_files_that_changed() {
     again.run(sim.disk().remove_file(snapshot)).unwrap();
     drop(log);
     again.close();
-    assert!(sim.content(snapshot).is_none(), "left alone");
-    // A crash behind a later checkpoint: nobody completed the files of that one.
+    assert!(sim.content(snapshot).is_none(), "an unchanged log's files are not rewritten");
+    // After a later checkpoint and a crash, the files are incomplete, so the next clean stop completes them.
     let mut crashed = Running::open(&sim);
     fill(&mut crashed, 1, 1, 100);
     let store = crashed.store.clone();
@@ -680,7 +681,7 @@ fn retention_and_producer_expiration_run_at_their_own_intervals() {
 fn a_checkpoint_of_many_logs_yields_to_other_tasks() {
     const LOGS: u64 = 200;
     let sim = SimDisk::new(1);
-    // Large enough that no checkpoint is wanted before.
+    // Large enough that filling the logs triggers no checkpoint.
     let mut large = config();
     large.wal.file_size_bytes = 4 << 20;
     let mut running = Running::try_open(&sim, large).unwrap();
@@ -707,7 +708,7 @@ fn a_checkpoint_of_many_logs_yields_to_other_tasks() {
         };
         futures::join!(others, checkpoint).0
     });
-    assert!(longest <= 16, "{longest} logs were flushed while everybody else waited");
+    assert!(longest <= 16, "{longest} logs were flushed without yielding");
 }
 
 #[test]
@@ -724,5 +725,5 @@ fn segments_hold_only_committed_batches() {
     running.close();
     assert!(sim.content(Path::new("/data/t-1/00000000000000000000.log")).unwrap() == committed);
     let log = Running::open(&sim).store.log(GroupId(1)).unwrap();
-    assert_eq!(log.borrow().last_index(), RaftIndex(5), "the uncommitted batch is kept elsewhere");
+    assert_eq!(log.borrow().last_index(), RaftIndex(5), "the uncommitted batch is kept outside the segment");
 }

@@ -1,4 +1,4 @@
-//! Who belongs to a group is known again after every kind of end, also where retention took the entries that say so.
+//! A group's membership survives every kind of stop, even after retention has deleted the entries that changed it.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn members(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-/// A committed change of members at the log's end.
+/// Appends and commits a membership change.
 fn change(running: &mut Running, log: &LogRef) -> RaftIndex {
     let index = log.borrow().last_index().next();
     let entry = LogEntry { index, term: Term(1), kind: EntryKind::Membership, data: Bytes::from_static(b"change") };
@@ -44,7 +44,7 @@ fn membership_survives_a_power_cut_a_checkpoint_and_a_clean_stop() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let log = running.create(1);
-    assert_eq!(members_at_end(&running), None, "nobody noted any");
+    assert_eq!(members_at_end(&running), None, "no membership is stored yet");
     let first = change(&mut running, &log);
     running.store.persist_members(GROUP, first, members("first"));
     running.settle();
@@ -65,14 +65,18 @@ fn membership_survives_a_power_cut_a_checkpoint_and_a_clean_stop() {
     let running = Running::open(&sim);
     assert_eq!(members_at_end(&running), Some((second, members("second"))));
     let log = running.store.log(GROUP).unwrap();
-    assert_eq!(log.borrow().members_at(first), Some((first, members("first"))), "Raft begins there");
+    assert_eq!(log.borrow().members_at(first), Some((first, members("first"))), "Raft restarts from this index");
     log.borrow_mut().commit(second);
     drop(log);
     running.close();
     let running = Running::open(&sim);
     assert_eq!(members_at_end(&running), Some((second, members("second"))));
     let log = running.store.log(GROUP).unwrap();
-    assert_eq!(log.borrow().members_at(first), Some((first, members("first"))), "the log has all since its beginning");
+    assert_eq!(
+        log.borrow().members_at(first),
+        Some((first, members("first"))),
+        "the log keeps every membership from its start on"
+    );
 }
 
 #[test]
@@ -85,21 +89,21 @@ fn membership_survives_retention() {
     let unstored = change(&mut running, &log);
     write(&mut running, &log, 200);
     apply_retention(&mut running, &log);
-    assert!(log.borrow().first_index() > unstored, "the entries can be read no more");
-    assert_eq!(changes_left(&log, stored), [unstored], "what nobody noted the outcome of is not lost");
+    assert!(log.borrow().first_index() > unstored, "retention deleted both entries");
+    assert_eq!(changes_left(&log, stored), [unstored], "a change without a stored membership is kept");
     drop((running, log));
     sim.power_cut();
     let mut again = Running::open(&sim);
     assert_eq!(members_at_end(&again), Some((stored, members("stored"))));
     let log = again.store.log(GROUP).unwrap();
-    assert_eq!(changes_left(&log, stored), [unstored], "nor at a restart");
+    assert_eq!(changes_left(&log, stored), [unstored], "it also survives a restart");
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
     again.store.persist_members(GROUP, unstored, members("then"));
     write(&mut again, &log, 200);
     apply_retention(&mut again, &log);
-    assert_eq!(changes_left(&log, RaftIndex::ZERO), [], "noted, and below the log's start");
-    assert_eq!(log.borrow().members_at(stored), None, "nothing begins there any more");
+    assert_eq!(changes_left(&log, RaftIndex::ZERO), [], "stored changes before the log's start are dropped");
+    assert_eq!(log.borrow().members_at(stored), None, "a superseded membership before the log's start is dropped");
     let (start, at_start) = log.borrow().beginning().unwrap();
     assert_eq!((start.index.next(), at_start), (log.borrow().first_index(), Some((unstored, members("then")))));
     drop((again, log));
@@ -108,7 +112,7 @@ fn membership_survives_retention() {
     assert_eq!(members_at_end(&last), Some((unstored, members("then"))));
 }
 
-/// Retention, and a checkpoint behind it.
+/// Runs retention, and then a checkpoint.
 fn apply_retention(running: &mut Running, log: &LogRef) {
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     let (store, first) = (running.store.clone(), log.borrow().first_index());

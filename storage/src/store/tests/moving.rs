@@ -1,4 +1,4 @@
-//! Replicas that move to another directory while they are written, and while the power goes.
+//! Moves of a replica to another data directory, with concurrent appends and power cuts.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ pub(super) fn two_dirs() -> StoreConfig {
     StoreConfig { log_dirs: vec![PathBuf::from("/data"), PathBuf::from("/more")], ..config() }
 }
 
-/// Names in a directory that have to do with the replica.
+/// The names in a data directory that belong to the replica.
 fn names(sim: &SimDisk, dir: &str) -> Vec<String> {
     let names = futures::executor::block_on(sim.disk().read_dir(Path::new(dir))).unwrap_or_default();
     let names = names.into_iter().map(|name| name.to_string_lossy().into_owned());
@@ -54,7 +54,7 @@ pub(super) fn move_to(running: &mut Running, dir: &str) -> bool {
 fn a_moved_log_can_be_read_and_appended_to_before_and_after_a_restart() {
     let sim = SimDisk::new(1);
     let (mut running, log, bytes) = begin(&sim);
-    assert!(!move_to(&mut running, "/data"), "it is there");
+    assert!(!move_to(&mut running, "/data"), "the log is already there");
     assert!(move_to(&mut running, "/more"));
     assert_eq!(dir_of(&log), Path::new("/more/t-1"));
     assert_eq!(running.run(read_all(&log)), bytes);
@@ -71,7 +71,7 @@ fn a_moved_log_can_be_read_and_appended_to_before_and_after_a_restart() {
     log.borrow_mut().commit(last);
     assert_eq!(dir_of(&log), Path::new("/more/t-1"));
     assert_eq!(again.run(read_all(&log)), more);
-    // There and back, twice: no name is in the way of another.
+    // Repeated moves must not collide with the directories of earlier ones.
     for dir in ["/data", "/more", "/data"] {
         assert!(move_to(&mut again, dir));
         append_some(&mut again, &log, 3);
@@ -81,7 +81,7 @@ fn a_moved_log_can_be_read_and_appended_to_before_and_after_a_restart() {
     again.close();
 }
 
-/// Lets the background work until nothing but the replica is left of its moves.
+/// Runs the background work until the moves' leftovers are deleted. Returns the replica's directory.
 fn await_cleanup(running: &mut Running, sim: &SimDisk) -> PathBuf {
     let (store, sim) = (running.store.clone(), sim.clone());
     for _ in 0..20 {
@@ -105,7 +105,7 @@ fn an_interrupted_move_resumes_after_a_restart() {
         let MoveAsked::Begun(token) = store.ask_move(GroupId(1), Path::new("/more")) else { panic!("not begun") };
         sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
         running.begin(60, async move { drop(store.carry_out_move(GroupId(1), token).await) });
-        assert!(log.borrow().moving().is_some(), "it is under way");
+        assert!(log.borrow().moving().is_some(), "the move is in progress");
         sim.set_faults(SimFaults::default());
         if kill {
             drop(running);
@@ -141,7 +141,7 @@ fn another_request_or_a_removal_cancels_a_move() {
     let (mover, done) = (store.clone(), Rc::new(Cell::new(None)));
     let ended = Rc::clone(&done);
     running.begin(30, async move { ended.set(Some(mover.carry_out_move(GroupId(1), token).await.unwrap())) });
-    assert!(done.get().is_none() && log.borrow().moving().is_some(), "it is under way");
+    assert!(done.get().is_none() && log.borrow().moving().is_some(), "the move is in progress");
     store.remove(GroupId(1));
     running.begin(5000, async {});
     assert_eq!(done.get(), Some(false));
@@ -159,10 +159,10 @@ fn a_write_error_leaves_the_log_in_its_directory() {
     sim.set_faults(SimFaults::default());
     assert_eq!((dir_of(&log), running.run(read_all(&log))), (PathBuf::from("/data/t-1"), bytes));
     assert!(log.borrow().moving().is_none());
-    assert!(move_to(&mut running, "/more"), "and it can be tried again");
+    assert!(move_to(&mut running, "/more"), "the move can be retried");
 }
 
-/// Power is cut so many turns into a move beside which records come in; true if it was through.
+/// Cuts the power about `turns` turns into a move with concurrent appends. Returns whether the move had finished.
 fn cut_after(turns: u64, seed: u64) -> bool {
     let sim = SimDisk::new(seed);
     let (mut running, log, bytes) = begin(&sim);

@@ -1,4 +1,4 @@
-//! A consumer of committed records, as Kafka's clients are (`CompletedFetch`).
+//! A `read_committed` consumer that filters records as Kafka's client does (`CompletedFetch`).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use thalweg_protocol::records::{BatchView, ControlRecord, Marker, batches};
 use super::*;
 use crate::log::AbortedTransaction;
 
-/// The offsets of the records that it gives its application, of one answer to a fetch.
+/// The offsets that the consumer passes to its application from one fetch response.
 pub(super) fn committed_records(bytes: &[u8], from: KafkaOffset, aborted: &[AbortedTransaction]) -> Vec<KafkaOffset> {
     let mut aborted: Vec<_> = aborted.to_vec();
     aborted.sort_by_key(|aborted| aborted.first_offset);
@@ -33,7 +33,7 @@ pub(super) fn committed_records(bytes: &[u8], from: KafkaOffset, aborted: &[Abor
     seen
 }
 
-/// A marker that compaction emptied says nothing.
+/// A marker batch that compaction emptied is not an abort.
 fn is_abort(view: &BatchView<'_>) -> bool {
     let record = view.records(1 << 20).unwrap().next();
     let control = record.map(|record| ControlRecord::parse(&record.unwrap()).unwrap());

@@ -99,7 +99,8 @@ fn a_timestamp_lookup_finds_the_first_record_at_or_after_it() {
     assert_eq!(first.1, KafkaOffset(301), "nothing before the log's start");
 }
 
-/// DeleteRecords took the newest record of all; older ones behind it are left, on disk and then in memory.
+/// DeleteRecords removes the record with the largest timestamp. Records at later offsets with smaller timestamps
+/// remain, on disk and in memory.
 #[test]
 fn the_max_timestamp_ignores_deleted_records() {
     let sim = SimDisk::new(1);

@@ -1,4 +1,4 @@
-//! A snapshot takes a log's place, and whatever crashes, it is the old log or the new one.
+//! A snapshot replaces a log atomically: a crash leaves the old log or the new one.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const MEMBERS: &[u8] = b"members of the snapshot";
 const START: LogPoint = LogPoint { index: RaftIndex(100), term: Term(2), next_offset: KafkaOffset(500) };
 const STATE: HardState = HardState { term: Term(2), vote: 3, commit: RaftIndex(40) };
 
-/// A log with segments, a vote, and then the snapshot, with some batches behind it.
+/// A log with segments and a vote, replaced by a snapshot and then extended by `later_batches`.
 fn replaced(sim: &SimDisk, later_batches: u64) -> Running {
     let mut running = Running::open(sim);
     running.filled(1, 40);
@@ -60,7 +60,7 @@ fn a_crash_leaves_the_old_log_or_the_new_one() {
         let sim = SimDisk::new(seed);
         let mut running = replaced(&sim, 3);
         let log = running.store.log(GROUP).unwrap();
-        // Some of them reach the device, some do not.
+        // Depending on the seed, the snapshot's writes are durable or lost.
         let store = running.store.clone();
         running.begin(seed % 12, async move {
             store.wal().flush();

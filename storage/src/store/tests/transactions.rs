@@ -1,5 +1,5 @@
-//! Transactions against a model: whatever is written, taken back, flushed, deleted or lost, the last stable offset and what
-//! a `read_committed` consumer sees are those of the batches themselves.
+//! Transactions, checked against a model. Across appends, truncations, flushes, deletions and crashes, the last stable
+//! offset and the records that a `read_committed` consumer sees must follow from the batches alone.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,7 +15,7 @@ const GROUP: GroupId = GroupId(1);
 const PRODUCERS: u64 = 6;
 const FIRST_TRANSACTIONAL: i64 = 3;
 
-/// What an entry is, by its Raft index.
+/// The model of one entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Written {
     Noop,
@@ -40,7 +40,7 @@ struct Model {
     log_start: i64,
 }
 
-/// What the committed part of the log says.
+/// The state that follows from the committed entries.
 struct Expected {
     high_watermark: i64,
     last_stable: i64,
@@ -65,7 +65,7 @@ impl Model {
         open
     }
 
-    /// By brute force, from the first entry to the last committed one.
+    /// Computes the expected state by replaying all committed entries.
     fn expect(&self, commit: RaftIndex) -> Expected {
         let committed_entries = &self.entries[..commit.0 as usize];
         let mut open: BTreeMap<i64, i64> = BTreeMap::new();
@@ -156,7 +156,7 @@ impl Harness {
         self.append(Written::Records { base: base.0, count, producer }, data, EntryKind::Batch);
     }
 
-    /// Now and then with a new epoch, as transactions V2 has it, and also where nothing is open.
+    /// Appends a marker, even if no transaction is open. It sometimes bumps the epoch, as transactions V2 does.
     fn end(&mut self, random: &mut SimRandom, producer: i64) {
         let marker = if random.one_in(2) { Marker::Abort } else { Marker::Commit };
         let base = KafkaOffset(self.next_offset());
@@ -175,7 +175,7 @@ impl Harness {
             self.model.entries.truncate((commit + random.below(last - commit)) as usize);
             self.term += 1;
             self.noop();
-            // What a crash takes is the end of what was appended: the model knows no other.
+            // Make the truncation durable, because the model assumes that a crash loses only a suffix of its entries.
             self.running.settle();
         }
     }
@@ -207,7 +207,7 @@ impl Harness {
         }
     }
 
-    /// Nothing before some committed offset is kept.
+    /// Deletes the records before a random committed offset.
     fn delete_records(&mut self, random: &mut SimRandom) {
         let high_watermark = self.log.borrow().high_watermark();
         let to = KafkaOffset(random.below(high_watermark.0 as u64 + 1) as i64);
@@ -227,13 +227,13 @@ impl Harness {
         let known = self.log.borrow().producers().open_transactions();
         let open: Vec<_> =
             self.model.open().into_iter().map(|(id, first)| (ProducerId(id), KafkaOffset(first))).collect();
-        assert_eq!(known, open, "what a leader knows at the log's end");
+        assert_eq!(known, open, "open transactions at the log's end");
         for _ in 0..4 {
             self.verify_reader(random, &expected);
         }
     }
 
-    /// A consumer that begins anywhere and reads on, in pieces of any size.
+    /// Checks a consumer that starts at a random offset and fetches with a random size limit.
     fn verify_reader(&mut self, random: &mut SimRandom, expected: &Expected) {
         let span = (expected.last_stable - self.model.log_start) as u64;
         let mut from = KafkaOffset(self.model.log_start + random.below(span + 1) as i64);
@@ -256,7 +256,7 @@ impl Harness {
         assert_eq!(seen, wanted.map(|offset| KafkaOffset(*offset)).collect::<Vec<_>>(), "from {begin}");
     }
 
-    /// What is not on the device is gone with the power, and so is it from the model.
+    /// Cuts the power, reopens the store, and removes the lost entries from the model.
     fn crash(self, sim: &SimDisk, random: &mut SimRandom) -> Self {
         let Self { running, mut model, term, .. } = self;
         let store = running.store.clone();
@@ -271,7 +271,7 @@ impl Harness {
         sim.power_cut();
         let recovered = Self::open(sim, Model::default(), term + 1);
         let last = recovered.log.borrow().last_index().0 as usize;
-        assert!(last <= model.entries.len(), "entries came from nowhere");
+        assert!(last <= model.entries.len(), "recovery found entries that were never appended");
         model.entries.truncate(last);
         recovered.log.borrow_mut().commit(RaftIndex(last as u64));
         model.log_start = recovered.log.borrow().log_start_offset().0;
@@ -311,7 +311,7 @@ fn read_committed_matches_the_model_after_delete_records() {
     }
 }
 
-/// Indexes that are lost, cut or rotten are built again from the segments.
+/// Missing, truncated and corrupt indexes are rebuilt from the segments.
 #[test]
 fn a_damaged_transaction_index_is_rebuilt() {
     let mut damaged = 0;
@@ -334,12 +334,12 @@ fn a_damaged_transaction_index_is_rebuilt() {
                 match random.below(3) {
                     0 => disk.remove_file(&path).await.unwrap(),
                     1 => disk.replace_file(&path, Bytes::from(content[..content.len() / 2].to_vec())).await.unwrap(),
-                    _ => assert!(sim.rot(&path, 1, 1), "another version"),
+                    _ => assert!(sim.rot(&path, 1, 1), "the version byte exists"),
                 }
             });
             damaged += 1;
         }
-        // As if nobody had looked yet.
+        // Drop the cached indexes and file handles, so that the damaged files are read.
         harness.log.borrow().shared.indexes.forget(GROUP, |_| true);
         harness.log.borrow().shared.files.close_matching(|_| true);
         harness.verify(&mut random);
@@ -347,7 +347,7 @@ fn a_damaged_transaction_index_is_rebuilt() {
     assert!(damaged > 20, "only {damaged} indexes were there to damage");
 }
 
-/// Kafka's tools read the files: after a clean stop they hold every abort, in Kafka's form.
+/// After a clean stop the files hold every abort in Kafka's format, so that Kafka's tools can read them.
 #[test]
 fn the_files_hold_every_abort_after_a_clean_stop() {
     let sim = SimDisk::new(5);

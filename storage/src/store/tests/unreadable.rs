@@ -1,4 +1,4 @@
-//! A place on the medium that cannot be read: whoever needs it is told which file it is, nobody else notices.
+//! An unreadable range of a file. Reads of it fail with an error that names the file, and other reads succeed.
 
 use super::*;
 use crate::io::sim::Unreadable;
@@ -9,7 +9,7 @@ fn make_unreadable(sim: &SimDisk, path: &Path, bytes: std::ops::Range<u64>) {
     sim.set_faults(SimFaults { unreadable, ..SimFaults::default() });
 }
 
-/// Two logs with data that no memory holds.
+/// Two logs whose data is only on disk.
 fn cold(sim: &SimDisk) -> Running {
     let mut running = Running::open(sim);
     for group in [1, 2] {
@@ -32,7 +32,7 @@ fn a_read_error_names_the_file_and_affects_no_other_read() {
     assert!(running.run(read(&bad, second_segment, KafkaOffset(120), 1000)).unwrap().size_bytes() > 0);
     assert!(!running.run(read_all(&good)).is_empty());
     sim.set_faults(SimFaults::default());
-    assert!(!running.run(read_all(&bad)).is_empty(), "nothing of the error stays");
+    assert!(!running.run(read_all(&bad)).is_empty(), "the error is not cached");
 }
 
 fn error_at_start(sim: &SimDisk, path: &Path) -> String {

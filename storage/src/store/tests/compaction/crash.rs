@@ -1,8 +1,9 @@
-//! The power goes at every step of a pass, and what comes back is the log before it or after it, never in between.
+//! Power cuts at every step of a pass. Recovery yields the log from before the pass or after it, never a mixture.
 
 use super::*;
 
-/// The same history each time, compacted once already so that generations differ; then power is cut in the second pass.
+/// Cuts the power `turns` turns into the second pass over a fixed history. The first pass makes the segments'
+/// generations differ. Returns whether the second pass had finished.
 fn cut_after(turns: u64, seed: u64) -> bool {
     let sim = SimDisk::new(seed);
     let mut random = SimRandom::new(7);
@@ -41,7 +42,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
         history.commit(&log);
         history.pass_time(&mut running, 0);
         history.verify(&mut running, &log, &mut random);
-        // A pass over what was found, and whatever it left behind.
+        // Another pass must handle the recovered log and any leftover files.
         history.compact(&mut running);
         history.verify(&mut running, &log, &mut random);
         sim.power_cut();
@@ -52,7 +53,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
 #[test]
 fn compaction_survives_a_power_cut_at_every_step() {
     let mut turns = 0;
-    // A step further each time, with another choice of what is lost, until the pass is through.
+    // Each run cuts one step later and with another seed, until the pass finishes.
     while !cut_after(turns, turns) {
         turns += 1;
         assert!(turns < 5000, "a pass does not end");

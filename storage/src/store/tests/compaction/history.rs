@@ -1,4 +1,4 @@
-//! What was written, and what must be left of it.
+//! The model of compaction: every record written, and which of them must remain.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -33,11 +33,11 @@ pub(super) struct History {
     producers: HashMap<i64, Producer>,
     /// Producer, first offset, offset of the marker.
     aborted: Vec<(i64, i64, i64)>,
-    /// Times of passes, and what was the log's end then.
+    /// The time of each pass, and the high watermark at that time.
     passes: Vec<(TimestampMs, i64)>,
 }
 
-/// Of them the last two write transactions; 0 is no producer.
+/// The last two producers write transactions. Id 0 stands for batches without a producer.
 const PRODUCERS: u64 = 5;
 const KEYS: u64 = 14;
 
@@ -130,7 +130,7 @@ impl History {
         running.run(store.compact(now)).unwrap();
     }
 
-    /// The same, while the log is written on.
+    /// Runs a pass while more batches are appended.
     pub(super) fn compact_beside(&mut self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
         self.note_pass(running);
         let pass = Pass::begin(running, self.now, random.below(60));
@@ -170,7 +170,7 @@ impl History {
             .collect()
     }
 
-    /// Whether a tombstone may be gone: a pass saw it, and one after its time came.
+    /// Whether one pass saw the tombstone, and another ran at least `delete_retention_ms` later.
     fn tombstone_may_be_removed(&self, offset: i64) -> bool {
         let first = self.passes.iter().find(|(_, end)| offset < *end);
         let Some((first, _)) = first else { return false };
@@ -189,7 +189,7 @@ impl History {
         }
     }
 
-    /// A consumer that is told of aborted transactions sees the same, from wherever it begins.
+    /// Checks that a consumer that filters by the index of aborted transactions sees the same records, from any offset.
     fn verify_index(
         &self,
         running: &mut Running,
@@ -214,7 +214,7 @@ impl History {
         assert_eq!(seen, wanted.collect::<Vec<_>>(), "from {begin} to {end}");
     }
 
-    /// What a `read_committed` consumer sees, each record compared with what was written at its offset.
+    /// The records that a `read_committed` consumer sees. Compares each record with the one written at its offset.
     fn parse(&self, bytes: &[u8], last_stable: i64) -> BTreeMap<i64, Record> {
         let (mut seen, mut open, mut next) = (BTreeMap::new(), HashMap::<i64, Vec<Record>>::new(), 0);
         for view in batches(bytes) {
@@ -258,9 +258,9 @@ impl History {
             }
             ControlRecord::TransactionEnd { .. } => {
                 let is_aborted = |record: &Record| self.is_aborted(record.offset.0, &self.records[&record.offset.0]);
-                assert!(ended.iter().all(is_aborted), "a committed record is before a marker of an abort");
+                assert!(ended.iter().all(is_aborted), "an abort marker ends a committed record's transaction");
             }
-            ControlRecord::Other { .. } => panic!("nobody wrote this"),
+            ControlRecord::Other { .. } => panic!("a control record that was never written"),
         }
     }
 
@@ -290,11 +290,14 @@ impl History {
                 Some(found) => assert_eq!(found, (offset, value), "of {key:?}"),
                 None => {
                     assert_eq!(value, None, "{key:?} lost its value of offset {offset}");
-                    assert!(self.tombstone_may_be_removed(offset), "the tombstone of {key:?} at {offset} went early");
+                    assert!(
+                        self.tombstone_may_be_removed(offset),
+                        "the tombstone of {key:?} at {offset} was removed too early"
+                    );
                 }
             }
         }
-        assert!(newest_found.is_empty(), "{newest_found:?} came from nowhere");
+        assert!(newest_found.is_empty(), "{newest_found:?} are not in the model");
     }
 
     /// The last sequence number of each producer can still be read.
@@ -308,7 +311,7 @@ impl History {
         }
     }
 
-    /// Reading from any offset, and by any time, finds what reading everything finds there.
+    /// Checks that lookups by offset and by timestamp agree with a full scan.
     fn verify_lookups(&self, running: &mut Running, log: &LogRef, random: &mut SimRandom, bytes: &[u8]) {
         let end = log.borrow().high_watermark();
         let from = KafkaOffset(random.below(end.0.unsigned_abs() + 1) as i64);

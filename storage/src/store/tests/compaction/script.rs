@@ -1,9 +1,9 @@
-//! Small histories whose outcome is plain.
+//! Small histories with explicit expected results.
 
 use super::*;
 use crate::log::Cleanable;
 
-/// A log of one-record batches with these keys, each in a segment of its own, at one a second.
+/// A log of one-record batches with these keys, each in its own segment, one second apart.
 fn filled(running: &mut Running, keys: &[&str]) -> LogRef {
     let log = running.create(1);
     let config = LogConfig { segment_bytes: 80, ..compacted() };
@@ -43,9 +43,9 @@ fn compaction_keeps_the_latest_record_of_each_key_and_skips_the_active_segment()
     assert_eq!(offsets(&mut running, &log), [1, 3, 4], "b of offset 1 is superseded only by the newest segment");
     assert_eq!(log.borrow().epochs(), [(LeaderEpoch(0), KafkaOffset(0))], "epochs stay");
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(0));
-    assert_eq!(log.borrow().first_index(), RaftIndex(5), "Raft's log begins behind what was compacted");
+    assert_eq!(log.borrow().first_index(), RaftIndex(5), "Raft's log starts after the compacted range");
     let entries = running.run(crate::log::read_entries(&log, RaftIndex(2), RaftIndex(6), 1000)).unwrap();
-    assert!(entries.is_empty(), "what Raft wrote there is gone");
+    assert!(entries.is_empty(), "compacted entries cannot be read");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_reader_continues_across_a_compaction() {
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "c", "b", "d", "e", "f", "a"]);
     log.borrow_mut().set_config(compacted());
-    // Nothing from memory: the files are what is read.
+    // Evict everything, so that reads use the files.
     log.borrow_mut().evict(usize::MAX);
     let first = running.run(crate::log::read(&log, KafkaOffset(0), KafkaOffset(9), 1)).unwrap();
     assert_eq!(first.batches.len(), 1);
@@ -133,7 +133,7 @@ fn a_damaged_log_is_marked_uncleanable() {
     assert!(sim.rot(Path::new("/data/t-1/00000000000000000002.log"), 66, 1));
     compact_at(&mut running, 0);
     assert_eq!(running.store.compaction_stats().uncleanable_logs, 1);
-    assert!(is_due(&log, NOW), "it stays due, and nobody tries again");
+    assert!(is_due(&log, NOW), "it stays due, but is not retried");
     compact_at(&mut running, 0);
     assert_eq!(running.store.compaction_stats().uncleanable_logs, 1);
 }
