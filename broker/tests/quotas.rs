@@ -10,9 +10,11 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
+use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
-    AlterClientQuotasRequest, CreateTopicsRequest, DescribeClientQuotasRequest, HeartbeatRequest, MetadataRequest,
+    AlterClientQuotasRequest, CreateTopicsRequest, DescribeClientQuotasRequest, FetchRequest, HeartbeatRequest,
+    MetadataRequest,
 };
 use thalweg_testkit::{Broker, Options};
 
@@ -44,6 +46,10 @@ fn alter(asker: &mut Asker, entity: &[(&str, Option<&str>)], key: &str, value: O
 
 fn set(asker: &mut Asker, entity: &[(&str, Option<&str>)], key: &str, value: Option<f64>) {
     assert_eq!(alter(asker, entity, key, value), (0, None));
+}
+
+pub(crate) fn set_for_all(broker: &Broker, key: &str, value: f64) {
+    set(&mut Asker::new(broker.bootstrap(), "quotas-"), &[("user", None)], key, Some(value));
 }
 
 fn client(broker: &Broker, id: &str) -> ClientConfig {
@@ -156,6 +162,23 @@ fn requests_beyond_the_percentage_are_answered_and_the_next_waits() {
     assert!(throttled(&broker, "request_percentage") >= 2);
     set(&mut asker, &[("user", None)], "request_percentage", None);
     assert_eq!(asker.quietly(12, &MetadataRequest::default()).unwrap().throttle_time_ms, 0);
+}
+
+#[test]
+fn a_fetch_that_can_never_fit_its_quota_is_served_and_then_throttled() {
+    for (quota, value) in [("consumer_byte_rate", 100.0), ("request_percentage", 0.00001)] {
+        let (broker, mut asker) = start();
+        asker.create("large", 1, &[]);
+        produce(&client(&broker, "writer"), &asker.name("large"), 0, 1);
+        set_for_all(&broker, quota, value);
+        let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
+        let topic = FetchTopic::default().with_topic(asker.topic("large")).with_partitions(vec![partition]);
+        let request = FetchRequest::default().with_max_bytes(1 << 20).with_topics(vec![topic]);
+        let response = asker.quietly(12, &request).unwrap();
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let bytes: usize = partitions.flat_map(|partition| &partition.records).map(|records| records.len()).sum();
+        assert!(bytes > RECORD_BYTES && response.throttle_time_ms > 0, "{quota}: {bytes} bytes");
+    }
 }
 
 #[test]

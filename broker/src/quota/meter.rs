@@ -112,23 +112,21 @@ impl Meter {
         Answer::Send(pieces)
     }
 
-    /// The size limit for a fetch. A larger response would be throttled even without earlier usage.
+    /// The size limit for a fetch. A larger response would be throttled even without earlier usage. It is at least 1,
+    /// which admits one batch: a single quota window has no allowance.
     pub fn fetch_max_bytes(&self) -> usize {
         let windows = self.core.shared.quotas.windows;
-        self.quotas.of(Kind::Fetch).map_or(usize::MAX, |quota| windows.allowance(quota.per_second) as usize)
+        self.quotas.of(Kind::Fetch).map_or(usize::MAX, |quota| windows.allowance(quota.per_second) as usize).max(1)
     }
 
-    /// Charges the bytes of a fetch. If the client is throttled, refunds them and returns `false`.
+    /// Charges the bytes of a fetch, or returns `false` if the response must be withheld. The request time quota
+    /// withholds nothing: the time is already spent, and each retry would exceed the quota again.
     pub fn may_fetch(&self, bytes: usize) -> bool {
-        self.count_time();
-        self.count(Usage::Fetched { bytes });
-        let throttled = self.throttled.get().is_some();
-        if throttled {
-            for (_, quota, cost) in self.quotas.charged_for(Usage::Fetched { bytes }) {
-                quota.account.rate.take_back(cost);
-            }
-        }
-        !throttled
+        let Some(Quota { per_second, account }) = self.quotas.of(Kind::Fetch) else { return true };
+        let now = self.core.shared.quotas.now();
+        let admission = self.quotas.fetch_gate.admit(&account.rate, now, bytes as u64, *per_second);
+        self.throttle(Kind::Fetch, admission.throttle);
+        admission.is_sent
     }
 
     /// Charges the bytes delivered to a share group member.

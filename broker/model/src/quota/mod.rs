@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod connections;
+pub mod fetch;
 pub mod find;
 mod kind;
 pub mod rate;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use thalweg_protocol::StrBytes;
 
 use self::accounts::{Account, Accounts};
+use self::fetch::FetchGate;
 use self::find::QuotaTable;
 pub use self::kind::{Kind, Unit, Usage};
 use crate::security::Principal;
@@ -31,6 +33,7 @@ pub struct ClientQuotas {
     client_id: Option<StrBytes>,
     /// By kind, in the order of [`Kind::ALL`].
     quotas: [Option<Quota>; Kind::COUNT],
+    pub fetch_gate: FetchGate,
 }
 
 impl ClientQuotas {
@@ -48,7 +51,7 @@ impl ClientQuotas {
             let found = find::find(table, kind, &principal.name, client_id.as_deref().unwrap_or_default())?;
             Some(Quota { per_second: found.per_second, account: accounts.of(now, &found) })
         });
-        Self { generation, principal, client_id, quotas }
+        Self { generation, principal, client_id, quotas, fetch_gate: FetchGate::default() }
     }
 
     pub fn is_for(&self, generation: u64, principal: &Principal, client_id: Option<&StrBytes>) -> bool {

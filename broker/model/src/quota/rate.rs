@@ -71,6 +71,10 @@ impl Rate {
         Self { windows, total: AtomicU64::new(0), newest: AtomicU64::new(0), began }
     }
 
+    pub(super) const fn windows(&self) -> Windows {
+        self.windows
+    }
+
     /// Records usage. Returns the throttle time that brings the rate back within the quota.
     pub fn record(&self, now: Duration, used: u64, per_second: f64) -> Duration {
         self.begin_windows(now);

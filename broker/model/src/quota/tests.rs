@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::accounts::Accounts;
 use super::connections::{ConnectionRates, Verdict};
+use super::fetch::FetchGate;
 use super::find::{Found, Holder, Name, QuotaEntity, QuotaTable};
 use super::rate::{Rate, Windows};
 use super::tokens::Tokens;
@@ -225,4 +226,45 @@ fn connections_come_as_fast_as_they_may() {
     // 160 came about so far; those that were closed do not count.
     assert_eq!(admitted(own, &none, 20.0), 40);
     assert_eq!(rates.judge(START, own, 20.0, &none), Verdict::After(SECOND));
+}
+
+/// One connection for each response size, all under one quota. Each waits out its throttle, and pauses between
+/// fetches. Returns the bytes that each received in 1 000 s.
+fn fetched<const N: usize>(windows: Windows, per_second: f64, connections: [(u64, Duration); N]) -> [u64; N] {
+    let rate = Rate::new(windows);
+    let mut connections = connections.map(|(bytes, pause)| (START, bytes, pause, FetchGate::default(), 0));
+    loop {
+        let (now, bytes, pause, gate, received) = connections.iter_mut().min_by_key(|(now, ..)| *now).unwrap();
+        if *now >= START + 1000 * SECOND {
+            return connections.map(|(.., received)| received);
+        }
+        let admission = gate.admit(&rate, *now, *bytes, per_second);
+        *received += if admission.is_sent { *bytes } else { 0 };
+        *now += admission.throttle + *pause;
+    }
+}
+
+#[test]
+fn a_consumer_gets_batches_of_any_size_at_about_its_rate() {
+    for bytes in [1_000, 100_000, 249_000, 251_000, 300_000, 1_000_000] {
+        let [received] = fetched(windows(), 25_000.0, [(bytes, SECOND / 100)]);
+        assert!((20_000_000..35_000_000).contains(&received), "{received} bytes in batches of {bytes}");
+    }
+    let [received] = fetched(Windows::new(1, SECOND), 25_000.0, [(100_000, SECOND / 100)]);
+    assert!((20_000_000..35_000_000).contains(&received), "{received} bytes with one window");
+}
+
+#[test]
+fn small_fetches_do_not_starve_a_large_one_under_the_same_quota() {
+    let [small, large] = fetched(windows(), 25_000.0, [(1_000, SECOND / 10), (240_000, SECOND / 100)]);
+    assert!(small > 1_000_000 && large > 1_000_000 && small + large < 30_000_000, "{small} and {large} bytes");
+}
+
+#[test]
+fn a_response_that_fits_later_is_withheld_and_not_charged() {
+    let (rate, gate) = (Rate::new(windows()), FetchGate::default());
+    assert!(gate.admit(&rate, START, 200_000, 25_000.0).is_sent);
+    let second = gate.admit(&rate, START, 200_000, 25_000.0);
+    assert_eq!((second.is_sent, second.throttle), (false, 6 * SECOND));
+    assert_eq!(rate.record(START, 50_000, 25_000.0), Duration::ZERO);
 }

@@ -108,7 +108,7 @@ const WAITING_PARTITION_BYTES: usize = size_of::<(Key, Wanted)>() + size_of::<It
 /// A fetch that gets no memory for waiting returns at once. Its connection is then paused for up to this long.
 pub(crate) const PAUSE_INSTEAD_OF_WAIT: Duration = Duration::from_secs(1);
 
-/// A client over its quota gets an empty response. A session that the request created is discarded
+/// The empty response that replaces withheld records. A session that the request created is discarded
 /// (`FetchContext.getThrottledResponse`).
 fn throttled(context: &Context, mode: Mode) -> Answer {
     let session_id = match mode {
