@@ -4,6 +4,7 @@ mod checker;
 mod ends;
 mod histories;
 mod letters;
+mod progress;
 mod readers;
 
 #[test]

@@ -72,14 +72,17 @@ pub enum Response {
 pub struct ShareBeat {
     /// The response to the member.
     pub response: ShareGroupHeartbeatResponse,
-    /// Partitions that the share coordinator must initialize.
+    /// Partitions that the share coordinator must initialize without a start offset.
     pub begins: Vec<(Uuid, i32)>,
+    /// Partitions that were created after the group subscribed. The share coordinator must start them at offset 0
+    /// before the member learns of them, because a first fetch would apply `share.auto.offset.reset`.
+    pub added: Vec<(Uuid, i32)>,
 }
 
 impl ShareBeat {
     /// A response without follow-up work.
     pub(crate) fn answer(response: ShareGroupHeartbeatResponse) -> Response {
-        Response::ShareHeartbeat(Box::new(Self { response, begins: Vec::new() }))
+        Response::ShareHeartbeat(Box::new(Self { response, begins: Vec::new(), added: Vec::new() }))
     }
 }
 
@@ -125,7 +128,7 @@ impl Response {
             }
             Self::ShareHeartbeat(beat) => {
                 let response = ShareGroupHeartbeatResponse::default().with_error_code(code);
-                **beat = ShareBeat { response, begins: Vec::new() };
+                **beat = ShareBeat { response, begins: Vec::new(), added: Vec::new() };
             }
             Self::ShareKept(kept) => *kept = code,
             Self::StreamsHeartbeat(beat) => {

@@ -105,6 +105,10 @@ async fn acquire_one(
         let Some((log, from, end)) = next_read(core, item, &hosted, settings.read_committed)? else { return Ok(got) };
         let read = thalweg_storage::log::read(&log, from, end, size_max_bytes).await;
         let read = read.map_err(|error| errors::of_storage(&error))?;
+        if read.out_of_range {
+            // The log start moved during the read. The empty result must not pass for a gap.
+            continue;
+        }
         let batches = headers(&read.batches);
         let until = batches.last().map_or(end, |batch| batch.next_offset().min(end));
         let aborted = if settings.read_committed {
@@ -114,12 +118,17 @@ async fn acquire_one(
         };
         let visible = visible(&batches, &aborted);
         let read_offsets = Read { from: from.0, until: until.0, batches: &visible };
+        let start_before = hosted.with(|share| share.start_offset())?;
         got.acquired = hosted.with(|share| share.acquire(member, &read_offsets, wanted, core.now()))?;
         core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
             got.records = up_to(read.batches, KafkaOffset(last.last));
             core.recorder.note_fetched(item.group, got.size_bytes() as u64, got.record_count().unsigned_abs());
             return Ok(got);
+        }
+        if let Some(change) = hosted.with(|share| share.progress_since(start_before))? {
+            // No request waits for this write. After a failure the offsets are skipped again.
+            drop(core.keep_share(&hosted, change));
         }
     }
     Ok(got)
@@ -157,7 +166,8 @@ fn headers(chunks: &[Bytes]) -> Vec<BatchHeader> {
     headers
 }
 
-/// The first and last offset of each deliverable batch. Skips markers and aborted transactions.
+/// The first and last offset of each deliverable batch. Skips markers, aborted transactions, and batches that
+/// compaction has emptied.
 fn visible(batches: &[BatchHeader], aborted: &[AbortedTransaction]) -> Vec<(i64, i64)> {
     let mut open: Vec<&AbortedTransaction> = aborted.iter().collect();
     let mut visible = Vec::with_capacity(batches.len());
@@ -171,7 +181,7 @@ fn visible(batches: &[BatchHeader], aborted: &[AbortedTransaction]) -> Vec<(i64,
         }
         let is_aborted = batch.attributes.is_transactional()
             && open.iter().any(|it| it.producer == batch.producer_id && it.first_offset.0 <= first);
-        if !is_aborted {
+        if !is_aborted && batch.records_count > 0 {
             visible.push((first, last));
         }
     }

@@ -1,8 +1,10 @@
 //! ShareGroupHeartbeat (KIP-932)
 //!
 //! Behaviour: see `broker/coordinator/src/group/share/heartbeat.rs`. The response waits up to 5 s for the share
-//! coordinator to initialize partitions that are new to the group. Returns UNSUPPORTED_VERSION while `share.version` is
-//! 0.
+//! coordinator to initialize partitions that are new to the group. Returns COORDINATOR_NOT_AVAILABLE instead of
+//! assigning an added partition whose start is not stored, and UNSUPPORTED_VERSION while `share.version` is 0.
+
+use std::collections::HashSet;
 
 use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
@@ -10,6 +12,7 @@ use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
+use super::session::TopicIndex;
 use crate::dispatch::Context;
 use crate::handlers::{groups, share};
 
@@ -33,10 +36,20 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
     }
     match groups::tell(&context, &group, move |shard, caller, now| shard.share_heartbeat(&request, caller, now)).await {
         Ok(Response::ShareHeartbeat(beat)) => {
-            share::begin(&context, &group, beat.begins).await;
-            beat.response
+            let pending = share::begin(&context, &group, beat.begins, beat.added).await;
+            // The member retries with its previous epoch, and receives the assignment then.
+            if assigns_any(&beat.response, &pending) {
+                failed(ErrorCode::CoordinatorNotAvailable)
+            } else {
+                beat.response
+            }
         }
         Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
+}
+
+fn assigns_any(response: &ShareGroupHeartbeatResponse, partitions: &HashSet<TopicIndex>) -> bool {
+    let mut topics = response.assignment.iter().flat_map(|assignment| &assignment.topic_partitions);
+    topics.any(|topic| topic.partitions.iter().any(|index| partitions.contains(&(topic.topic_id, *index))))
 }

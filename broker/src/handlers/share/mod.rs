@@ -24,7 +24,7 @@ pub(crate) mod k92_delete_share_group_offsets;
 pub mod session;
 pub mod state;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -221,18 +221,32 @@ async fn states_of(core: Rc<Core>, shards: Vec<GroupId>, group: StrBytes) -> Res
     Ok(found)
 }
 
-/// Initializes share-partitions that are new to a group. After a failure or a timeout, the first fetch or a later
-/// heartbeat initializes them.
-pub async fn begin(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>) {
-    if partitions.is_empty() || coordinators::ensure_topic(context, STATE_TOPIC).await.is_err() {
-        return;
+/// Initializes share-partitions: `subscribed` without a start offset, and `added` at offset 0. Returns the added ones
+/// that failed or timed out. A later heartbeat retries both kinds.
+pub async fn begin(
+    context: &Context,
+    group: &StrBytes,
+    subscribed: Vec<TopicIndex>,
+    added: Vec<TopicIndex>,
+) -> HashSet<TopicIndex> {
+    let mut pending: HashSet<TopicIndex> = added.iter().copied().collect();
+    if (subscribed.is_empty() && added.is_empty()) || coordinators::ensure_topic(context, STATE_TOPIC).await.is_err() {
+        return pending;
     }
-    let asked = partitions.into_iter().map(|(topic, partition)| async move {
+    let subscribed = subscribed.into_iter().map(|of| (of, Ask::Begin));
+    let added = added.into_iter().map(|of| (of, Ask::BeginAt { start_offset: 0, leader_epoch: 0 }));
+    let asked = subscribed.chain(added).map(|((topic, partition), ask)| async move {
         let key = StateKey { group: group.clone(), topic, partition };
-        context.core.share_state(&key, Ask::Begin).await.map(|_| (topic, partition))
+        let result = within(BEGIN_TIME_MAX, context.core.share_state(&key, ask)).await?;
+        // A fenced request means that a leader already uses the state.
+        matches!(result, Ok(_) | Err(ErrorCode::FencedLeaderEpoch)).then_some((topic, partition))
     });
-    let begun = within(BEGIN_TIME_MAX, join_all(asked)).await;
-    note_begun(context, group, begun.into_iter().flatten().flatten().collect(), false).await;
+    let begun: Vec<TopicIndex> = join_all(asked).await.into_iter().flatten().collect();
+    for partition in &begun {
+        pending.remove(partition);
+    }
+    note_begun(context, group, begun, false).await;
+    pending
 }
 
 /// Records the initialized partitions in the group. With `create`, a missing group is created.

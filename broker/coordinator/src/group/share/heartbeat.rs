@@ -57,20 +57,24 @@ impl GroupShard {
         };
         check_epoch(&member, request.member_epoch)?;
         let known_bytes = draft.group.size_with(&id);
+        let before = draft.group.clone();
         advance(draft, &member, updated(&member.metadata, request, caller), &terms);
-        let begins = kept::begin_new(draft, &terms);
+        let added = kept::added(&before, &draft.group, &terms);
+        let begins = kept::begin_new(draft, &added, &terms);
         let Some(after) = draft.group.member(&id).cloned() else {
             return Err(ErrorCode::UnknownServerError.into());
         };
         let grown_bytes = draft.group.size_with(&id).saturating_sub(known_bytes);
         self.check_memory(&request.group_id, grown_bytes).map_err(Refusal::no_memory)?;
-        let changed = joins || member.current.assigned != after.current.assigned;
+        // A member that sends its previous epoch has missed a response, and possibly an assignment.
+        let changed =
+            joins || request.member_epoch != member.current.epoch || member.current.assigned != after.current.assigned;
         let response = ShareGroupHeartbeatResponse::default()
             .with_member_id(Some(id.clone()))
             .with_member_epoch(after.current.epoch)
             .with_heartbeat_interval_ms(terms.config.heartbeat_interval_ms)
             .with_assignment(changed.then(|| assignment(&after.current.assigned)));
-        let response = Response::ShareHeartbeat(Box::new(ShareBeat { response, begins }));
+        let response = Response::ShareHeartbeat(Box::new(ShareBeat { response, begins, added }));
         self.commit_draft(&request.group_id, opened, caller.token, response);
         self.schedule_session(&request.group_id, &id, terms.config.session_timeout_ms);
         Ok(())

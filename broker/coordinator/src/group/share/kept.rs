@@ -1,7 +1,11 @@
 //! Tracks the partitions for which the share coordinator holds a group's state. Initialization starts when a member
 //! subscribes, so tools list the partitions before the first fetch. If it fails, the first ShareFetch initializes them.
+//!
+//! `share.auto.offset.reset` applies to the partitions that exist when the group subscribes to their topic. A partition
+//! that is created later holds no record from before the subscription, and starts at offset 0 (KAFKA-20742). Such an
+//! *added* partition is never marked as initializing, which identifies it after a failure or a change of coordinator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 
 use thalweg_protocol::TimestampMs;
@@ -9,7 +13,7 @@ use uuid::Uuid;
 
 use crate::group::caller::{Caller, own};
 use crate::group::classic::Group;
-use crate::group::consumer::{ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
+use crate::group::consumer::{ConsumerGroup, ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
 use crate::group::effect::{Effect, Response};
 use crate::group::shard::GroupShard;
 
@@ -18,20 +22,45 @@ const RETRY_INTERVAL_MS: i64 = 30_000;
 
 type Topics = BTreeMap<Uuid, KeptTopic>;
 
-/// Marks new partitions of the subscribed topics as initializing. Returns the partitions that the share coordinator
-/// must initialize.
-pub(super) fn begin_new(draft: &mut Draft, terms: &Terms) -> Vec<(Uuid, i32)> {
+/// The partitions that were created after the group subscribed, and have no state yet. `before` is the group before
+/// the heartbeat, and `after` has the heartbeat's subscription.
+pub(super) fn added(before: &ConsumerGroup, after: &ConsumerGroup, terms: &Terms) -> Vec<(Uuid, i32)> {
+    let kept = after.kept.clone().unwrap_or_default();
+    let mut added = Vec::new();
+    for topic in after.topics.keys().filter_map(|name| terms.cluster.topic(name)) {
+        // A subscribed name with an unknown id is a topic that was created or recreated during the subscription.
+        if is_known(&kept, topic.id) || before.is_subscribed_to(&topic.name) {
+            let is_added = |of: &(Uuid, i32)| !has(&kept.initialized, *of) && !has(&kept.initializing, *of);
+            added.extend((0..).take(topic.partitions.len()).map(|index| (topic.id, index)).filter(is_added));
+        }
+    }
+    added
+}
+
+fn is_known(kept: &KeptTopics, topic: Uuid) -> bool {
+    kept.initialized.contains_key(&topic) || kept.initializing.contains_key(&topic)
+}
+
+fn has(topics: &Topics, (topic, index): (Uuid, i32)) -> bool {
+    topics.get(&topic).is_some_and(|it| it.partitions.contains(&index))
+}
+
+/// Marks the partitions of newly subscribed topics as initializing. Returns the partitions that the share coordinator
+/// must initialize without a start offset. `added` is the result of [`added`].
+pub(super) fn begin_new(draft: &mut Draft, added: &[(Uuid, i32)], terms: &Terms) -> Vec<(Uuid, i32)> {
     let kept = draft.group.kept.clone().unwrap_or_default();
     let asks_again = terms.now.0.saturating_sub(draft.group.kept_asked_at.0) >= RETRY_INTERVAL_MS;
+    let added: HashSet<&(Uuid, i32)> = added.iter().collect();
+    let is_due = |of: (Uuid, i32)| {
+        !has(&kept.initialized, of) && !added.contains(&of) && (asks_again || !has(&kept.initializing, of))
+    };
     let mut initializing = kept.initializing.clone();
     let mut begins = Vec::new();
     for topic in draft.group.topics.keys().filter_map(|name| terms.cluster.topic(name)) {
-        let has = |topics: &Topics, index: i32| topics.get(&topic.id).is_some_and(|it| it.partitions.contains(&index));
-        let is_new = |index: &i32| !has(&kept.initialized, *index) && (asks_again || !has(&kept.initializing, *index));
-        let new: Vec<i32> = (0..).take(topic.partitions.len()).filter(is_new).collect();
-        if !new.is_empty() {
-            begins.extend(new.iter().map(|index| (topic.id, *index)));
-            initializing.entry(topic.id).or_insert_with(|| named(&topic.name)).partitions.extend(new);
+        let due: Vec<i32> = (0..).take(topic.partitions.len()).filter(|index| is_due((topic.id, *index))).collect();
+        if !due.is_empty() {
+            begins.extend(due.iter().map(|index| (topic.id, *index)));
+            initializing.entry(topic.id).or_insert_with(|| named(&topic.name)).partitions.extend(due);
         }
     }
     if !begins.is_empty() {
@@ -50,7 +79,8 @@ fn named(name: &str) -> KeptTopic {
 
 impl GroupShard {
     /// Records that the share coordinator initialized these partitions. Responds once the record is durable. With
-    /// `create`, a missing group is created.
+    /// `create`, an operator has set their offsets: a missing group is created, and the other partitions of a topic
+    /// that is new to the group are marked as initializing.
     pub fn share_begun(
         &mut self,
         group: &str,
@@ -64,6 +94,11 @@ impl GroupShard {
             for (id, index) in partitions {
                 // The state of a deleted topic is dropped anyway.
                 let Some(name) = cluster.name_of(*id) else { continue };
+                if create && !is_known(kept, *id) {
+                    let count = cluster.topic(name).map_or(0, |topic| topic.partitions.len());
+                    kept.initializing
+                        .insert(*id, KeptTopic { name: own(name), partitions: (0..).take(count).collect() });
+                }
                 kept.initialized.entry(*id).or_insert_with(|| named(name)).partitions.insert(*index);
                 if let Some(topic) = kept.initializing.get_mut(id) {
                     topic.partitions.remove(index);
@@ -108,10 +143,7 @@ impl GroupShard {
 
     /// Removes a deleted topic from all share groups.
     pub(crate) fn drop_kept(&mut self, topic: Uuid) {
-        let knows = |kept: &KeptTopics| {
-            let begun = kept.initializing.contains_key(&topic) || kept.initialized.contains_key(&topic);
-            begun || kept.deleting.contains_key(&topic)
-        };
+        let knows = |kept: &KeptTopics| is_known(kept, topic) || kept.deleting.contains_key(&topic);
         let concerned = |group: &&Group| {
             let group = group.modern.current();
             group.and_then(|group| group.kept.as_deref()).is_some_and(knows)

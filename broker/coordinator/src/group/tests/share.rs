@@ -59,7 +59,7 @@ impl Bench {
 }
 
 impl Names {
-    pub(super) fn share_beat(&mut self, ShareBeat { response: beat, begins }: &ShareBeat) -> String {
+    pub(super) fn share_beat(&mut self, ShareBeat { response: beat, begins, added }: &ShareBeat) -> String {
         if beat.error_code != 0 {
             let message = beat.error_message.as_deref().map_or_else(String::new, |message| format!(": {message}"));
             return format!("share-beat {}{message}", error(beat.error_code));
@@ -69,13 +69,16 @@ impl Names {
             let topics = assignment.topic_partitions.iter().map(|topic| (topic.topic_id, topic.partitions.clone()));
             format!(" has {}", self.partitions(topics))
         });
-        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
-        begins.iter().for_each(|(topic, index)| topics.entry(*topic).or_default().push(*index));
-        let begins =
-            if topics.is_empty() { String::new() } else { format!(" begins {}", self.partitions(topics.into_iter())) };
+        let (begins, added) = (self.labelled("begins", begins), self.labelled("added", added));
         format!(
-            "share-beat {member} epoch={} every={}{assigned}{begins}",
+            "share-beat {member} epoch={} every={}{assigned}{begins}{added}",
             beat.member_epoch, beat.heartbeat_interval_ms
         )
+    }
+
+    fn labelled(&mut self, label: &str, partitions: &[(Uuid, i32)]) -> String {
+        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
+        partitions.iter().for_each(|(topic, index)| topics.entry(*topic).or_default().push(*index));
+        if topics.is_empty() { String::new() } else { format!(" {label} {}", self.partitions(topics.into_iter())) }
     }
 }

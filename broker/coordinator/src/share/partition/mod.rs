@@ -212,6 +212,13 @@ impl SharePartition {
         Some(self.change(Vec::new()))
     }
 
+    /// The change to store if the start offset has passed `before`. [`Self::acquire`] moves it over offsets without a
+    /// record for the group, and no acknowledgement follows those.
+    #[must_use]
+    pub fn progress_since(&self, before: i64) -> Option<StateChange> {
+        (self.start > before).then(|| self.change(Vec::new()))
+    }
+
     fn change(&self, mut batches: Vec<StateBatch>) -> StateChange {
         batches.retain(|batch| batch.last >= self.start);
         let delivery_complete_count = i32::try_from(self.runs.done_count()).unwrap_or(i32::MAX);

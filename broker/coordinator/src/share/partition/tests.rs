@@ -145,6 +145,8 @@ fn what_holds_no_records_is_passed_over() {
     let read = Read { from: 2, until: 14, batches: &[] };
     assert!(share.acquire(&member("a"), &read, about(100), NOW).is_empty());
     assert_eq!((share.start_offset(), share.next_offset()), (14, Some(14)));
+    assert_eq!(share.progress_since(2), Some(StateChange { start_offset: 14, ..StateChange::default() }));
+    assert_eq!(share.progress_since(14), None);
 }
 
 #[test]
