@@ -1,4 +1,6 @@
-//! What only recovery does to a log.
+//! The changes that only recovery makes to a log.
+//!
+//! A crash can end the write-ahead log after any record, so no record may rely on a later one.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -9,7 +11,7 @@ use super::PartitionLog;
 use crate::types::HardState;
 
 impl PartitionLog {
-    /// The checkpoint may be ahead of what the write-ahead log came to say: neither a term nor a vote is taken back.
+    /// Applies a recorded hard state. The checkpoint may be newer than the record, so a term or a vote is never undone.
     pub(crate) fn replay_hard_state(&mut self, state: HardState) {
         let known = self.hard_state;
         let forgets_vote = state.term == known.term && state.vote == 0 && known.vote != 0;
@@ -18,10 +20,19 @@ impl PartitionLog {
         }
     }
 
-    /// A log start that was recorded. What it refers to may be behind what is known to be committed yet: it was committed
-    /// when it was recorded, so everything before it is.
+    /// Raises the term to that of the last entry or snapshot, whose record precedes the hard state's. The replica has
+    /// no vote in that term, because Raft sends a vote only after the hard state is durable.
+    pub(crate) fn adopt_last_term(&mut self) {
+        let term = self.last_term();
+        if term > self.hard_state.term {
+            self.hard_state = HardState { term, vote: 0, ..self.hard_state };
+        }
+    }
+
+    /// Applies a recorded log start. It proves that every batch with an earlier offset was committed, but not the
+    /// Raft-only entries that follow those.
     pub(crate) fn replay_log_start(&mut self, offset: KafkaOffset) {
-        let reached = self.tail.iter().take_while(|entry| entry.next_offset <= offset).last();
+        let reached = self.tail.iter().take_while(|entry| entry.base_offset < offset).last();
         if let Some(index) = reached.map(|entry| entry.entry.index)
             && index > self.commit
         {
@@ -31,17 +42,18 @@ impl PartitionLog {
         self.drop_segments_below_start();
     }
 
-    /// All records are applied: the last commit hint holds.
+    /// Applies the last commit hint, after all records.
     pub(crate) fn finish_replay(&mut self) {
+        self.adopt_last_term();
         let hint = self.hard_state.commit.min(self.last_index());
         if hint > self.commit {
             self.commit(hint);
         }
-        // A checkpoint may have the new start with segments before it, which were deleted since.
+        // The checkpoint may list segments below the log start that were deleted afterwards.
         self.drop_segments_below_start();
     }
 
-    /// The data directory was moved since the log was created: what counts is where it is configured to be.
+    /// Follows a single data directory that was moved after the log was created.
     pub(crate) fn relocate(&mut self, log_dirs: &[PathBuf]) {
         let [only] = log_dirs else { return };
         let dir = &self.descriptor.dir;

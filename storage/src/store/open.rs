@@ -182,6 +182,9 @@ impl Replay {
         if let Err(problem) = self.try_apply(record) {
             self.failed.insert(group, problem);
         }
+        if let Some(log) = self.logs.get_mut(&group) {
+            log.adopt_last_term();
+        }
     }
 
     fn try_apply(&mut self, record: WalRecord) -> Result<(), String> {
@@ -212,8 +215,9 @@ impl Replay {
                 Ok(())
             }
             WalRecord::Members { group, from, members } => {
-                if let Some(log) = self.logs.get_mut(&group) {
-                    // Memory of their own: the file that was read must not stay because of them.
+                // Members from beyond the log's end belong to a log that the checkpoint has already discarded.
+                if let Some(log) = self.logs.get_mut(&group).filter(|log| from <= log.last_index()) {
+                    // A copy, so that the members do not pin the file's buffer.
                     log.note_members(from, Bytes::copy_from_slice(&members));
                 }
                 Ok(())
@@ -274,7 +278,9 @@ impl Replay {
         let Some(log) = self.logs.get_mut(&group).filter(|log| entry.index > log.commit) else { return Ok(()) };
         let before = log.term_at(entry.index.previous());
         let is_replaced = before.is_some_and(|before| entry.term < before);
-        let may_be = self.replaced.contains(&group) || self.unmet.contains(&group) && entry.term < log.hard_state.term;
+        // A log that was emptied for a rebuild has its former end in `votes_from`.
+        let is_old = entry.term < log.hard_state.term || entry.index <= log.descriptor.votes_from;
+        let may_be = self.replaced.contains(&group) || self.unmet.contains(&group) && is_old;
         if is_replaced || before.is_none() && may_be {
             self.replaced.insert(group);
             return Ok(());

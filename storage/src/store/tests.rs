@@ -27,6 +27,7 @@ mod life;
 mod members;
 mod migration;
 mod moving;
+mod prefixes;
 mod reader;
 mod reading;
 mod removal;
