@@ -6,6 +6,8 @@
 //! transaction.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use thalweg_coordinator::Guard;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
@@ -13,6 +15,10 @@ use thalweg_storage::log::producers::Claim;
 
 /// Maximum pending verifications per partition. The oldest is evicted first and must be repeated.
 const WAITING_MAX: usize = 10_000;
+
+/// Shared by all partitions of the process. A request keeps its guard while its partition is reopened, on this core or
+/// on another.
+static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
@@ -33,14 +39,19 @@ pub struct Beginning {
 }
 
 /// The pending verifications of one partition.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Verifications {
     waiting: HashMap<ProducerId, Waiting>,
     /// The oldest first.
     order: BTreeMap<Guard, ProducerId>,
-    next: u64,
-    /// Guards below this one were issued before the last leadership change.
+    /// Guards below this one were issued before the partition was opened, or before the last leadership change.
     first: u64,
+}
+
+impl Default for Verifications {
+    fn default() -> Self {
+        Self { waiting: HashMap::new(), order: BTreeMap::new(), first: NEXT_GUARD.load(Relaxed) }
+    }
 }
 
 impl Verifications {
@@ -60,8 +71,7 @@ impl Verifications {
         {
             self.waiting.remove(&oldest);
         }
-        let guard = Guard(self.next);
-        self.next += 1;
+        let guard = Guard(NEXT_GUARD.fetch_add(1, Relaxed));
         self.order.insert(guard, producer);
         self.waiting.insert(producer, Waiting { guard, epoch, lowest_sequence: sequence, epoch_per_transaction });
         guard
@@ -81,10 +91,10 @@ impl Verifications {
     pub(super) fn forget(&mut self) {
         self.waiting.clear();
         self.order.clear();
-        self.first = self.next;
+        self.first = NEXT_GUARD.load(Relaxed);
     }
 
-    /// Whether a leadership change has invalidated this guard.
+    /// Whether a reopening or a leadership change has invalidated this guard.
     pub(super) fn is_forgotten(&self, guard: Option<Guard>) -> bool {
         guard.is_some_and(|guard| guard.0 < self.first)
     }
@@ -142,6 +152,15 @@ mod tests {
         assert!(verifications.is_forgotten(Some(guard)) && !verifications.is_forgotten(None));
         assert_eq!(verifications.claim(ProducerId(1), Some(guard)).lowest_sequence, None);
         assert_ne!(verifications.begin(beginning(1, 0, 5000)), guard);
+    }
+
+    #[test]
+    fn a_guard_is_invalid_after_the_partition_is_reopened() {
+        let old = Verifications::default().begin(beginning(1, 0, 0));
+        let mut reopened = Verifications::default();
+        let guard = reopened.begin(beginning(1, 0, 0));
+        assert!(reopened.is_forgotten(Some(old)) && !reopened.claim(ProducerId(1), Some(old)).verified);
+        assert!(!reopened.is_forgotten(Some(guard)) && reopened.claim(ProducerId(1), Some(guard)).verified);
     }
 
     #[test]
