@@ -86,6 +86,10 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     };
     for dir in removed.iter().map(|log| log.borrow().descriptor().dir.clone()).filter(|dir| !is_done(dir)) {
         remove_dir(disk.as_ref(), &dir).await?;
+        // A directory that has left `log.dirs` may be gone altogether.
+        if let Some(parent) = dir.parent().filter(|parent| log_dirs.iter().any(|log_dir| log_dir == parent)) {
+            disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
+        }
     }
     let staging = staging_in(first);
     stage(disk.as_ref(), &staging, cores, &logs).await?;

@@ -178,3 +178,38 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         assert_eq!(store.log(GroupId(2)).unwrap().borrow().last_index(), RaftIndex(20), "{turns} turns: the other one");
     }
 }
+
+/// A checkpoint runs beside the removal, and the crash may also interrupt the change of cores.
+#[test]
+fn a_crash_leaves_no_directory_behind_when_the_number_of_cores_changes() {
+    let log_dirs = config().log_dirs;
+    for (seed, turns) in (0..6).flat_map(|seed| (0..50).map(move |turns| (seed, turns))) {
+        let sim = SimDisk::new(seed);
+        let mut running = Running::open(&sim);
+        for group in [1, 2] {
+            running.filled(group, 20);
+        }
+        let store = running.store.clone();
+        running.run(store.checkpoint()).unwrap();
+        sim.set_faults(SimFaults { one_at_a_time: true, write_delay_polls_max: seed, ..SimFaults::default() });
+        store.remove(GroupId(1));
+        running.begin(turns, async move { store.checkpoint().await.unwrap_or_default() });
+        drop(running);
+        sim.power_cut();
+        let change = async || rehome(sim.disk(), &log_dirs, 2, &Lost::default()).await.unwrap();
+        let interrupted = futures::future::select(Box::pin(change()), Box::pin(crate::io::sim::polls(turns * seed)));
+        drop(futures::executor::block_on(interrupted));
+        sim.power_cut();
+        futures::executor::block_on(change());
+        for core in 0..2 {
+            let wal = WalConfig { dir: format!("/data/thalweg/core-{core}/wal").into(), ..config().wal };
+            let mut again = Running::try_open(&sim, StoreConfig { core, cores: 2, wal, ..config() }).unwrap();
+            // The broker repeats a removal that was not durable.
+            again.store.remove(GroupId(1));
+            again.settle();
+            again.run(again.store.clone().tick(TimestampMs(i64::MAX / 2))).unwrap();
+        }
+        let names = futures::executor::block_on(sim.disk().read_dir(Path::new("/data"))).unwrap();
+        assert_eq!(names, ["t-2", "thalweg"].map(PathBuf::from), "seed {seed}, {turns} turns");
+    }
+}
