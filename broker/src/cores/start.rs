@@ -191,7 +191,7 @@ impl Core {
             self.in_background(Rc::clone(self).run_owed_votes());
             self.in_background(Rc::clone(self).run_unclean_elections());
             self.in_background(Rc::clone(self).run_balancer());
-            self.in_background(Rc::clone(self).run_migrations());
+            self.in_background(crate::replicas::migration::run_migrations(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_metadata_watch());
         }
         self.in_background(Rc::clone(self).run_member_changes());

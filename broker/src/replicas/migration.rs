@@ -2,8 +2,8 @@
 //! replica at a time.
 //!
 //! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other
-//! node is elected; the cluster's balancer spreads the leaders. The durable steps are in `thalweg_storage::store`
-//! (`migrate.rs`).
+//! node is elected; the cluster's balancer spreads the leaders. [`Migrator`] is the protocol, and this file drives
+//! it.
 //!
 //! **Invariant:** no core reconciles during a migration: it would take the replica for missing, and create it.
 
@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
-use thalweg_model::CoreId;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Permit, Signal, sleep, within};
@@ -22,13 +21,20 @@ use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{Owners, ParkedLog};
 
-use self::plan::{CoreLoad, Migration, plan};
+pub use self::migrator::{Action, Event, Migrator};
+pub use self::plan::{CoreLoad, Migration};
 use crate::cores::{Core, Stopping};
 
+mod migrator;
 mod plan;
+#[cfg(test)]
+mod tests;
 
 /// The time limit for a sole replica to commit its accepted batches, and again to regain leadership.
 const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The pause before the list of owners is committed again on a full drive.
+const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One core's part in migrations.
 pub(crate) struct Migrations {
@@ -77,91 +83,97 @@ fn cpu_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-// On the first core.
-impl Core {
-    /// Migrates a replica from a core that is overloaded in two consecutive intervals.
-    pub(crate) async fn run_migrations(self: Rc<Self>) {
-        let config = &self.shared.config;
-        let Some(interval) = config.migration_interval.filter(|_| self.shared.cores > 1) else { return };
-        let mut overloaded = None;
-        loop {
-            sleep(interval).await;
-            let Ok(loads) = self.on_all(async |core| core.take_load()).await else { return };
-            // A node that loses a core must report that core's replicas to the controller, which needs this level.
-            let may_migrate = self.image().level >= ClusterLevel::FULL_NODES && !self.shared.is_leaving();
-            match plan(&loads, config.migration_busy_percent).filter(|_| may_migrate) {
-                Some(migration) if overloaded.take() == Some(migration.from) => {
-                    if self.migrate(migration).await.is_err() {
-                        return;
-                    }
-                }
-                planned => overloaded = planned.map(|migration| migration.from),
+/// Drives the node's [`Migrator`], on the first core.
+pub(crate) async fn run_migrations(core: Rc<Core>) {
+    let config = &core.shared.config;
+    let Some(interval) = config.migration_interval.filter(|_| core.shared.cores > 1) else { return };
+    let owners = core.replicas.migrations.owners.borrow().clone();
+    let mut migrator = Migrator::new(owners, core.shared.cores, config.migration_busy_percent);
+    loop {
+        sleep(interval).await;
+        let Ok(loads) = on_all(&core, async |core| core.take_load()).await else { return };
+        // A node that loses a core must report that core's replicas to the controller, which needs this level.
+        let may_migrate = core.image().level >= ClusterLevel::FULL_NODES && !core.shared.is_leaving();
+        if let Some(migration) = migrator.choose(&loads, may_migrate)
+            && migrate(&core, &mut migrator, migration).await.is_err()
+        {
+            return;
+        }
+    }
+}
+
+async fn migrate(core: &Rc<Core>, migrator: &mut Migrator, migration: Migration) -> Result<(), Stopping> {
+    let (image, mut paused_at) = (core.image(), Instant::now());
+    let mut next = Some(migrator.begin(migration, |group| image.groups.contains_key(&group)));
+    while let Some(action) = next {
+        if matches!(action, Action::Hold(_)) {
+            paused_at = Instant::now();
+        }
+        next = migrator.handle(carry_out(core, action, image.version).await?);
+    }
+    let Migration { group, from, to } = migration;
+    if migrator.owner(group) == to {
+        core.shared.metrics.migrations.add(1);
+        tracing::info!(%group, from = from.0, to = to.0, pause = ?paused_at.elapsed(), "a replica migrated to another core");
+    }
+    Ok(())
+}
+
+/// `version` is that of the image from which the migrator learned of deleted groups.
+async fn carry_out(first: &Rc<Core>, action: Action, version: u64) -> Result<Event, Stopping> {
+    let (disk, log_dirs) = (direct_disk(), &first.shared.config.log_dirs);
+    Ok(match action {
+        Action::CheckpointRemovals => {
+            first.settle(version).await?;
+            let take = async |core: Rc<Core>| {
+                !core.shared.is_stopping() && core.or_fail(core.store.checkpoint_removals().await)
+            };
+            Event::done_if(!on_all(first, take).await?.contains(&false))
+        }
+        Action::StageOwners(owners) => {
+            let staged = owners.stage(disk.as_ref(), log_dirs).await;
+            if let Err(error) = &staged {
+                tracing::warn!(%error, "migration skipped: cannot write the list of owners");
             }
+            Event::done_if(staged.is_ok())
         }
-    }
+        Action::CommitOwners(owners) => match owners.commit(disk.as_ref(), log_dirs).await {
+            Ok(()) => Event::Done,
+            Err(error) if error.is_disk_full() => {
+                tracing::warn!(%error, "a migration waits for free space");
+                sleep(COMMIT_RETRY_INTERVAL).await;
+                Event::Failed
+            }
+            Err(error) => first.storage_failed(&error),
+        },
+        Action::Hold(migration) => Event::Held(on_all(first, move |core| core.hold(migration)).await?),
+        Action::Park { core, group } => Event::Parked(first.on(core, move |core| core.park_replica(group)).await?),
+        Action::Take { core, group, log } => {
+            let take = async move |core: Rc<Core>| {
+                !core.shared.is_stopping() && core.or_fail(core.store.take_parked(group, log).await)
+            };
+            Event::done_if(first.on(core, take).await?)
+        }
+        Action::Resume { core, group } => {
+            first.on(core, move |core| core.resume_replica(group)).await?;
+            Event::Done
+        }
+        Action::Release { group, owners } => {
+            on_all(first, async move |core| core.release(group, owners)).await?;
+            Event::Done
+        }
+    })
+}
 
-    async fn on_all<R, Fut>(
-        self: &Rc<Self>,
-        job: impl FnOnce(Rc<Self>) -> Fut + Clone + Send + 'static,
-    ) -> Result<Vec<R>, Stopping>
-    where
-        R: Send + 'static,
-        Fut: Future<Output = R> + 'static,
-    {
-        try_join_all(self.cores().map(|core| self.on(core, job.clone()))).await
-    }
-
-    async fn migrate(self: &Rc<Self>, migration: Migration) -> Result<(), Stopping> {
-        let Migration { group, from, to } = migration;
-        let mut owners = self.owners_without_deleted().await?;
-        owners.migrated.insert(group, from.0);
-        let listed = owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await;
-        self.replicas.migrations.owners.replace(owners.clone());
-        if let Err(error) = listed {
-            tracing::warn!(%group, %error, "migration skipped: cannot write the list of owners");
-            return Ok(());
-        }
-        let began = Instant::now();
-        let versions = self.on_all(move |core| core.hold(migration)).await?;
-        let agree = versions.iter().all(|version| version.is_some() && Some(version) == versions.first());
-        if agree && self.hand_to_core(migration).await? {
-            owners.migrated.insert(group, to.0);
-            // A failure is fatal: only a restart can tell which list of owners is durable.
-            self.or_fail(owners.write(direct_disk().as_ref(), &self.shared.config.log_dirs).await);
-        }
-        let owner = CoreId(owners.of(group, self.shared.cores));
-        self.on(owner, move |core| core.resume_replica(group)).await?;
-        self.on_all(async move |core| core.release(group, owners)).await?;
-        if owner == to {
-            self.shared.metrics.migrations.add(1);
-            tracing::info!(%group, from = from.0, to = to.0, pause = ?began.elapsed(), "a replica migrated to another core");
-        }
-        Ok(())
-    }
-
-    /// Returns whether the replica is durably parked on both cores.
-    async fn hand_to_core(self: &Rc<Self>, Migration { group, from, to }: Migration) -> Result<bool, Stopping> {
-        let Some(state) = self.on(from, move |core| core.park_replica(group)).await? else { return Ok(false) };
-        self.on(to, async move |core| {
-            !core.shared.is_stopping() && core.or_fail(core.store.take_parked(group, state).await)
-        })
-        .await
-    }
-
-    /// Removes deleted groups from the list of owners, after they have left every core's checkpoint.
-    async fn owners_without_deleted(self: &Rc<Self>) -> Result<Owners, Stopping> {
-        let (mut owners, image) = (self.replicas.migrations.owners.borrow().clone(), self.image());
-        if owners.migrated.keys().all(|group| image.groups.contains_key(group)) {
-            return Ok(owners);
-        }
-        self.settle(image.version).await?;
-        let taken = self
-            .on_all(async |core| !core.shared.is_stopping() && core.or_fail(core.store.checkpoint_removals().await));
-        if !taken.await?.contains(&false) {
-            owners.migrated.retain(|group, _| image.groups.contains_key(group));
-        }
-        Ok(owners)
-    }
+async fn on_all<R, Fut>(
+    first: &Rc<Core>,
+    job: impl FnOnce(Rc<Core>) -> Fut + Clone + Send + 'static,
+) -> Result<Vec<R>, Stopping>
+where
+    R: Send + 'static,
+    Fut: Future<Output = R> + 'static,
+{
+    try_join_all(first.cores().map(|core| first.on(core, job.clone()))).await
 }
 
 // On each core.

@@ -6,7 +6,7 @@ mod deliveries;
 mod hand_over;
 mod host;
 mod members;
-mod migration;
+pub mod migration;
 mod moves;
 mod placement;
 mod reconcile;

@@ -126,6 +126,10 @@ impl Deleter {
         let (dir, gone, delay_ms) = {
             let mut log = log.borrow_mut();
             let log = &mut *log;
+            if log.disk_state.removed {
+                // The log was replaced or removed while retention waited. Its successor may use the same file names.
+                return Ok(());
+            }
             let gone: Vec<_> = log.disk_state.doomed.extract_if(.., |(base, _)| !log.direct.pins(*base)).collect();
             (log.descriptor().dir.clone(), gone, log.config().file_delete_delay_ms)
         };

@@ -1,14 +1,15 @@
-//! A log migrates to another core of its node (docs/adr/0027). Its files stay where they are; only its state changes checkpoints.
+//! The migration of a log to another core of its node (docs/adr/0027). Its files stay in place, and its state moves
+//! from one core's checkpoint to the other's.
 //!
-//! | step | a start after it finds the log on |
+//! | step | after a crash, the log is on |
 //! |---|---|
-//! | [`Owners`](super::Owners) lists the group with its present core | the old core |
-//! | the old core parks it: [`Store::park`] | the old core |
-//! | the new core has it in a checkpoint, parked too: [`Store::take_parked`] | the old core |
-//! | `Owners` lists it with the new core | the new core |
-//! | the new core resumes it, and the old one forgets it | the new core |
+//! | [`Owners`](super::Owners) lists the group with its current core | the old core |
+//! | the old core parks the log: [`Store::park`] | the old core |
+//! | the new core writes the parked log to a checkpoint: [`Store::take_parked`] | the old core |
+//! | `Owners` lists the group with the new core | the new core |
+//! | the new core resumes the log, and the old core forgets it | the new core |
 //!
-//! **Invariant:** nobody touches the files of a parked log, so either core's copy is right until `Owners` has decided.
+//! **Invariant:** the segments of a parked log do not change, so both cores' copies of its state are valid.
 
 use std::rc::Rc;
 
@@ -21,54 +22,60 @@ use crate::error::StorageError;
 use crate::log::{Direct, PartitionLog, STATE_VERSION, contain, sync_files, write_committed_so_far};
 use crate::types::GroupId;
 
-/// A log as a checkpoint has it, on its way to another core.
-#[derive(Clone)]
+/// The state of a migrating log, in the checkpoint's encoding.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ParkedLog(pub(super) Bytes);
 
 pub(super) struct Parked {
     pub(super) state: ParkedLog,
-    /// The references of this core's write-ahead log, in case the log stays.
+    /// The direct appends that this core's write-ahead log refers to, in case the log stays here.
     direct: Direct,
 }
 
 impl Store {
-    /// Whether the log is whole, and nothing but appends and retention is under way on it.
+    /// Whether the log is undamaged, and is not being moved, compacted or cut by retention. The parked state has no
+    /// list of the segments that await deletion.
     pub fn may_park(&self, group: GroupId) -> bool {
-        let is_whole = !self.inner.shared.damages.has(group);
-        is_whole && !self.is_disk_full() && self.log(group).is_some_and(|log| log.borrow().is_append_only())
+        let is_quiet = |log: &PartitionLog| log.is_append_only() && log.disk_state.doomed.is_empty();
+        let is_intact = !self.inner.shared.damages.has(group);
+        is_intact && !self.is_disk_full() && self.log(group).is_some_and(|log| is_quiet(&log.borrow()))
     }
 
-    /// Takes a log out of service; checkpoints keep its state. Nothing may be appended to it any more. `None` where it has to stay.
+    /// Takes a log out of service, while checkpoints keep its state. The caller must have stopped appending to it.
+    /// Returns `None` if the log must stay. In both cases all its records are durable afterwards.
     ///
     /// # Errors
     /// As [`Store::run`].
     pub async fn park(&self, group: GroupId) -> Result<Option<ParkedLog>, StorageError> {
+        let state = self.try_park(group).await?;
+        // A reopened Raft group takes its whole log for durable, and acknowledges it. And if the log returns to this
+        // core later, the checkpoint that takes it must cover all its earlier records here.
+        self.inner.wait_durable(self.inner.wal.last_appended()).await?;
+        Ok(state)
+    }
+
+    async fn try_park(&self, group: GroupId) -> Result<Option<ParkedLog>, StorageError> {
         let inner = &self.inner;
         let Some(log) = self.log(group) else { return Ok(None) };
-        let state = {
-            // A checkpoint that is under way would add the log once it is over.
-            let _checkpoints = inner.checkpointing.pass().await;
-            let gate = log.borrow().writing.clone();
-            let _writing = gate.pass().await;
-            inner.tolerate_full_disk(contain(&log, write_committed_so_far(&log)).await)?;
-            contain(&log, sync_files(&log)).await?;
-            if !self.may_park(group) || !log.borrow().swaps().is_empty() {
-                return Ok(None);
-            }
-            let (mut log, mut state) = (log.borrow_mut(), BytesMut::new());
-            log.encode_state(&mut state);
-            log.end();
-            let state = ParkedLog(state.freeze());
-            inner.logs.borrow_mut().remove(&group);
-            inner.parked.borrow_mut().insert(group, Parked { state: state.clone(), direct: log.direct.hand_on() });
-            state
-        };
-        // Should it ever come back, that checkpoint has to cover all of its records here.
-        inner.wait_durable(inner.wal.last_appended()).await?;
+        // A checkpoint in progress would otherwise encode the log after it has ended.
+        let _checkpoints = inner.checkpointing.pass().await;
+        let gate = log.borrow().writing.clone();
+        let _writing = gate.pass().await;
+        inner.tolerate_full_disk(contain(&log, write_committed_so_far(&log)).await)?;
+        contain(&log, sync_files(&log)).await?;
+        if !self.may_park(group) || !log.borrow().swaps().is_empty() {
+            return Ok(None);
+        }
+        let (mut log, mut state) = (log.borrow_mut(), BytesMut::new());
+        log.encode_state(&mut state);
+        log.end();
+        let state = ParkedLog(state.freeze());
+        inner.logs.borrow_mut().remove(&group);
+        inner.parked.borrow_mut().insert(group, Parked { state: state.clone(), direct: log.direct.hand_on() });
         Ok(Some(state))
     }
 
-    /// Makes another core's parked log durable here. False on a full disk.
+    /// Makes another core's parked log durable on this core. Returns false on a full disk.
     ///
     /// # Errors
     /// As [`Store::run`].
@@ -93,7 +100,7 @@ impl Store {
         self.log(group).map(recovered)
     }
 
-    /// Another core owns the log.
+    /// Drops the parked state of a log that another core owns.
     pub fn forget_parked(&self, group: GroupId) {
         self.inner.parked.borrow_mut().remove(&group);
     }

@@ -1,6 +1,7 @@
-//! Which core owns a group: `group % cores`, unless the group has migrated. Format: `docs/formats/owners.md`.
+//! The core that owns a group: `group % cores`, unless the group has migrated. Format: `docs/formats/owners.md`.
 //!
-//! Every drive has a copy of the list. Writing it is what makes a migration final (`migrate.rs`).
+//! Every drive has a copy of the list. A change is staged beside each copy and then renamed into place. The rename
+//! makes a migration final (`migrate.rs`), and needs no free space.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,12 +15,13 @@ use crate::io::Disk;
 use crate::types::GroupId;
 
 pub(super) const FILE_NAME: &str = "owners";
+const STAGED_NAME: &str = "owners.next";
 const MAGIC: [u8; 8] = *b"THALWEGO";
 const VERSION: u16 = 1;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Owners {
-    /// Rises with each write: a crash can leave drives with different lists.
+    /// Incremented with each change, because a crash can leave drives with different lists.
     generation: u64,
     /// A group stays listed when it is back on its first core, as another core's checkpoint may still have it.
     pub migrated: BTreeMap<GroupId, usize>,
@@ -59,26 +61,59 @@ impl Owners {
         }
     }
 
-    /// Makes this the list of every drive.
-    ///
-    /// # Errors
-    /// When the disk fails. The next start finds this list or the one before.
-    pub async fn write(&mut self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
-        self.generation += 1;
-        self.spread(disk, log_dirs).await
+    /// The list that follows this one, with `group` on `core`.
+    #[must_use]
+    pub fn with_owner(&self, group: GroupId, core: usize) -> Self {
+        let mut next = Self { generation: self.generation + 1, migrated: self.migrated.clone() };
+        next.migrated.insert(group, core);
+        next
     }
 
-    /// Writes it to the drives that have another.
-    pub(super) async fn spread(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+    /// Writes this list beside the current one on every drive. A start ignores staged lists.
+    ///
+    /// # Errors
+    /// When a drive fails or is full.
+    pub async fn stage(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
         for path in log_dirs.iter().map(|log_dir| path_in(log_dir)) {
-            if !Self::read_file(disk, &path).await.is_ok_and(|found| found == *self) {
-                disk.replace_file(&path, self.encode()).await.map_err(StorageError::io("write", &path))?;
+            let staged = path.with_file_name(STAGED_NAME);
+            // A crash between two renames leaves the list staged on the remaining drives, which may be full.
+            let is_staged = disk.read_file(&staged).await.is_ok_and(|found| found == self.encode());
+            if !is_staged && !self.is_in(disk, &path).await {
+                disk.replace_file(&staged, self.encode()).await.map_err(StorageError::io("write", &staged))?;
             }
         }
         Ok(())
     }
 
-    /// Every group is on core `group % cores` again, and on no other.
+    /// Makes this list, which must be staged, the current one on every drive. May be repeated.
+    ///
+    /// # Errors
+    /// When a drive fails. The next start finds this list or the previous one.
+    pub async fn commit(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+        for path in log_dirs.iter().map(|log_dir| path_in(log_dir)) {
+            if !self.is_in(disk, &path).await {
+                let staged = path.with_file_name(STAGED_NAME);
+                disk.rename(&staged, &path).await.map_err(StorageError::io("rename", &staged))?;
+            }
+            // Also after a rename by a process that was killed before its sync.
+            if let Some(dir) = path.parent().filter(|_| self.generation > 0) {
+                disk.sync_dir(dir).await.map_err(StorageError::sync(dir))?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_in(&self, disk: &dyn Disk, path: &Path) -> bool {
+        Self::read_file(disk, path).await.is_ok_and(|found| found == *self)
+    }
+
+    /// Stages and commits this list.
+    pub(super) async fn spread(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+        self.stage(disk, log_dirs).await?;
+        self.commit(disk, log_dirs).await
+    }
+
+    /// Returns every group to core `group % cores`.
     pub(super) async fn reset(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
         let mut owners = Self::read(disk, log_dirs).await?;
         owners.generation += u64::from(!owners.migrated.is_empty());
@@ -120,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_has_these_bytes_and_none_may_change() {
+    fn the_format_is_frozen_and_every_byte_is_checked() {
         let owners = Owners { generation: 2, migrated: [(GroupId(3), 4)].into() };
         let covered = b"THALWEGO\x01\0\x02\0\0\0\0\0\0\0\x01\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0";
         let file = Bytes::from([covered.as_slice(), &crc32c::crc32c(covered).to_le_bytes()].concat());

@@ -9,19 +9,19 @@ const GAIN_MIN_PERCENT: u64 = 10;
 
 /// The load of one core since the last sample.
 #[derive(Debug)]
-pub(super) struct CoreLoad {
-    pub(super) busy_percent: u64,
+pub struct CoreLoad {
+    pub busy_percent: u64,
     /// The work of all its replicas; see `Partition::take_work`.
-    pub(super) work: u64,
+    pub work: u64,
     /// The replicas that may migrate, with their work.
-    pub(super) movable: Vec<(GroupId, u64)>,
+    pub movable: Vec<(GroupId, u64)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Migration {
-    pub(super) group: GroupId,
-    pub(super) from: CoreId,
-    pub(super) to: CoreId,
+pub struct Migration {
+    pub group: GroupId,
+    pub from: CoreId,
+    pub to: CoreId,
 }
 
 pub(super) const fn may_relieve(gain: u64, core_work: u64) -> bool {

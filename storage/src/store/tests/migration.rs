@@ -75,8 +75,8 @@ impl Node {
     }
 
     fn list(&mut self, core: usize, drives: usize) {
-        self.owners.migrated.insert(GROUP, core);
-        block_on(self.owners.write(&self.sim, &dirs()[..drives])).unwrap();
+        self.owners = self.owners.with_owner(GROUP, core);
+        block_on(self.owners.spread(&self.sim, &dirs()[..drives])).unwrap();
     }
 }
 
@@ -125,4 +125,61 @@ fn a_node_does_not_start_without_its_list_of_owners() {
     dirs().iter().for_each(|dir| block_on(sim.disk().remove_file(&dir.join("thalweg/owners"))).unwrap());
     let error = open(&sim, 1, 2).err().unwrap().to_string();
     assert!(error.contains("/data/thalweg/owners") && error.contains("group 2"), "{error}");
+}
+
+#[test]
+fn a_log_that_must_stay_is_durable_before_it_resumes() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    let (store, log) = (running.store.clone(), running.filled(GROUP.0, 3));
+    store.persist_entry(GROUP, batch(&log, 1, 1, 100));
+    log.borrow_mut().set_config(LogConfig { compact_enabled: true, ..log_config() });
+    assert!(running.run(store.park(GROUP)).unwrap().is_none());
+    let last = store.resume(GROUP).unwrap().log.borrow().last_index();
+    drop((running, store, log));
+    sim.power_cut();
+    assert_eq!(Running::open(&sim).store.log(GROUP).unwrap().borrow().last_index(), last);
+}
+
+/// The write-ahead log refers to the segments that retention drops, until a checkpoint.
+#[test]
+fn parking_during_retention_keeps_the_referenced_segments() {
+    for turns in 0..40 {
+        let sim = SimDisk::new(turns);
+        sim.set_faults(SimFaults { one_at_a_time: true, write_delay_polls_max: 10, ..SimFaults::default() });
+        let mut node = Node::start(&sim, 2);
+        let (log, mut written) = (node.cores[0].create(GROUP.0), Vec::new());
+        (0..8).for_each(|_| node.check_and_append(&mut written));
+        let core = &mut node.cores[0];
+        let (retention, store) = (core.store.clone(), core.store.clone());
+        assert!(store.direct_bytes() > 0);
+        log.borrow_mut().set_config(LogConfig { retention_bytes: 1, ..log_config() });
+        core.begin(turns, async move { retention.check_retention_of(&log, NOW).await.unwrap() });
+        core.run(store.park(GROUP)).unwrap();
+        let log = store.resume(GROUP).unwrap().log;
+        let entry = batch(&log, 1, 1, 9000);
+        store.persist_entry(GROUP, entry);
+        core.begin(200, async {});
+        core.settle();
+        drop((node, store, log));
+        sim.kill();
+        let node = Node::start(&sim, 2);
+        assert!(node.cores[0].store.damaged().is_empty(), "{turns} turns: {:?}", node.cores[0].store.damaged());
+    }
+}
+
+#[test]
+fn a_start_completes_an_interrupted_change_of_owners_on_a_full_drive() {
+    let sim = SimDisk::new(1);
+    let mut node = Node::start(&sim, 2);
+    node.cores[0].create(GROUP.0);
+    node.migrate(4, false);
+    let owners = node.owners.with_owner(GROUP, 1);
+    block_on(owners.stage(&sim, &dirs())).unwrap();
+    sim.change_faults(|faults| faults.capacity_bytes = Some(0));
+    block_on(owners.commit(&sim, &dirs()[..1])).unwrap();
+    drop(node);
+    sim.power_cut();
+    block_on(rehome(sim.disk(), &dirs(), 2, &Lost::default())).unwrap();
+    assert_eq!(block_on(Owners::read(&sim, &dirs()[1..])).unwrap(), owners);
 }
