@@ -5,6 +5,7 @@ use super::*;
 use crate::log::{DirectAppends, MemoryRead, read};
 
 mod crash;
+mod guards;
 
 const GROUP: GroupId = GroupId(1);
 const SEGMENT: &str = "/more/t-1/00000000000000000000.log";

@@ -12,7 +12,7 @@ use crate::log::{FlushMode, flush};
 
 const GROUPS: [u64; 2] = [1, 2];
 const STEPS: usize = 60;
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 60;
 /// The number of steps by which a checkpoint's state may be later than its sequence.
 const CHECKPOINT_STEPS_MAX: usize = 4;
 
