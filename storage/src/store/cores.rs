@@ -1,4 +1,4 @@
-//! Which cores have their state in the directories of `log.dirs`, and whether one is missing.
+//! Finds the cores' state in the directories of `log.dirs`, and detects a missing core.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,14 +12,14 @@ use crate::error::StorageError;
 use crate::io::Disk;
 use crate::types::GroupId;
 
-/// Beside the cores' directories, on every drive: how many cores there are. What a core knew must not be missing unnoticed.
+/// The file with the number of cores, beside the cores' directories on every drive. It reveals a missing core.
 const COUNT: &str = "cores";
 
-/// What is left to do where a core's state is missing.
+/// The remedy for a missing core, for error messages.
 pub const BEGIN_ANEW: &str =
     "put its drive back, or empty all data directories so that this node rebuilds its replicas from its peers";
 
-/// Cores whose write-ahead logs are in no directory: what their groups promised is forgotten.
+/// Cores whose write-ahead logs are missing, with their groups' votes and acknowledged entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LostCores {
     /// Group `g` was on core `g % of`, unless it had migrated.
@@ -42,7 +42,7 @@ pub(super) fn core_dir(log_dirs: &[PathBuf], core: usize) -> PathBuf {
     dir.join("thalweg").join(format!("core-{core}"))
 }
 
-/// Whose directory has this name.
+/// The core whose directory has this name.
 pub(super) fn core_named(name: &Path) -> Option<usize> {
     name.to_str()?.strip_prefix("core-")?.parse().ok()
 }
@@ -60,7 +60,7 @@ pub(super) async fn find_cores(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<
     Ok(cores)
 }
 
-/// A drive that is missing, or was replaced, took along what its cores had acknowledged.
+/// Finds the cores whose state was on a missing or replaced drive.
 pub(super) async fn find_missing(
     disk: &dyn Disk,
     log_dirs: &[PathBuf],
@@ -72,13 +72,13 @@ pub(super) async fn find_missing(
         let Some(of) = read_count(disk, &file).await? else { continue };
         let lost: Vec<usize> = (0..of).filter(|core| found.iter().all(|(other, _)| other != core)).collect();
         if lost.is_empty() {
-            // A directory that was out of use for a while may have an old number.
+            // Another directory may have an outdated count, if it was out of use for a while.
             return Ok(None);
         }
         let migrated = Owners::read(disk, log_dirs).await?.migrated;
         let before = missing.get_or_insert(LostCores { of, lost, migrated }).of;
         if before != of {
-            // Which groups were on the lost ones cannot be known.
+            // The groups of the lost cores cannot be determined.
             let problem = format!(
                 "the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {BEGIN_ANEW}"
             );
@@ -109,7 +109,7 @@ pub(super) fn parse_count(path: &Path, bytes: &[u8]) -> Result<usize, StorageErr
     count.ok_or_else(problem)
 }
 
-/// The cores' directories are there before it is said how many there are.
+/// Stores the number of cores, after creating their directories.
 pub(super) async fn note_count(disk: &dyn Disk, log_dirs: &[PathBuf], cores: usize) -> Result<(), StorageError> {
     let mut is_noted = true;
     for log_dir in log_dirs {

@@ -1,4 +1,4 @@
-//! Deleting files in the background, as Kafka does: renamed at once, removed after `file.delete.delay.ms`.
+//! Background deletion. As in Kafka, a file is renamed at once and removed after `file.delete.delay.ms`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -16,28 +16,28 @@ use crate::log::{FileKind, LogRef, SNAPSHOT_SUFFIX, cleaned_path, file_name, rem
 use crate::types::{GroupId, WalSequence};
 use crate::wal::WalRecord;
 
-/// What is to be deleted on one core.
+/// The pending deletions of one core.
 #[derive(Default)]
 pub(super) struct Deleter {
-    /// Replicas whose removal is in the write-ahead log under this sequence.
+    /// Removed replicas, each with the sequence of its `Remove` record.
     removals: RefCell<VecDeque<(LogRef, WalSequence)>>,
-    /// Directories in which replicas were renamed, and perhaps not durably; and those replicas.
+    /// The directories with unsynced renames, and the replicas that were renamed in them.
     renamed_in: RefCell<BTreeSet<PathBuf>>,
     renamed: RefCell<Vec<GroupId>>,
-    /// Where the write-ahead log says that the last of them has gone.
+    /// The sequence of the last `Cleared` record.
     cleared: Cell<WalSequence>,
     doomed: RefCell<Vec<Doomed>>,
     gate: Gate,
 }
 
-/// Renamed already.
+/// A renamed file or directory that waits for its removal.
 struct Doomed {
     path: PathBuf,
     is_directory: bool,
     due: TimestampMs,
 }
 
-/// File names are at most this long (`UnifiedLog.logDeleteDirName` cuts the topic for it).
+/// The limit on a file name's length. `UnifiedLog.logDeleteDirName` also shortens the topic to fit.
 const NAME_LEN_MAX: usize = 255;
 
 impl Deleter {
@@ -45,10 +45,11 @@ impl Deleter {
         self.removals.borrow_mut().push_back((log, sequence));
     }
 
-    /// Gets the directories of removed replicas out of the way, so that a topic of the same name can be created. Whoever creates it may
-    /// be another core: a crash must not have this one remove the directory again.
+    /// Renames the directories of removed replicas, so that a topic of the same name can be created. Waits for the
+    /// `Cleared` records, because recovery must not delete a directory that another core has created since.
     pub(super) async fn finish_removals(&self, inner: &Inner) -> Result<(), StorageError> {
-        // Nothing here waits for the write-ahead log behind the gate: only a checkpoint, which passes it too, makes room in a full one.
+        // The gate is not held while waiting for the write-ahead log. Only a checkpoint frees a full log, and it needs
+        // the gate.
         loop {
             let next = self.removals.borrow().front().map(|(_, sequence)| *sequence);
             let Some(sequence) = next else { break };
@@ -59,7 +60,7 @@ impl Deleter {
         inner.wait_durable(self.cleared.get()).await
     }
 
-    /// Makes it durable that directories were renamed, and says so.
+    /// Syncs the renames, and appends their `Cleared` records.
     async fn clear(&self, inner: &Inner) -> Result<(), StorageError> {
         let _passage = self.gate.pass().await;
         let renamed_in = self.renamed_in.borrow().clone();
@@ -73,8 +74,7 @@ impl Deleter {
         Ok(())
     }
 
-    /// Before a checkpoint that covers the records up to `covered`: its reader will not meet those removals again, so
-    /// their directories must have gone for good.
+    /// Completes the removals up to `covered`, before a checkpoint covers their records. Recovery will not repeat them.
     pub(super) async fn settle_removals(&self, inner: &Inner, covered: WalSequence) -> Result<(), StorageError> {
         self.rename_up_to(inner, covered).await?;
         self.clear(inner).await
@@ -90,14 +90,15 @@ impl Deleter {
         }
     }
 
-    /// Replicas whose removal a reader of the checkpoint will meet in the write-ahead log: it must know them.
+    /// The removed replicas whose directories still exist. A checkpoint must include them, so that recovery can repeat
+    /// the removal.
     pub(super) fn pending(&self) -> Vec<LogRef> {
         self.removals.borrow().iter().map(|(log, _)| LogRef::clone(log)).collect()
     }
 
     async fn rename_directory(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
         let gate = log.borrow().writing.clone();
-        // A flush that is under way ends first.
+        // A flush in progress ends first.
         let _passage = gate.pass().await;
         let (group, dir, delay_ms, is_lost) = {
             let log = log.borrow();
@@ -111,7 +112,7 @@ impl Deleter {
             return Ok(());
         }
         let to = dir.with_file_name(name_aside(&dir, group, "delete"));
-        // A replica that was removed, came back and is removed again may still have the first one's there.
+        // An earlier removal of the same group may have left a directory with this name.
         remove_dir(inner.shared.disk.as_ref(), &to).await?;
         if is_done(inner.shared.disk.rename(&dir, &to).await).map_err(StorageError::io("rename", &dir))? {
             self.renamed_in.borrow_mut().extend(dir.parent().map(Path::to_path_buf));
@@ -121,7 +122,8 @@ impl Deleter {
         Ok(())
     }
 
-    /// Segments that retention took out of a log whose new start is durable. Those that recovery may read stay until a checkpoint.
+    /// Deletes the segments that retention dropped, after the log start is durable. Segments that recovery may read
+    /// stay until a checkpoint.
     pub(super) async fn delete_segments(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
         let (dir, gone, delay_ms) = {
             let mut log = log.borrow_mut();
@@ -143,7 +145,7 @@ impl Deleter {
         Ok(())
     }
 
-    /// Segments that compaction merged into others, which a durable checkpoint refers to.
+    /// Deletes the segments that compaction merged into others, after a durable checkpoint refers to those.
     pub(super) async fn delete_merged(
         &self,
         inner: &Inner,
@@ -189,7 +191,7 @@ impl Deleter {
         self.doomed.borrow_mut().push(Doomed { path, is_directory, due });
     }
 
-    /// Removes what is due.
+    /// Removes the files and directories whose delay has passed.
     pub(super) async fn sweep(&self, inner: &Inner, now: TimestampMs) -> Result<(), StorageError> {
         let _passage = self.gate.pass().await;
         loop {
@@ -203,8 +205,8 @@ impl Deleter {
         }
     }
 
-    /// A move to another directory of `log.dirs` was cut short, before its checkpoint or behind it: what no log here
-    /// calls its own, and has the name of one, is the other copy.
+    /// Removes the unused copy of a log whose move between data directories was interrupted. That copy has a log's
+    /// name, but is not the directory of any log.
     pub(super) async fn find_misplaced(&self, inner: &Inner) -> Result<(), StorageError> {
         if inner.config.log_dirs.len() < 2 {
             return Ok(());
@@ -235,13 +237,13 @@ impl Deleter {
         logs.iter().filter_map(twin).collect()
     }
 
-    /// Gets a directory that no log uses any more out of the way, and removes it.
+    /// Renames an unused directory, and schedules its removal.
     pub(super) async fn remove_directory(&self, inner: &Inner, dir: &Path, group: GroupId) -> Result<(), StorageError> {
         let _passage = self.gate.pass().await;
         let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, group, "delete")));
         let mut renamed = is_done(disk.rename(dir, &to).await);
         if renamed.is_err() {
-            // A replica that goes to and fro leaves a directory of this name each time.
+            // An earlier move of the same replica may have left a directory with this name.
             remove_dir(disk, &to).await?;
             renamed = is_done(disk.rename(dir, &to).await);
         }
@@ -251,7 +253,8 @@ impl Deleter {
         Ok(())
     }
 
-    /// Where a log is created there may be files of a replica whose write-ahead log was lost with its drive.
+    /// Removes directories with the name of a log that is being created. They can be left from a replica whose
+    /// write-ahead log was lost with its drive.
     pub(super) async fn make_way(&self, inner: &Inner, dir: &Path, group: GroupId) -> Result<(), StorageError> {
         let others = inner.config.log_dirs.iter().filter_map(|log_dir| Some(log_dir.join(dir.file_name()?)));
         let twins: Vec<PathBuf> = others.filter(|other| other != dir).collect();
@@ -261,7 +264,8 @@ impl Deleter {
         Ok(())
     }
 
-    /// Directories that were renamed before the process stopped, and copies that were not finished: those are made anew.
+    /// Schedules the removal of directories that were renamed before the last stop, and of unfinished copies, whose
+    /// moves restart.
     pub(super) async fn find_leftovers(&self, inner: &Inner) -> Result<(), StorageError> {
         for log_dir in &inner.config.log_dirs {
             let names = match inner.shared.disk.read_dir(log_dir).await {
@@ -289,7 +293,7 @@ async fn remove(disk: &dyn Disk, due: &Doomed) -> Result<(), StorageError> {
     is_done(removed).map(|_| ()).map_err(StorageError::io("remove", &due.path))
 }
 
-/// False when there was nothing to do it with.
+/// Returns false if the path does not exist.
 fn is_done(result: io::Result<()>) -> io::Result<bool> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -297,7 +301,7 @@ fn is_done(result: io::Result<()>) -> io::Result<bool> {
     }
 }
 
-/// `<topic>-<partition>.<unique>-delete`, or what else is to become of it; the group's number is unique.
+/// `<topic>-<partition>.<group>-<fate>`, such as Kafka's `-delete` directories. The group's id makes the name unique.
 pub(super) fn name_aside(dir: &Path, group: GroupId, fate: &str) -> String {
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let suffix = format!(".{:032x}-{fate}", group.0);

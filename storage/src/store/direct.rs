@@ -1,4 +1,4 @@
-//! Direct appends of all logs of a core: which entries are held, and the loop that writes them (`log/direct.rs`).
+//! The direct appends of a core: the choice of entries to hold, and the loop that writes them (`log/direct/`).
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -15,7 +15,7 @@ use crate::log::{DirectAppends, Held, LogRef, PartitionLog, write_direct};
 use crate::types::{EntryKind, LogEntry};
 use crate::wal::WalRecord;
 
-/// Logs that are written at the same time.
+/// The maximum number of logs with a write in flight.
 const IN_FLIGHT_MAX: usize = 16;
 
 #[derive(Default)]
@@ -25,13 +25,13 @@ pub(super) struct DirectWriter {
     /// Logs with held entries and no write in flight.
     waiting: RefCell<VecDeque<LogRef>>,
     pub(super) wanted: Signal,
-    /// Of all batches with a reference, and how many of them the last checkpoint covers.
+    /// The bytes of all referenced batches, and the part that the last checkpoint covers.
     pub(super) written_bytes: Cell<u64>,
     pub(super) covered_bytes: Cell<u64>,
 }
 
 impl DirectWriter {
-    /// What a recovery would read back now.
+    /// The bytes that a recovery would read from segments.
     pub(super) fn uncovered_bytes(&self) -> u64 {
         self.written_bytes.get() - self.covered_bytes.get()
     }
@@ -86,15 +86,15 @@ impl Inner {
             }
             DirectAppends::OnAnyDrive => true,
         };
-        // Where checkpoints fall behind, the write-ahead log fills and holds producers back.
+        // If checkpoints fall behind, batches must fill the write-ahead log, which slows the producers.
         is_allowed && log.takes_direct_appends() && self.direct.uncovered_bytes() < self.wal.capacity_bytes()
     }
 
-    /// One write for all that a log has held so far.
+    /// Writes all of a log's held entries together.
     async fn write_held(&self, log: LogRef) -> Result<(), StorageError> {
         let (group, held) = (log.borrow().group(), log.borrow().direct.held.clone());
         let references = write_direct(&log, &held).await.unwrap_or_else(|error| {
-            // The next flush meets the same error, and knows what it means.
+            // The next flush gets the same error, and handles it.
             tracing::debug!(%group, %error, "a direct append failed; writing the batches to the write-ahead log instead");
             Vec::new()
         });
@@ -112,7 +112,7 @@ impl Inner {
     }
 }
 
-/// However the loop ends, no record stays held.
+/// Releases all held records when the loop ends, also after an error.
 struct Running<'a>(&'a Inner);
 
 impl<'a> Running<'a> {

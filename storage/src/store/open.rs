@@ -1,4 +1,8 @@
-//! Recovery: the checkpoint, then every record of the write-ahead log behind it. Segments and indexes open later.
+//! Recovery: loads the checkpoint, and replays the later records of the write-ahead log. Segments and indexes open on
+//! first use.
+//!
+//! **Invariant:** every prefix of the write-ahead log is a state that starts, even if the checkpoint holds a later
+//! state than that prefix (`tests/prefixes.rs`).
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -33,10 +37,10 @@ pub struct RecoveredGroup {
 }
 
 impl Store {
-    /// Opens the storage of one core, and gives the groups that are on it.
+    /// Opens the storage of one core, and returns its groups.
     ///
     /// # Errors
-    /// When the disk fails, or what it holds is damaged or of another version.
+    /// When the disk fails, or its files are damaged or have an unknown version.
     pub async fn open(disk: Rc<dyn Disk>, config: StoreConfig) -> Result<(Self, Vec<RecoveredGroup>), StorageError> {
         let shared = CoreShared::new(disk, config.limits());
         let mut replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
@@ -99,7 +103,7 @@ pub(super) fn after(now: TimestampMs, delay_ms: i64) -> TimestampMs {
     TimestampMs(now.0.saturating_add(delay_ms))
 }
 
-/// A checkpoint's file, if there is one.
+/// Reads a checkpoint's file, if it exists.
 pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Option<Bytes>, StorageError> {
     match disk.read_file(path).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -107,18 +111,19 @@ pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Opti
     }
 }
 
-/// Logs while records are applied to them.
+/// The logs during replay.
 pub(super) struct Replay {
     log_config: Rc<LogConfig>,
     shared: Rc<CoreShared>,
     logs: HashMap<GroupId, PartitionLog>,
     removed: Vec<LogRef>,
-    /// Groups of which the record before this was an entry that had been replaced: those behind it were, too.
+    /// Groups whose previous entry was skipped because it had been replaced. The entries that continue it are skipped
+    /// too.
     replaced: HashSet<GroupId>,
-    /// Groups of the checkpoint that no entry behind it was met of yet.
+    /// Groups of the checkpoint to which replay has not yet appended an entry.
     unmet: HashSet<GroupId>,
-    /// Groups with a record that made no sense, and what was wrong with the first. Later ones are not applied, but a log may yet begin
-    /// anew, or go: a checkpoint that was taken meanwhile has it as it was behind that.
+    /// Groups with an invalid record, and the first error. Their later records are skipped, until one empties or
+    /// removes the log. The error then only means that the checkpoint holds the log after that record.
     failed: BTreeMap<GroupId, String>,
 }
 
@@ -128,7 +133,7 @@ pub(super) struct Replayed {
 }
 
 impl Replayed {
-    /// Reads the batches of direct appends back, and gives their size.
+    /// Reads the batches of direct appends, and returns their total size.
     pub(super) async fn load_referenced(&self) -> Result<u64, StorageError> {
         let mut bytes = 0;
         for log in self.logs.values() {
@@ -151,7 +156,7 @@ impl Replay {
         }
     }
 
-    /// The sequence up to which the write-ahead log is covered.
+    /// Loads the checkpoint, and returns the last sequence that it covers.
     pub(super) async fn load_checkpoint(&mut self, config: &StoreConfig) -> Result<WalSequence, StorageError> {
         let path = config.checkpoint_path();
         let Some(file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else { return Ok(WalSequence::ZERO) };
@@ -163,8 +168,9 @@ impl Replay {
         Ok(head.sequence)
     }
 
-    /// The checkpoint may have been taken after a new leader replaced entries of which some stand behind its place in the write-ahead log:
-    /// the first records there may then hang on nothing. They are of an earlier term than the group is in.
+    /// Starts from the checkpoint's logs. A leader may have replaced entries after the checkpoint's sequence and before
+    /// its logs were encoded. The first records may then be replaced entries of an earlier term, which do not continue
+    /// the log.
     fn go_on_from(&mut self, logs: Vec<PartitionLog>) {
         self.unmet = logs.iter().map(|log| log.group).collect();
         self.logs = logs.into_iter().map(|log| (log.group, log)).collect();
@@ -225,7 +231,7 @@ impl Replay {
         }
     }
 
-    /// A group that the checkpoint knows already was created while it was taken.
+    /// Creates a log, unless the checkpoint has it because it was created during the checkpoint.
     fn create(&mut self, group: GroupId, descriptor: Bytes) -> Result<(), String> {
         if self.logs.contains_key(&group) {
             return Ok(());
@@ -237,13 +243,13 @@ impl Replay {
         Ok(())
     }
 
-    /// A snapshot took the log's place, or it began anew. A checkpoint that has the new log already has more.
+    /// Replaces the log with a snapshot, or empties it for a rebuild. A checkpoint that is past the snapshot wins.
     fn begin_again(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let descriptor =
             LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         if descriptor.start.index == RaftIndex::ZERO {
-            // All that it read again stands behind this record, so a checkpoint that has more of it is of no use.
+            // All entries of the rebuilt log follow this record, so the checkpoint's copy is not needed.
             *log = log.begin_anew(descriptor);
         } else if log.commit < descriptor.start.index {
             *log = log.begin_again(descriptor.start, Bytes::copy_from_slice(members));
@@ -252,7 +258,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The same for a log that came with its segments.
+    /// Replaces the log with a shipment, unless the checkpoint is past it.
     fn install(&mut self, group: GroupId, state: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let decoded = PartitionLog::decode_versioned(state, &self.log_config, &self.shared);
@@ -272,8 +278,8 @@ impl Replay {
         }
     }
 
-    /// Entries of a group that is gone, or that are committed in the checkpoint, are skipped. So are those that were replaced
-    /// before the checkpoint was taken, by a leader whose entry before them it has: what replaced them comes later, or never.
+    /// Appends an entry. Skips entries of removed groups, entries that the checkpoint has committed, and entries that
+    /// were replaced before the checkpoint. The replacements follow later, unless the crash lost them.
     fn append(&mut self, group: GroupId, entry: LogEntry, reference: Option<BatchReference>) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group).filter(|log| entry.index > log.commit) else { return Ok(()) };
         let before = log.term_at(entry.index.previous());
@@ -288,11 +294,11 @@ impl Replay {
         self.replaced.remove(&group);
         self.unmet.remove(&group);
         if log.term_at(entry.index).is_some_and(|term| term != entry.term) {
-            // What was known to be committed was the other one.
+            // The commit hint referred to the entry that this one replaces.
             log.hard_state.commit = log.hard_state.commit.min(entry.index.previous());
         }
         match log.try_append(entry) {
-            // What was before it had other offsets: it was replaced together with that.
+            // The offsets do not continue the log, so this entry was replaced together with its predecessor.
             Err(AppendError::WrongOffset { .. }) if may_be => {
                 self.replaced.insert(group);
                 Ok(())
@@ -305,13 +311,13 @@ impl Replay {
         }
     }
 
-    /// Groups that another core owns now: their files are that core's.
+    /// Drops the groups that have migrated. Their files belong to the other core.
     pub(super) fn forget_migrated(&mut self, owners: &Owners, core: usize) {
         self.logs.retain(|group, _| !owners.is_elsewhere(*group, core));
         self.failed.retain(|group, _| !owners.is_elsewhere(*group, core));
     }
 
-    /// What was known to be committed is so again; the rest is for Raft to say.
+    /// Applies the commit hints and returns the logs. Raft decides about the later entries.
     pub(super) fn finish(self, config: &StoreConfig) -> Result<Replayed, StorageError> {
         if let Some((group, problem)) = self.failed.into_iter().next() {
             return Err(StorageError::ReplayFailed { group, problem });

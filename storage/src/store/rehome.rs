@@ -1,8 +1,8 @@
-//! A changed number of cores, or other directories in `log.dirs`: every group moves to the core that owns it now, and every core's state to
-//! where it belongs, before any core opens.
+//! Reassigns groups to cores after a change of the number of cores or of `log.dirs`. It runs before any core opens its
+//! store.
 //!
-//! All state is gathered in memory and written as one new checkpoint per core into a directory of its own; a marker file
-//! makes that final. From then on the move is repeated from there until it has gone through, whatever interrupts it.
+//! The state of all cores is recovered into memory, and written to a staging directory as one checkpoint per core. A
+//! marker file makes the change final. After a crash, the next start repeats the rest from the staging directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,38 +23,38 @@ use crate::wal::{Wal, WalConfig};
 
 const MARKER: &str = "complete";
 
-/// What went with drives that are dead.
+/// The directories and cores that were lost with dead drives.
 #[derive(Clone, Default, Debug)]
 pub struct Lost {
     /// Directories that were in `log.dirs`.
     pub dirs: Vec<PathBuf>,
-    /// What [`missing_cores`] said, where the node goes on all the same.
+    /// The result of [`missing_cores`], if the node starts without those cores.
     pub cores: Option<LostCores>,
 }
 
-/// Cores that were there at the last start, and whose state is in none of these directories.
+/// Finds the cores of the last start whose state is in none of these directories.
 ///
 /// # Errors
-/// When the disk fails, or what it holds makes no sense.
+/// When the disk fails or its files are invalid.
 pub async fn missing_cores(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<Option<LostCores>, StorageError> {
     for dir in log_dirs {
         if staged_cores(disk.as_ref(), &staging_in(dir)).await?.is_some() {
-            // They are on their way.
+            // The cores' state is in the staging directory.
             return Ok(None);
         }
     }
     find_missing(disk.as_ref(), log_dirs, &find_cores(disk.as_ref(), log_dirs).await?).await
 }
 
-/// Moves groups between the cores' write-ahead logs if another number of cores wrote them, or they lie elsewhere. Run alone, before any
+/// Reassigns groups if the number of cores or the places of their state have changed. Must run alone, before any
 /// [`super::Store::open`].
 ///
 /// # Errors
-/// When the disk fails, or what it holds is damaged or not all there.
+/// When the disk fails, or its files are damaged or incomplete.
 pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost: &Lost) -> Result<(), StorageError> {
     let Some(first) = log_dirs.first() else { return Ok(()) };
     for dir in log_dirs {
-        // Another one may have been the first when it began.
+        // The order of `log.dirs` may have changed since an interrupted run.
         put_in_place(disk.as_ref(), &staging_in(dir), log_dirs).await?;
     }
     let old = find_cores(disk.as_ref(), log_dirs).await?;
@@ -79,7 +79,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     let is_new = |back: &LogRef| logs.iter().all(|log| log.borrow().group() != back.borrow().group());
     let back: Vec<LogRef> = back.into_iter().filter(is_new).collect();
     logs.extend(back);
-    // The new write-ahead logs know nothing of them.
+    // Pending removals must finish here, because the cores start with empty write-ahead logs.
     let is_done = |dir: &PathBuf| {
         logs.iter().any(|log| log.borrow().descriptor().dir == *dir)
             || lost.dirs.iter().any(|lost| dir.starts_with(lost))
@@ -121,7 +121,7 @@ async fn check_whole(
     }
 }
 
-/// Everything that one core knew.
+/// Recovers the logs of one core.
 pub(super) async fn recover(
     disk: &Rc<dyn Disk>,
     core: usize,
@@ -147,19 +147,19 @@ pub(super) async fn recover(
     Ok(replayed)
 }
 
-/// Writes the new checkpoints, and then the marker that makes them count.
+/// Writes the cores' checkpoints, and then the marker that makes them final.
 async fn stage(disk: &dyn Disk, staging: &Path, cores: usize, logs: &[LogRef]) -> Result<(), StorageError> {
     remove_dir(disk, staging).await?;
     disk.create_dir_all(staging).await.map_err(StorageError::io("create", staging))?;
     for core in 0..cores {
-        // The new write-ahead log begins empty: nothing of it is covered.
+        // The core starts with an empty write-ahead log.
         let mut writer = CheckpointWriter::new(WalSequence::ZERO, core);
         let mine = logs.iter().filter(|log| log.borrow().group().0 % cores as u64 == core as u64);
         mine.for_each(|log| writer.add(&log.borrow()));
         write(disk, &staging.join(core.to_string()), writer.finish()).await?;
     }
     write(disk, &staging.join(MARKER), Bytes::from(cores.to_string())).await?;
-    // Nothing is removed before it can be found again.
+    // The staging directory must be durable before the old state is removed.
     for parent in staging.ancestors().skip(1).take(2) {
         disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
     }
@@ -170,7 +170,7 @@ async fn write(disk: &dyn Disk, path: &Path, content: Bytes) -> Result<(), Stora
     disk.replace_file(path, content).await.map_err(StorageError::io("write", path))
 }
 
-/// How many cores are staged, if all are.
+/// The number of staged cores, or `None` without the marker.
 async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Option<usize>, StorageError> {
     let marker = staging.join(MARKER);
     match disk.read_file(&marker).await {
@@ -179,7 +179,7 @@ async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Option<usize>, 
     }
 }
 
-/// Replaces the cores' directories by what was staged, if the marker is there. May be interrupted and repeated.
+/// Replaces the cores' directories with the staged state, if the marker exists. May be interrupted and repeated.
 async fn put_in_place(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     let Some(cores) = staged_cores(disk, staging).await? else { return remove_dir(disk, staging).await };
     for (_, dir) in find_cores(disk, log_dirs).await? {
@@ -187,7 +187,7 @@ async fn put_in_place(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> 
         let parent = dir.parent().unwrap_or(&dir);
         disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
     }
-    // Should this drive die now, it is known which groups were on cores that have not come.
+    // The count comes first. If this drive then fails, the count identifies the groups of the missing cores.
     write_count(disk, log_dirs, cores).await?;
     Owners::reset(disk, log_dirs).await?;
     for core in 0..cores {

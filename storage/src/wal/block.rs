@@ -1,31 +1,33 @@
-//! A block of the write-ahead log: one durable write, whole or not there. Format: `docs/formats/wal.md`.
+//! A block of the write-ahead log: one durable write, which recovery takes whole or not at all. Format:
+//! `docs/formats/wal.md`.
 
 use crate::io::BLOCK_SIZE_BYTES;
 
 /// The first bytes of every block.
 pub const MAGIC: [u8; 4] = *b"THWB";
-/// The format written here.
+/// The format version that this release writes.
 pub const VERSION: u16 = 1;
-/// Bytes of the header; the payload follows at once.
+/// The header's size. The payload follows without padding.
 pub const HEADER_LEN: usize = 72;
-/// No block is larger, whatever is configured: a damaged length never makes a reader take more than this.
+/// The limit on any block's size, which bounds the read that a damaged length can cause.
 pub const BLOCK_LEN_MAX: usize = 16 << 20;
 
-/// Where the checksum is; it covers everything else of header and payload.
+/// The position of the checksum. It covers the rest of the header, and the payload.
 const CRC_AT: std::ops::Range<usize> = 8..12;
 
 /// The header, decoded. The checksum and the lengths are checked by [`BlockHeader::parse`] and [`check_payload`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BlockHeader {
-    /// Number of the file it was written for. A block with another number is left over from the file's earlier life.
+    /// The number of the file that the block was written to. A different number marks a block from before the file was
+    /// recycled.
     pub file: u64,
-    /// Where in the file, in units of 4 KiB: finds writes that went astray.
+    /// The position in the file, in units of 4 KiB. It reveals misdirected writes.
     pub page: u32,
-    /// Number of the block, counted over the log's life; one more than the block before.
+    /// The block's number, consecutive across all files.
     pub block: u64,
     /// Number of the first block of this file.
     pub file_first_block: u64,
-    /// This block and all before it were known to be on the device when this one was written.
+    /// The last block that was durable, with all earlier ones, when this block was written.
     pub durable_block: u64,
     /// Sequence of the record that the first frame belongs to.
     pub first_sequence: u64,
@@ -58,7 +60,7 @@ impl BlockHeader {
         size_bytes(self.payload_len as usize)
     }
 
-    /// Fills in the header of `block`, whose payload is in place already. The rest up to the page's end stays as it is.
+    /// Writes the header of `block`, whose payload must be in place. The padding is left unchanged.
     pub(crate) fn seal(&self, block: &mut [u8]) {
         let (Some((head, payload)), len) = (block.split_first_chunk_mut::<HEADER_LEN>(), self.payload_len as usize)
         else {
@@ -93,7 +95,7 @@ impl BlockHeader {
         head
     }
 
-    /// Reads the header at the start of `page`; the payload is not looked at yet. Also gives the version and the checksum.
+    /// Decodes the header at the start of `page`, without checking the payload.
     pub(crate) fn parse(page: &[u8]) -> Result<(Self, RawFields), NoBlock> {
         let Some(head) = page.first_chunk::<HEADER_LEN>() else {
             return Err(NoBlock::EndOfFile);
@@ -123,7 +125,7 @@ impl BlockHeader {
     }
 }
 
-/// The fields that matter to whoever reads a block, not to whoever uses it.
+/// The header fields that only validation needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct RawFields {
     pub(crate) version: u16,
@@ -131,7 +133,7 @@ pub(crate) struct RawFields {
     crc: u32,
 }
 
-/// Checks the whole block, of which `block` has at least header and payload, and that it stands where it belongs.
+/// Checks a block's checksum and position. `block` must hold at least the header and the payload.
 pub(crate) fn check_payload(block: &[u8], position: u64) -> Result<(BlockHeader, RawFields), NoBlock> {
     let (header, raw) = BlockHeader::parse(block)?;
     let len = header.payload_len;
@@ -148,7 +150,7 @@ pub(crate) fn check_payload(block: &[u8], position: u64) -> Result<(BlockHeader,
     Ok((header, raw))
 }
 
-/// Bytes of a block with this much payload: header and payload, up to whole pages.
+/// The size of a block with this payload, rounded up to whole pages.
 pub(crate) const fn size_bytes(payload_len: usize) -> usize {
     (HEADER_LEN + payload_len).next_multiple_of(BLOCK_SIZE_BYTES)
 }

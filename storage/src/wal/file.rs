@@ -1,5 +1,5 @@
-//! One file of the log: its name is its number, and its number is its incarnation. A recycled file gets a new number, so
-//! that what is left over from its earlier life can never be taken for something newer.
+//! One file of the log, named by its number. A recycled file gets a higher number, so its old blocks are never mistaken
+//! for current ones.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ pub(crate) struct WalFile {
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
     pub(crate) handle: Rc<dyn DiskFile>,
-    /// The writer stays below this: a durable write into a page never written before costs a journal commit.
+    /// The limit for the writer. A durable write to a page that was never written costs a journal commit.
     pub(crate) zeroed_bytes: Cell<u64>,
 }
 
@@ -22,7 +22,7 @@ pub(crate) fn file_path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}.wal"))
 }
 
-/// The number in a file's name, if it is one of the log's.
+/// The number in the name of a log file, or `None` for any other file.
 pub(crate) fn file_number(name: &Path) -> Option<u64> {
     if name.extension()? != "wal" {
         return None;
@@ -38,7 +38,7 @@ impl WalFile {
         Ok(Rc::new(Self { number, path, handle, zeroed_bytes: Cell::new(0) }))
     }
 
-    /// Opens an existing file. Its length says how far it was zeroed, as zeroing is what makes it grow.
+    /// Opens an existing file. Only zeroing extends a file, so its length is the zeroed size.
     pub(crate) async fn open(disk: &dyn Disk, dir: &Path, number: u64) -> Result<Rc<Self>, StorageError> {
         let path = file_path(dir, number);
         let mode = OpenMode { write: true, create_new: false, durable_writes: true };
@@ -48,7 +48,7 @@ impl WalFile {
         Ok(Rc::new(Self { number, path, handle, zeroed_bytes: Cell::new(len - len % BLOCK_SIZE_BYTES as u64) }))
     }
 
-    /// The same file under another number. Durable once the directory is synced.
+    /// Renames the file to another number. The name is durable after the directory is synced.
     pub(crate) async fn renumber(&self, disk: &dyn Disk, dir: &Path, number: u64) -> Result<Rc<Self>, StorageError> {
         let path = file_path(dir, number);
         disk.rename(&self.path, &path).await.map_err(StorageError::io("rename", &self.path))?;

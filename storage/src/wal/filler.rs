@@ -1,5 +1,4 @@
-//! The half of `run` that keeps room ahead of the writer: zeroes the rest of the current file, recycles files that were
-//! trimmed, makes new ones.
+//! The task that prepares space for the writer. It zeroes files, recycles trimmed ones and creates more.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -8,19 +7,19 @@ use super::Shared;
 use super::file::WalFile;
 use crate::StorageError;
 
-/// How much is zeroed with one write: enough to be quick, little enough to let a durable write through in between.
+/// The size of one zeroing write. It is small enough not to delay the writer's durable writes.
 pub(super) const ZERO_PIECE_BYTES: u64 = 1 << 20;
 
-/// It is tried again with every write: the log is not filled with that, which may lie on the same disk.
+/// The interval between warnings about a full disk. Every write retries, and the broker's log may be on the same disk.
 const TELL_AGAIN: Duration = Duration::from_secs(10);
 
-/// What to do next, in this order.
+/// The filler's next task, by priority.
 enum Task {
-    /// The writer is in this file or comes to it next.
+    /// Zero a piece of the current file or of a spare.
     Zero(Rc<WalFile>),
-    /// Give it this new number.
+    /// Rename a trimmed file to this number.
     Recycle(Rc<WalFile>, u64),
-    /// More files than are allowed (only after a start with all in use).
+    /// Delete a file above the limit. A start with all files in use creates one.
     Delete(Rc<WalFile>),
     Create(u64),
     Nothing,
@@ -87,8 +86,8 @@ fn next_task(shared: &Shared) -> Task {
     Task::Nothing
 }
 
-/// The new name must be durable before anything is written under it: after a crash the blocks would be in a file of
-/// another number. On an error the file stays among those to recycle.
+/// Renames a trimmed file. The name must be durable before the first write, because blocks carry the file's number.
+/// After an error the file is recycled again.
 async fn recycle(shared: &Shared, file: &Rc<WalFile>, number: u64) -> Result<(), StorageError> {
     let renamed = file.renumber(&*shared.disk, &shared.config.dir, number).await;
     let keep = renamed.as_ref().map_or_else(|_| Rc::clone(file), Rc::clone);

@@ -1,4 +1,4 @@
-//! Records inside a block's payload: frames, so that a record larger than a block continues in the next one.
+//! The frames of a block's payload. A record that exceeds its block continues in the next one.
 
 /// Length (u32) and kind (u8), before every frame's bytes.
 pub(crate) const FRAME_HEADER_LEN: usize = 5;
@@ -49,7 +49,7 @@ pub(crate) struct Frame<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
-/// The frames of a payload. A frame that makes no sense ends the iteration with what is wrong.
+/// The frames of a payload. An invalid frame ends the iteration with an error.
 pub(crate) fn frames(payload: &[u8]) -> impl Iterator<Item = Result<Frame<'_>, String>> {
     let mut rest = payload;
     std::iter::from_fn(move || {
@@ -76,7 +76,7 @@ fn split_frame(payload: &[u8]) -> Result<(Frame<'_>, &[u8]), String> {
     }
 }
 
-/// Writes a frame's header at the start of `payload` and gives the place for its bytes.
+/// Writes a frame's header at the start of `payload`, and returns the space for its bytes.
 pub(crate) fn put_frame_header(payload: &mut [u8], kind: FrameKind, len: usize) -> &mut [u8] {
     let Some((head, rest)) = payload.split_first_chunk_mut::<FRAME_HEADER_LEN>() else {
         panic!("no space for a frame header");

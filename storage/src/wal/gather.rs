@@ -8,16 +8,16 @@ use super::frame::{FRAME_HEADER_LEN, FrameKind, put_frame_header};
 use super::record::WalRecord;
 use crate::types::WalSequence;
 
-/// No record is larger; what the broker takes from the wire is limited far below that.
+/// The limit on a record's size. The limits on requests are far lower.
 pub const RECORD_LEN_MAX: usize = 256 << 20;
 
 pub(crate) struct Gather {
     queue: VecDeque<Waiting>,
-    /// Bytes of the first record that are in earlier blocks already.
+    /// The bytes of the first record that earlier blocks have taken.
     front_taken: usize,
-    /// Payload that all of the queue needs, frame headers included.
+    /// The payload size of the whole queue, including frame headers.
     bytes: usize,
-    /// After the queue: a held record, and all that followed it.
+    /// The records after the queue: the first held record and all later ones.
     blocked: VecDeque<Waiting>,
     blocked_bytes: usize,
     last_sequence: WalSequence,
@@ -43,7 +43,7 @@ impl Waiting {
     }
 }
 
-/// What went into one block.
+/// The records that one block took.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Taken {
     pub(crate) payload_len: usize,
@@ -95,7 +95,7 @@ impl Gather {
         self.blocked_bytes -= std::mem::replace(self.held(sequence), waiting).len();
     }
 
-    /// Whether records became ready for a block.
+    /// Releases a held record. Returns whether any records became ready for a block.
     pub(crate) fn release(&mut self, sequence: WalSequence) -> bool {
         self.held(sequence).is_held = false;
         let before = self.queue.len();
@@ -120,7 +120,7 @@ impl Gather {
         self.last_sequence
     }
 
-    /// Of the first record that waits, or whose rest does.
+    /// The sequence of the first record that is not completely in blocks.
     pub(crate) fn first_sequence(&self) -> Option<WalSequence> {
         self.queue.front().map(|waiting| waiting.sequence)
     }
@@ -129,12 +129,12 @@ impl Gather {
         self.queue.is_empty()
     }
 
-    /// Payload that a block needs to take everything.
+    /// The payload size of all records that are ready.
     pub(crate) fn payload_len(&self) -> usize {
         self.bytes
     }
 
-    /// Moves as much as fits into `payload`. There must be something, and room for at least one byte of it.
+    /// Fills `payload` from the queue. The queue must not be empty, and at least one byte of a record must fit.
     pub(crate) fn take(&mut self, payload: &mut [u8]) -> Taken {
         let Some(first_sequence) = self.queue.front().map(|waiting| waiting.sequence) else {
             panic!("nothing to take");
@@ -166,7 +166,7 @@ impl Gather {
                 self.bytes -= FRAME_HEADER_LEN + len;
             } else {
                 self.front_taken += len;
-                self.bytes -= len; // its next frame needs a header again
+                self.bytes -= len; // Its next frame needs a header too.
             }
         }
         taken.payload_len = capacity - room.len();
@@ -175,7 +175,7 @@ impl Gather {
     }
 }
 
-/// Copies `to.len()` bytes of the record, from its byte `from` on.
+/// Copies `to.len()` bytes of the record, starting at byte `from`.
 fn copy_part(record: &Waiting, from: usize, to: &mut [u8]) {
     let from_head = record.head.get(from..).unwrap_or_default();
     let head_len = from_head.len().min(to.len());

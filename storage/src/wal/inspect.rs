@@ -1,6 +1,6 @@
-//! Reading a log offline, for tools: with plain files, read only, reporting what it finds instead of stopping.
+//! Offline inspection for tools. It reads plain files, changes nothing, and continues after damage.
 //!
-//! The broker may run meanwhile; the end of the log then moves under the reader, who sees an unfinished block at most.
+//! The broker may be running. The reader then sees at most an unfinished block at the end.
 
 use std::fs::File;
 use std::io;
@@ -22,23 +22,23 @@ pub struct WalFileName {
     pub path: PathBuf,
 }
 
-/// One thing found in a file, in order of position.
+/// One finding in a file. Findings are reported in order of position.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Finding {
-    /// A whole block of this file's present life.
+    /// A valid block with this file's number.
     Block { position: u64, header: BlockHeader },
-    /// A whole record; one that spans blocks is told where it ends.
+    /// A complete record. One that spans blocks is reported with its last block.
     Record { position: u64, sequence: WalSequence, record: WalRecord },
-    /// A whole block left over from the file's earlier life; never replayed.
+    /// A valid block from before the file was recycled. It is never replayed.
     Stale { position: u64, header: BlockHeader },
-    /// No block where one could be: `pages` pages of 4 KiB, for this reason. Only zeros is what an unused file holds.
+    /// A run of `pages` pages of 4 KiB without a block, and the reason. Unused space holds zeros.
     NoBlock { position: u64, pages: u64, reason: NoBlock },
-    /// Whole by its checksum, yet it makes no sense.
+    /// A block with a valid checksum and invalid contents.
     Malformed { position: u64, problem: String },
 }
 
 impl Finding {
-    /// Something a healthy log never has anywhere: reported by `verify`. Torn blocks are not: a killed broker leaves them.
+    /// Whether `verify` reports this as damage. A torn block is not damage, because a killed broker leaves one.
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Malformed { .. })
     }
@@ -58,12 +58,12 @@ pub fn wal_files(dir: &Path) -> Result<Vec<WalFileName>, StorageError> {
     Ok(files)
 }
 
-/// Reads one file from its start and hands over what it finds. A record that began in an earlier file is not told.
+/// Reads one file and reports its findings. A record that began in an earlier file is omitted.
 pub fn inspect_file(file: &WalFileName, found: &mut dyn FnMut(Finding)) -> Result<(), StorageError> {
     inspect_behind(file, &mut None, found)
 }
 
-/// Reads all files of a log's directory, in order, and hands over what it finds, with the file it is in.
+/// Reads all files of a log's directory in order, and reports each finding with its file.
 pub fn inspect(dir: &Path, found: &mut dyn FnMut(&WalFileName, Finding)) -> Result<(), StorageError> {
     let mut partial = None;
     for file in wal_files(dir)? {
@@ -72,7 +72,7 @@ pub fn inspect(dir: &Path, found: &mut dyn FnMut(&WalFileName, Finding)) -> Resu
     Ok(())
 }
 
-/// `partial` is the record that the files before left unfinished.
+/// `partial` is the unfinished record of the previous files.
 fn inspect_behind(
     file: &WalFileName,
     partial: &mut Option<Vec<u8>>,
@@ -90,7 +90,7 @@ fn inspect_behind(
     Ok(())
 }
 
-/// What recovery would make of the directory, without changing anything: holes between blocks that were durable.
+/// The result of [`verify`]: the gaps between durable blocks that recovery would find.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Summary {
     pub files: usize,
@@ -98,11 +98,11 @@ pub struct Summary {
     pub records: u64,
     pub first_sequence: Option<WalSequence>,
     pub last_sequence: Option<WalSequence>,
-    /// What is wrong, a sentence each.
+    /// One sentence for each problem.
     pub problems: Vec<String>,
 }
 
-/// Reads the whole log and checks that no durable block is missing behind the first one found.
+/// Reads the whole log, and checks that no durable block is missing after the first one.
 pub fn verify(dir: &Path) -> Result<Summary, StorageError> {
     let mut summary = Summary { files: wal_files(dir)?.len(), ..Summary::default() };
     let mut numbers: Vec<(u64, u64)> = Vec::new();
@@ -173,13 +173,13 @@ fn read_at(file: &File, position: u64, len: usize) -> io::Result<Vec<u8>> {
 struct Inspector<'a> {
     number: u64,
     partial: &'a mut Option<Vec<u8>>,
-    /// Where pages without a block began, how many, and why the first was none.
+    /// The current run of pages without a block: its start, its length, and the reason for its first page.
     hole: Option<(u64, u64, NoBlock)>,
     found: &'a mut dyn FnMut(Finding),
 }
 
 impl Inspector<'_> {
-    /// Tells about one position; gives how far to go on.
+    /// Reports one position, and returns the number of bytes to advance.
     fn block(&mut self, position: u64, block: Read) -> u64 {
         let (header, version, payload) = match block {
             Ok(block) => block,

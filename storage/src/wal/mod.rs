@@ -1,8 +1,8 @@
-//! The write-ahead log of one core: everything that core's groups must not forget, in one stream of durable writes.
+//! The write-ahead log of one core: a single stream of durable writes for all of the core's Raft groups.
 //!
-//! Records gather while writes are in flight, and each write takes all that gathered: ten thousand groups cost one
-//! write, not ten thousand. A lone record is written at once, but for hints, which wait for company. Several writes may be in
-//! flight; they are acknowledged in order. Files are of fixed size, zeroed before they are used, and recycled.
+//! Records gather while writes are in flight, and each write takes all gathered records (group commit). A single record
+//! is written at once, but a hint waits for the next required record. Several writes may be in flight, and they are
+//! acknowledged in order. Files have a fixed size, are zeroed before use, and are recycled.
 //!
 //! `append` and `flush` never wait; [`Wal::run`] does the I/O. Owned by one core.
 //!
@@ -54,10 +54,10 @@ use wait::Bell;
 pub struct WalConfig {
     pub dir: PathBuf,
     pub file_size_bytes: u64,
-    /// Files together, used and spare. When all are used, records gather until [`Wal::trim`] frees one.
+    /// The limit on used and spare files together. At the limit, records gather until [`Wal::trim`] frees a file.
     pub files_max: usize,
     pub writes_in_flight_max: usize,
-    /// Between the beginnings of two writes, at least. `None`: chosen from load and device.
+    /// The minimum time between the starts of two writes. With `None` it adapts to the load and the drive.
     pub write_interval: Option<Duration>,
     pub block_size_max_bytes: usize,
 }
@@ -75,7 +75,7 @@ impl WalConfig {
     }
 
     /// # Panics
-    /// When the sizes do not fit together: they come from the broker's own table.
+    /// When the sizes are inconsistent. The broker's settings rule that out.
     fn check(&self) {
         let page = BLOCK_SIZE_BYTES as u64;
         assert!(self.file_size_bytes.is_multiple_of(page) && self.file_size_bytes >= page, "{self:?}");
@@ -96,17 +96,17 @@ pub(crate) struct Shared {
     disk: Rc<dyn Disk>,
     config: WalConfig,
     state: RefCell<State>,
-    /// Something to write, a file to write to, or the end.
+    /// Wakes the writer for records, for a usable file, or to stop.
     writer: Bell,
-    /// A file to zero or to recycle.
+    /// Wakes the filler to zero or recycle a file.
     filler: Bell,
 }
 
 impl Wal {
-    /// Reads every block behind `from` and hands each record to `replay`, in order; then is ready to append.
+    /// Opens the log for appending, after passing each record later than `from` to `replay`, in order.
     ///
     /// # Errors
-    /// Damage below the durable mark, a log that does not reach back to `from`, or the disk.
+    /// When durable blocks are damaged, records after `from` are missing, or the disk fails.
     pub async fn open(
         disk: Rc<dyn Disk>,
         config: WalConfig,
@@ -120,7 +120,7 @@ impl Wal {
         Ok(Self { shared: Rc::new(shared) })
     }
 
-    /// Gathers a record into the open block; never waits. Its sequence number is returned.
+    /// Queues a record for the next block, and returns its sequence. Never waits.
     ///
     /// # Panics
     /// When the record is larger than [`RECORD_LEN_MAX`], or the log was closed.
@@ -128,7 +128,8 @@ impl Wal {
         self.push(record, false).require_all()
     }
 
-    /// The same for a record that may yet be replaced. Neither it nor later ones are written before [`Wal::release`].
+    /// Like [`Wal::append`], for a record that may still be replaced. It and all later records wait for
+    /// [`Wal::release`].
     pub(crate) fn append_held(&self, record: &WalRecord) -> WalSequence {
         self.push(record, true).require_all()
     }
@@ -137,7 +138,7 @@ impl Wal {
         self.shared.state.borrow_mut().gather.replace_held(sequence, record);
     }
 
-    /// Asks for held records to be written.
+    /// Releases held records and requests their write.
     pub(crate) fn release(&self, sequences: impl IntoIterator<Item = WalSequence>) {
         let mut state = self.shared.state.borrow_mut();
         for sequence in sequences {
@@ -161,8 +162,8 @@ impl Wal {
         state
     }
 
-    /// The same for a record that nobody waits for, and that recovery can do without: it goes with the next write that is made for
-    /// another, or with the next [`Wal::flush_all`].
+    /// Queues a hint: a record that recovery does not need. It is written with the next required record, or by
+    /// [`Wal::flush_all`].
     ///
     /// # Panics
     /// As [`Wal::append`].
@@ -170,7 +171,7 @@ impl Wal {
         self.push(record, false);
     }
 
-    /// Asks for what was gathered to be written as soon as a write slot is free, unless it is hints only. Cheap; call once per turn.
+    /// Requests a write of the gathered records, unless all are hints. It is cheap, and called once per turn.
     pub fn flush(&self) {
         let mut state = self.shared.state.borrow_mut();
         if !state.has_required() {
@@ -185,7 +186,7 @@ impl Wal {
         }
     }
 
-    /// The highest sequence such that it and all before it are on the device.
+    /// The sequence up to which all records are durable.
     pub fn durable(&self) -> WalSequence {
         self.shared.state.borrow().durable
     }
@@ -194,12 +195,12 @@ impl Wal {
         self.shared.state.borrow().gather.last_sequence()
     }
 
-    /// The last record that is no hint: [`Wal::flush`] makes all up to it durable.
+    /// The last record that is not a hint. [`Wal::flush`] makes all records up to it durable.
     pub fn last_required(&self) -> WalSequence {
         self.shared.state.borrow().last_required
     }
 
-    /// Makes what was gathered required, hints too, and asks for it to be written.
+    /// Requests a write of all gathered records, including hints.
     pub fn flush_all(&self) {
         self.shared.state.borrow_mut().require_all();
         self.flush();
@@ -208,7 +209,7 @@ impl Wal {
     /// Resolves once `durable() > after`.
     ///
     /// # Errors
-    /// A durable write failed: nothing written since may be relied on, the process must stop. Or the log was closed.
+    /// When the log was closed, or a durable write failed. After a failed write the process must stop.
     pub async fn wait_durable(&self, after: WalSequence) -> Result<WalSequence, StorageError> {
         let id = self.shared.state.borrow_mut().waiters.new_id();
         let registration = Registration { shared: &self.shared, after, id };
@@ -229,49 +230,49 @@ impl Wal {
         .await
     }
 
-    /// Bytes between the oldest record needed and the end, files that were left behind counted whole: what the
-    /// checkpointer looks at.
+    /// The space that the needed records occupy, with sealed files counted in full. It triggers checkpoints.
     pub fn used_bytes(&self) -> u64 {
         self.shared.state.borrow().used_bytes(&self.shared.config)
     }
 
-    /// What its files hold when there are as many as there may be.
+    /// The size of the log with the maximum number of files.
     pub fn capacity_bytes(&self) -> u64 {
         let config = &self.shared.config;
         config.file_size_bytes * self.shared.state.borrow().files_allowed(config) as u64
     }
 
-    /// Nothing more can be written until [`Wal::trim`] frees a file, or the disk has room again: records only gather.
+    /// Whether writes are stalled until [`Wal::trim`] frees a file or the disk has space. Records still gather.
     pub fn is_full(&self) -> bool {
         self.shared.state.borrow().is_full(&self.shared.config)
     }
 
-    /// Whether the log is to make do with the files that it has.
+    /// With `saves`, the log creates no more files.
     pub fn save_space(&self, saves: bool) {
         self.shared.state.borrow_mut().saves_space = saves;
     }
 
-    /// What its files are still going to take of the disk.
+    /// The disk space that zeroing the existing files will still take.
     pub fn claimed_bytes(&self) -> u64 {
         self.shared.state.borrow().claimed_bytes(&self.shared.config)
     }
 
-    /// Records up to and including `sequence` are in a durable checkpoint: files wholly below may be recycled.
+    /// Reports that a durable checkpoint covers the records up to `sequence`. Files with only such records are
+    /// recycled.
     pub fn trim(&self, sequence: WalSequence) {
         self.shared.state.borrow_mut().trim(sequence);
         self.shared.filler.ring();
     }
 
-    /// Bytes that are not durable yet, gathered or in flight: part of the memory budget.
+    /// The bytes that are gathered or in flight. They count against the memory budget.
     pub fn gathered_bytes(&self) -> usize {
         self.shared.state.borrow().gathered_bytes()
     }
 
-    /// The I/O loop: writes blocks, zeroes and recycles files in the background. Spawned once; ends after
-    /// [`Wal::close`], when all that was appended is durable.
+    /// The I/O loop, spawned once. It writes blocks, and zeroes and recycles files. It ends after [`Wal::close`], when
+    /// all records are durable.
     ///
     /// # Errors
-    /// A durable write failed; everybody in [`Wal::wait_durable`] gets the error too.
+    /// When a durable write fails. All callers of [`Wal::wait_durable`] receive the error too.
     pub async fn run(&self) -> Result<(), StorageError> {
         let result = futures::future::try_join(writer::run(&self.shared), filler::run(&self.shared)).await;
         let mut state = self.shared.state.borrow_mut();
@@ -285,7 +286,7 @@ impl Wal {
         result.map(|_| ())
     }
 
-    /// No more appends; [`Wal::run`] writes what was gathered, and ends.
+    /// Ends appending. [`Wal::run`] writes the gathered records and returns.
     pub fn close(&self) {
         let mut state = self.shared.state.borrow_mut();
         state.closed = true;
@@ -303,7 +304,7 @@ fn cause(error: &StorageError) -> Arc<io::Error> {
     }
 }
 
-/// A place among the waiters, given up when the future is dropped.
+/// A waiter's registration, removed when its future is dropped.
 struct Registration<'a> {
     shared: &'a Shared,
     after: WalSequence,

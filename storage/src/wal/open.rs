@@ -1,7 +1,7 @@
-//! Opening the log: which files there are, what they hold, where it goes on.
+//! Opening the log: finds its files, replays their records, and chooses the file for the next write.
 //!
-//! It always goes on in another file, under a number never used before. So nothing is ever written behind a cut, and what
-//! lies there stays what it is.
+//! Writing always continues in another file, under an unused number. Blocks after a torn write are therefore never
+//! overwritten or continued.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -65,7 +65,7 @@ pub(super) async fn open(
     }))
 }
 
-/// Where more was in flight than one block holds: better than nothing.
+/// The fallback if the unconfirmed blocks do not fit into one block.
 async fn sync(needed: &VecDeque<Sealed>) -> Result<(), StorageError> {
     for Sealed { file, .. } in needed {
         file.handle.fdatasync().await.map_err(StorageError::sync(&file.path))?;
@@ -73,7 +73,7 @@ async fn sync(needed: &VecDeque<Sealed>) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// The log's files, by number. The directory is made if it is missing.
+/// The log's files, by number. Creates the directory if it is missing.
 async fn open_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<Rc<WalFile>>, StorageError> {
     let names = match disk.read_dir(dir).await {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -103,12 +103,12 @@ async fn create_dir(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
 struct Found {
     last_sequence: WalSequence,
     last_block: u64,
-    /// Files with records behind the checkpoint, oldest first.
+    /// The files with records after the checkpoint, oldest first.
     needed: Vec<Sealed>,
     unconfirmed: Unconfirmed,
 }
 
-/// How a file begins, if with a block of its own.
+/// A file's first block, if it has the file's number.
 #[derive(Clone, Copy)]
 struct First {
     header: BlockHeader,
@@ -117,7 +117,7 @@ struct First {
 }
 
 impl First {
-    /// Nothing before this file is needed, when records up to `from` are in the checkpoint.
+    /// Whether earlier files are unneeded if the checkpoint covers the records up to `from`.
     fn reaches_back_to(&self, from: WalSequence) -> bool {
         let first = WalSequence(self.header.first_sequence);
         first <= from || (first == from.next() && self.starts_record)
@@ -155,12 +155,12 @@ async fn first_block(file: &Rc<WalFile>) -> Result<Option<First>, StorageError> 
 }
 
 fn starts_record(block: &Block) -> bool {
-    // A closing mark has no frame; it begins no record, but continues none either.
+    // A closing mark has no frame, so it continues no record.
     frames(&block.payload).next().is_none_or(|frame| frame.is_ok_and(|frame| frame.kind.starts()))
 }
 
-/// No file begins at the checkpoint or before it. Either the log holds nothing that was ever acknowledged, or its
-/// beginning is gone; a block that was written knowing its predecessors durable tells.
+/// Handles a log in which no file starts at or before the checkpoint. Either no record was acknowledged, or the first
+/// file is lost. A later block's durable mark distinguishes the two.
 async fn nothing_reaches_back(
     files: &[Rc<WalFile>],
     firsts: &[Option<First>],
@@ -182,7 +182,7 @@ async fn nothing_reaches_back(
             unconfirmed: Unconfirmed::default(),
         });
     };
-    // The block that is missing: this file's first, or the one before this file.
+    // The missing block is this file's first, or the last one of the previous file.
     let begins = firsts.iter().flatten().any(|first| first.header.file == file.number);
     let missing = if begins { header.file_first_block.saturating_sub(1) } else { header.file_first_block };
     let later: Vec<_> = files.iter().filter(|other| other.number > file.number).cloned().collect();
@@ -202,7 +202,7 @@ fn corrupt(file: &Path, position: u64, expected_block: u64, found: &str, evidenc
     StorageError::WalCorrupt { file, position, expected_block, found, evidence: evidence.text }
 }
 
-/// The way through the files, block by block.
+/// The replay of the files, block by block.
 struct Walk<'a> {
     files: &'a [Rc<WalFile>],
     firsts: &'a [Option<First>],
@@ -227,7 +227,7 @@ impl Walk<'_> {
         Ok(Found { last_sequence, last_block, needed: self.needed, unconfirmed: self.unconfirmed })
     }
 
-    /// Replays one file; gives the one that goes on, or `None` at the log's end.
+    /// Replays one file. Returns the index of the next file, or `None` at the end of the log.
     async fn file(&mut self, index: usize, file: &Rc<WalFile>) -> Result<Option<usize>, StorageError> {
         let mut scanner = Scanner::new(file);
         let (mut position, mut last_sequence) = (0, WalSequence::ZERO);
@@ -273,14 +273,16 @@ impl Walk<'_> {
         Ok(goes_on)
     }
 
-    /// The later file that begins with the expected block. Of several the last: each start may have written the same ones again.
+    /// The last of the later files that start with the expected block. Several starts may have rewritten the same
+    /// blocks.
     fn goes_on_in(&self, index: usize) -> Option<usize> {
         let begins = |first: &Option<First>| first.is_some_and(|first| first.header.block == self.expected);
         self.firsts.iter().rposition(begins).filter(|later| *later > index)
     }
 }
 
-/// Only where a write was under way: files are used again, so after a clean stop, too, something old stands behind the end.
+/// Logs an unfinished write. Old blocks of a recycled file follow the end even after a clean stop, and are not
+/// reported.
 fn report_cut(file: &WalFile, position: u64, expected: u64, found: &Result<Block, NoBlock>) {
     let was_under_way = match found {
         Ok(block) => block.header.file == file.number,

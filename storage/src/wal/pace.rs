@@ -1,10 +1,11 @@
-//! Whether small writes wait for each other (docs/adr/0026). Sans-IO: the writer tells the time.
+//! Decides whether small writes are paced (docs/adr/0026). Sans-IO: the writer passes the time.
 //!
-//! Each period begins with a sample, in which nothing waits. Writes are then paced for the rest of the period if they were many,
-//! small, slow and overlapping, and for as long as the rate of bytes holds: clients that wait for their answers send less when paced.
+//! Each period starts with an unpaced sample. The rest of the period is paced if the sample's writes were frequent,
+//! small, slow and overlapping. Pacing stops if the byte rate falls, because clients that wait for each response send
+//! less when paced.
 //!
-//! Periods follow the wall clock, so all cores and nodes take their samples together. Otherwise each would measure a rate that the
-//! pace of another has lowered.
+//! Periods follow the wall clock, so all cores and nodes sample together. Otherwise one would measure a rate that
+//! another's pacing has lowered.
 
 use std::time::Duration;
 
@@ -14,17 +15,17 @@ const PERIOD_MS: i64 = 2000;
 const SAMPLE_MS: i64 = 100;
 
 const INTERVAL_MAX: Duration = Duration::from_millis(1);
-/// The interval, in mean times of a write.
+/// The interval, as a multiple of the mean write time.
 const WRITE_TIMES_PER_INTERVAL: u32 = 6;
 /// A faster device has no cache to flush, and takes overlapping writes at no cost.
 const WRITE_TIME_MIN: Duration = Duration::from_micros(100);
-/// Larger writes gain nothing from company.
+/// Larger writes gain nothing from being combined.
 const SMALL_WRITE_BYTES: u64 = 32 << 10;
-/// One write in so many must overlap another.
+/// At least one write in this many must overlap another.
 const OVERLAP_ONE_IN: u32 = 50;
 /// The share of the sample's rate that paced writes must keep.
 const RATE_MIN_PERCENT: u64 = 85;
-/// Periods without another try, after pacing lowered the rate repeatedly.
+/// The maximum number of periods without an attempt, after pacing has lowered the rate repeatedly.
 const REST_PERIODS_MAX: i64 = 3;
 
 /// One finished write.
@@ -40,14 +41,15 @@ pub(super) struct Written {
 pub(super) struct Pace {
     period: i64,
     sample: Sample,
-    /// After the sample.
+    /// The bytes written after the sample.
     later_bytes: u64,
-    /// The period before was paced to its end: the clients do not wait for each answer, even if no writes overlap just now.
+    /// The previous period was paced to its end. The clients therefore do not wait for each response, even if no writes
+    /// overlap in this sample.
     is_proven: bool,
     gave_up: bool,
-    /// Tries in a row that lowered the rate.
+    /// Consecutive attempts that lowered the rate.
     failures: i64,
-    /// The period of the last of them.
+    /// The period of the last such attempt.
     failed_in: i64,
 }
 
@@ -71,7 +73,7 @@ impl Sample {
 }
 
 impl Pace {
-    /// Counts a write, and gives the least time between the beginnings of the next ones.
+    /// Counts a write, and returns the minimum time between the starts of the next writes.
     pub(super) fn note(&mut self, written: Written, now: TimestampMs) -> Duration {
         let period = now.0.div_euclid(PERIOD_MS);
         if period != self.period {

@@ -1,7 +1,7 @@
-//! What one core's write-ahead log remembers. One enum: recovery is a `match` over it, in order.
+//! The records of the write-ahead log.
 //!
-//! Encoded as one byte of kind, the group, and then what the kind needs; numbers are little-endian. The last field is the
-//! only one without a fixed length and takes what is left. Lengths and checksums are the block's (`docs/formats/wal.md`).
+//! A record is one byte of kind, the group, and the kind's fields. Numbers are little-endian. The last field takes the
+//! remaining bytes. Lengths and checksums belong to the block (`docs/formats/wal.md`).
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
@@ -10,33 +10,32 @@ use super::BatchReference;
 use crate::codec::{CodecError, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 
-/// One fact about one group. Records of a group take effect in the order in which they were appended.
+/// A change to one group. A group's records take effect in the order of their sequences.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WalRecord {
     /// A replica of this group was placed on this core. `descriptor` is [`crate::log::LogDescriptor`], encoded.
     Create { group: GroupId, descriptor: Bytes },
-    /// The replica is gone; its files may be deleted.
+    /// The replica was removed, and its files may be deleted.
     Remove { group: GroupId },
-    /// The directory of a removed replica has gone: one of that name is not this core's any more.
+    /// The removed replica's directory was renamed. Another replica may use its name.
     Cleared { group: GroupId },
-    /// An entry of the Raft log. An index already present, and all after it, are replaced: that is how a conflict truncates.
+    /// An entry of the Raft log. It replaces an existing entry with its index, and truncates all later ones.
     Entry { group: GroupId, entry: LogEntry },
-    /// The same for a batch that was written directly to its segment.
+    /// An entry whose batch was written directly to its segment.
     Reference { group: GroupId, reference: BatchReference },
     /// Term, vote and commit hint.
     HardState { group: GroupId, state: HardState },
     /// DeleteRecords or retention moved the partition's first readable offset.
     LogStart { group: GroupId, log_start_offset: KafkaOffset },
-    /// Everything up to `index` was replaced by a snapshot; the log is empty and goes on behind it, with these members. The
-    /// term and the vote stay.
+    /// A snapshot replaced the log, which continues after `index` with these members. The term and the vote stay.
     Snapshot { group: GroupId, index: RaftIndex, members: Bytes, descriptor: Bytes },
-    /// Who belongs to the group from entry `from` on, as Raft encodes it.
+    /// The group's membership from entry `from` on, in Raft's encoding.
     Members { group: GroupId, from: RaftIndex, members: Bytes },
-    /// A log that was shipped from another replica took the place of this group's: version and state, as a checkpoint has them.
+    /// A shipment replaced the log. `state` is a version and the log's state, in the checkpoint's encoding.
     Installed { group: GroupId, state: Bytes },
 }
 
-/// A whole record that this version cannot read.
+/// The reason why a complete record cannot be decoded.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RecordError {
     #[error("unknown record kind {0}")]
@@ -78,7 +77,7 @@ impl WalRecord {
         }
     }
 
-    /// The record as its fixed fields and its shared tail, so that a batch is not copied before it reaches its block.
+    /// Encodes the fixed fields and the shared last field separately, so that a batch is copied only into its block.
     pub(crate) fn encode_parts(&self) -> (BytesMut, Bytes) {
         let mut head = BytesMut::with_capacity(34);
         let tail = match self {
@@ -138,14 +137,14 @@ impl WalRecord {
         (head, tail)
     }
 
-    /// The record in one piece.
+    /// Encodes the record into one buffer.
     pub fn encode(&self) -> Bytes {
         let (mut head, tail) = self.encode_parts();
         head.extend_from_slice(&tail);
         head.freeze()
     }
 
-    /// Reads a record back. Shares the memory of `bytes`.
+    /// Decodes a record, which shares the memory of `bytes`.
     pub fn decode(bytes: Bytes) -> Result<Self, RecordError> {
         let mut fields = Fields { len: bytes.len(), rest: bytes };
         let kind = fields.u8()?;
@@ -195,7 +194,7 @@ fn decode_entry(fields: &mut Fields) -> Result<LogEntry, RecordError> {
     Ok(LogEntry { index, term, kind, data: fields.take_rest() })
 }
 
-/// What of a record is not read yet.
+/// The unread part of a record.
 struct Fields {
     len: usize,
     rest: Bytes,
@@ -218,7 +217,7 @@ impl Fields {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// Bytes behind their length.
+    /// Reads a length and that many bytes.
     fn prefixed(&mut self) -> Result<Bytes, RecordError> {
         let len = self.array().map(u32::from_le_bytes)? as usize;
         if len > self.rest.len() {

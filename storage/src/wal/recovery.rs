@@ -1,50 +1,51 @@
-//! Where the log ends, and whether it should: the decision table of recovery.
+//! Recovery's decision table: it tells the end of the log from damage.
 //!
-//! A power cut leaves the last blocks torn, or missing while later ones arrived, since several writes are in flight. What
-//! is missing there was never acknowledged: it is cut. The same hole further back is damage, and cutting there would lose
-//! acknowledged records silently. The two are told apart by what later blocks say was durable when they were written.
+//! Several writes are in flight, so a power cut can leave the last blocks torn, or missing before complete ones. Those
+//! records were never acknowledged, and are cut off. The same gap earlier in the log is damage, and cutting there would
+//! lose acknowledged records. The durable marks of later blocks distinguish the two.
 
-/// What stands where the next block is expected.
+/// The contents of the position at which the next block is expected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Here {
     /// The block with the expected number.
     Expected,
-    /// No whole block: end of file, zeros, a torn or rotten block.
+    /// No valid block: the end of the file, zeros, or a torn or corrupt block.
     Nothing,
-    /// A whole block of the file's earlier life.
+    /// A valid block from before the file was recycled.
     Stale,
     /// A block of this file with a higher number than expected.
     Ahead,
-    /// A block of this file with a lower number than expected: a file is written once, upwards.
+    /// A block of this file with a lower number than expected. Block numbers only rise within a file, so this is
+    /// damage.
     Behind,
-    /// A block written for a file that comes later: files are not copied over each other.
+    /// A block with the number of a later file. This is damage.
     Foreign,
 }
 
-/// What the rest of this file and later files say about the expected block.
+/// The evidence about the expected block in the rest of this file and in later files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Later {
-    /// Nothing: no later block, or none that knew the expected one durable.
+    /// No later block marks the expected one as durable.
     Silent,
-    /// A later file begins with exactly the expected block: the writer went on there, being at the end of this file or
-    /// having cut it after an earlier crash, or a start wrote the last blocks again.
+    /// A later file starts with the expected block. This file was full or was cut after a crash, or a start rewrote the
+    /// last blocks.
     Continues,
-    /// A later block was written knowing that the expected one was durable.
+    /// A later block marks the expected one as durable.
     Durable,
     /// A later file holds blocks with lower numbers.
     Overlaps,
 }
 
-/// What recovery does.
+/// Recovery's next step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// Replay the block and go on behind it.
+    /// Replay the block and continue after it.
     Accept,
-    /// Go on in the file that begins with the block.
+    /// Continue in the file that starts with the block.
     NextFile,
     /// The log ends here. What follows was never acknowledged.
     Cut,
-    /// Acknowledged records are gone. Stop, and say where.
+    /// Acknowledged records are lost. Stop, and report the position.
     Corrupt,
 }
 
@@ -56,8 +57,8 @@ impl Later {
     pub const ALL: [Self; 4] = [Self::Silent, Self::Continues, Self::Durable, Self::Overlaps];
 }
 
-/// The table. `Expected` with `Continues` is a block that was cut once and reads well now: the later file wins, as
-/// everything behind it was built on that.
+/// The table. `Expected` with `Continues` is a block that an earlier recovery cut off, and that is readable again. The
+/// later file wins, because all later records follow from it.
 pub const fn decide(here: Here, later: Later) -> Decision {
     use {Decision as D, Here as H, Later as L};
     match (here, later) {

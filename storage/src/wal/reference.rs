@@ -11,14 +11,14 @@ use crate::codec::{CodecError, Reader};
 use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
-/// The header and the last partial block of a batch, and where the rest is. The CRC in the header covers all three.
+/// A batch's header, its last partial block, and the position of the rest. The CRC in the header covers all three.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchReference {
     pub index: RaftIndex,
     pub term: Term,
     /// Base offset of the segment.
     pub segment: KafkaOffset,
-    /// Of the batch's first byte in the segment's file.
+    /// The position of the batch's first byte in the segment's file.
     pub position: u64,
     pub(crate) header: BatchHeader,
     head: [u8; BatchHeader::LEN],
@@ -26,7 +26,7 @@ pub struct BatchReference {
 }
 
 impl BatchReference {
-    /// `None` where no block ends within the batch's records, and for control batches, whose records replay reads.
+    /// Returns `None` if no block ends within the batch's records, and for a control batch, whose records replay needs.
     pub(crate) fn to(entry: &LogEntry, segment: KafkaOffset, position: u64) -> Option<Self> {
         let header = BatchHeader::parse(&entry.data).ok()?;
         let fragment = entry.data.slice(header.size_bytes() - fragment_len(&header, position)?..);
@@ -34,12 +34,12 @@ impl BatchReference {
         Some(Self { index: entry.index, term: entry.term, segment, position, header, head, fragment })
     }
 
-    /// Of the whole batch.
+    /// The size of the whole batch.
     pub fn size_bytes(&self) -> usize {
         self.header.size_bytes()
     }
 
-    /// The bytes of the segment's file that it relies on. They end with a block.
+    /// The referenced range of the segment's file. It ends at a block boundary.
     pub(crate) fn in_file(&self) -> Range<u64> {
         self.position..self.position + (self.size_bytes() - self.fragment.len()) as u64
     }
@@ -53,14 +53,14 @@ impl BatchReference {
         LogEntry { index: self.index, term: self.term, kind: EntryKind::Batch, data: data.freeze() }
     }
 
-    /// The batch, from the bytes found [`Self::in_file`].
+    /// Rebuilds the batch from the bytes at [`Self::in_file`], and checks its CRC.
     pub(crate) fn join(&self, found: &[u8]) -> Result<Bytes, RecordError> {
         let batch = [&self.head, found.get(BatchHeader::LEN..).unwrap_or_default(), &self.fragment].concat();
         BatchView::first(&batch)?.check_crc()?;
         Ok(batch.into())
     }
 
-    /// All but index and term, which are encoded as those of any entry.
+    /// Encodes all fields except the index and the term, which the record has.
     pub(crate) fn encode(&self) -> Bytes {
         let (segment, position) = (self.segment.0.to_le_bytes(), self.position.to_le_bytes());
         [segment.as_slice(), &position, &self.head, &self.fragment].concat().into()
@@ -76,7 +76,7 @@ impl BatchReference {
     }
 }
 
-/// Bytes after the last block boundary, of a batch that can have a reference.
+/// The number of bytes after the last block boundary, or `None` if the batch cannot have a reference.
 fn fragment_len(header: &BatchHeader, position: u64) -> Option<usize> {
     let size_bytes = header.size_bytes();
     let len = (position.checked_add(size_bytes as u64)? % BLOCK_SIZE_BYTES as u64) as usize;

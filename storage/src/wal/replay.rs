@@ -1,4 +1,4 @@
-//! Puts records together from frames and hands those behind the checkpoint on, in order.
+//! Assembles records from frames, and passes on those after the checkpoint, in order.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use super::scan::Block;
 use crate::StorageError;
 use crate::types::WalSequence;
 
-/// Where a block stands.
+/// A block's file and position.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place<'a> {
     pub(crate) file: &'a Path,
@@ -30,7 +30,7 @@ pub(crate) struct Replay<'a> {
     from: WalSequence,
     /// The last whole record seen; `None` before the first block.
     last: Option<WalSequence>,
-    /// The record whose last frame has not come yet.
+    /// The record whose last frame is still missing.
     partial: Option<(WalSequence, BytesMut)>,
     sink: &'a mut dyn FnMut(WalSequence, WalRecord),
 }
@@ -40,7 +40,7 @@ impl<'a> Replay<'a> {
         Self { from, last: None, partial: None, sink }
     }
 
-    /// The last record of the log, of those found or in the checkpoint.
+    /// The last sequence in the log or in the checkpoint.
     pub(crate) fn last_sequence(&self) -> WalSequence {
         self.last.unwrap_or_default().max(self.from)
     }
@@ -68,8 +68,8 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Records follow each other without a hole, except below the checkpoint: a record may be in the checkpoint although
-    /// it never became durable here, and then the log went on behind the checkpoint.
+    /// Checks that sequences are consecutive. A gap is allowed below the checkpoint, which may cover records that never
+    /// became durable here.
     fn check_begin(&self, first: WalSequence, place: Place<'_>) -> Result<(), StorageError> {
         let expected = self.last.map_or(WalSequence(1), WalSequence::next);
         let covered = self.from.next();
@@ -85,7 +85,7 @@ impl<'a> Replay<'a> {
 
     fn frame(&mut self, sequence: WalSequence, frame: Frame<'_>, place: Place<'_>) -> Result<(), StorageError> {
         if frame.kind.starts() {
-            // An unfinished record before it was cut by an earlier crash; its number was given again.
+            // An earlier crash may have cut off an unfinished record, whose sequence was then reused.
             self.partial = Some((sequence, BytesMut::new()));
         }
         match &mut self.partial {
@@ -97,7 +97,7 @@ impl<'a> Replay<'a> {
                     bytes.extend_from_slice(frame.bytes);
                 }
             }
-            // It began in a file that was recycled since, which only happens to what the checkpoint covers.
+            // The record started in a recycled file, so the checkpoint covers it.
             _ if sequence <= self.from => self.partial = Some((sequence, BytesMut::new())),
             _ => {
                 return Err(

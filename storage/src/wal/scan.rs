@@ -1,4 +1,4 @@
-//! Reads blocks from a file, through a window, and looks through what lies behind the end of the log.
+//! Reads blocks from a file, and searches for blocks after the end of the log.
 
 use std::rc::Rc;
 
@@ -12,14 +12,14 @@ use crate::io::BLOCK_SIZE_BYTES;
 
 const PAGE: u64 = BLOCK_SIZE_BYTES as u64;
 
-/// Read at once.
+/// The size of one read.
 const WINDOW_BYTES: usize = 4 << 20;
 
-/// How far into a file that does not begin with a block of its own, spare files mostly, blocks are looked for: more than
-/// all writes in flight can cover.
+/// The search range in a file without a valid first block, such as a spare. It exceeds the size of all writes in
+/// flight.
 pub(crate) const SPARE_SCAN_BYTES: u64 = 8 << 20;
 
-/// A whole block.
+/// A valid block.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) header: BlockHeader,
@@ -39,7 +39,7 @@ impl Scanner {
         Self { file: Rc::clone(file), len: file.zeroed_bytes.get(), window: Bytes::new(), window_start: 0 }
     }
 
-    /// The block at a position, of whatever file it says it is.
+    /// The block at a position, whatever file number it has.
     pub(crate) async fn block(&mut self, position: u64) -> Result<Result<Block, NoBlock>, StorageError> {
         let head = self.bytes(position, HEADER_LEN).await?;
         let header = match BlockHeader::parse(&head) {
@@ -75,7 +75,7 @@ impl Scanner {
         Ok(self.window.slice(start.min(self.window.len())..(start + len).min(self.window.len())))
     }
 
-    /// The next block of this file's own at or behind `position`, before `end`.
+    /// The first block with this file's number in `position..end`.
     pub(crate) async fn next_own(
         &mut self,
         mut position: u64,
@@ -102,14 +102,14 @@ pub(crate) fn classify(found: &Result<Block, NoBlock>, file: u64, expected: u64)
     }
 }
 
-/// What speaks for damage: where, and what it says.
+/// The evidence of later blocks, with a description for the error.
 #[derive(Clone, Debug)]
 pub(crate) struct Evidence {
     pub(crate) later: Later,
     pub(crate) text: String,
 }
 
-/// Looks through the file behind `position`, and through all later files, for a block that knows better.
+/// Searches the rest of the file and all later files for evidence about the expected block.
 pub(crate) async fn look_later(
     current: &mut Scanner,
     position: u64,

@@ -1,4 +1,4 @@
-//! What the log knows in memory: the gathered records, the writes in flight, the files.
+//! The log's state in memory: the gathered records, the writes in flight, and the files.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,9 +17,9 @@ use crate::types::WalSequence;
 
 pub(crate) struct State {
     pub(crate) gather: Gather,
-    /// What is gathered behind it are hints, which alone are not written.
+    /// The last record that is not a hint. Later records alone cause no write.
     pub(crate) last_required: WalSequence,
-    /// The same among the records that are ready for a block: hints before a held record wait for it.
+    /// The last such record that is ready for a block. Hints before a held record wait for it.
     pub(crate) last_required_ready: WalSequence,
     pub(crate) durable: WalSequence,
     pub(crate) waiters: Waiters,
@@ -28,9 +28,9 @@ pub(crate) struct State {
     /// `run` has returned.
     pub(crate) ended: bool,
     pub(crate) poison: Option<Arc<io::Error>>,
-    /// The last attempt to make room on the disk failed; tried again at every flush and trim.
+    /// The last attempt to allocate space failed. Every flush and trim retries it.
     pub(crate) disk_full: bool,
-    /// No more files than there are: room on the disk is for others.
+    /// The log creates no more files, to leave the free space to segments.
     pub(crate) saves_space: bool,
     next_block: u64,
     durable_block: u64,
@@ -40,12 +40,12 @@ pub(crate) struct State {
     marked: bool,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
-    /// Files left behind that hold records still needed, oldest first.
+    /// Earlier files that hold needed records, oldest first.
     sealed: VecDeque<Sealed>,
     pub(crate) current: Current,
-    /// Ready to follow the current one; their numbers rise.
+    /// Files that can follow the current one, by rising number.
     pub(crate) spares: VecDeque<Rc<WalFile>>,
-    /// Not needed any more; to be given new numbers.
+    /// Trimmed files that wait to be renamed.
     pub(crate) recycled: Vec<Rc<WalFile>>,
     pub(crate) next_file_number: u64,
     pub(crate) files_total: usize,
@@ -80,11 +80,12 @@ pub(crate) struct BlockWrite {
     pub(crate) payload_len: usize,
 }
 
-/// What recovery found, and where the log goes on.
+/// The result of recovery, and the files for further writes.
 pub(crate) struct Beginning {
     pub(crate) last_sequence: WalSequence,
     pub(crate) last_block: u64,
-    /// What of the current file its first block takes, if that is there already; it is the last one then.
+    /// The size of the current file's first block if recovery wrote one, which is then the log's last block. Otherwise
+    /// 0.
     pub(crate) begun_bytes: u64,
     pub(crate) sealed: VecDeque<Sealed>,
     pub(crate) current: Rc<WalFile>,
@@ -129,12 +130,12 @@ impl State {
         }
     }
 
-    /// Whether something that is no hint was gathered and is in no block yet.
+    /// Whether a record other than a hint waits for a block.
     pub(crate) fn has_required(&self) -> bool {
         self.gather.first_sequence().is_some_and(|first| first <= self.last_required_ready)
     }
 
-    /// All that was gathered is to be written with the next flush.
+    /// Makes the next flush write all gathered records.
     pub(crate) fn require_all(&mut self) -> WalSequence {
         self.last_required = self.gather.last_sequence();
         if self.gather.blocked_bytes() == 0 {
@@ -148,7 +149,7 @@ impl State {
         self.closed && self.gather.is_empty() && self.gather.blocked_bytes() == 0
     }
 
-    /// Whether more would not share the next write anyway.
+    /// Whether the gathered records fill a whole block.
     pub(crate) fn fills_a_block(&self, config: &WalConfig) -> bool {
         HEADER_LEN + self.gather.payload_len() >= config.block_size_max_bytes
     }
@@ -161,7 +162,7 @@ impl State {
         self.sealed.len() as u64 * config.file_size_bytes + self.current.position
     }
 
-    /// Bytes of the current file that may be written now.
+    /// The zeroed space that remains in the current file.
     fn room(&self, config: &WalConfig) -> u64 {
         let end = self.current.file.zeroed_bytes.get().min(config.file_size_bytes);
         end.saturating_sub(self.current.position)
@@ -181,7 +182,7 @@ impl State {
         }
     }
 
-    /// The next block, if there is something to write and a place for it.
+    /// The next block to write, if there are records and space for it.
     pub(crate) fn next_write(&mut self, disk: &dyn Disk, config: &WalConfig) -> Option<BlockWrite> {
         if !self.flush_wanted || self.gather.is_empty() || self.in_flight.len() >= config.writes_in_flight_max {
             return None;
@@ -198,8 +199,8 @@ impl State {
         Some(self.block(taken, buffer))
     }
 
-    /// A block without records that says the rest of the log is durable; written when the log is closed, so that rot in
-    /// the very last block is not taken for a torn tail.
+    /// An empty block that marks all earlier ones as durable. It is written at closing, so that corruption of the last
+    /// records is not mistaken for a torn write.
     pub(crate) fn closing_mark(&mut self, disk: &dyn Disk, config: &WalConfig) -> Option<BlockWrite> {
         let page = BLOCK_SIZE_BYTES;
         if self.marked || self.marked_block == self.durable_block || self.room(config) < page as u64 {
@@ -214,8 +215,8 @@ impl State {
         Some(self.block(taken, buffer))
     }
 
-    /// How many of `wanted` bytes may be written at the current position now; goes to the next file when this one is
-    /// used up, or cannot be zeroed further.
+    /// The part of `wanted` bytes that fits at the current position. Switches to the next file if this one is full or
+    /// cannot be zeroed further.
     fn place(&mut self, wanted: u64, config: &WalConfig) -> Option<u64> {
         const PAGE: u64 = BLOCK_SIZE_BYTES as u64;
         if self.room(config) < PAGE {
@@ -226,7 +227,7 @@ impl State {
             }
         }
         let room = self.room(config);
-        (room >= PAGE).then_some(wanted.min(room)) // else the filler is on its way
+        (room >= PAGE).then_some(wanted.min(room)) // Otherwise the writer waits for the filler.
     }
 
     fn next_file(&mut self) -> Option<()> {
@@ -263,7 +264,7 @@ impl State {
         BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer, payload_len: taken.payload_len }
     }
 
-    /// A block is on the device. Acknowledges it and those behind it that were done before, in order.
+    /// Notes a finished write, and advances the durable sequence over all consecutive finished blocks.
     pub(crate) fn written(&mut self, block: u64) -> Vec<Waker> {
         let before = self.durable;
         if let Some(write) = self.in_flight.iter_mut().find(|write| write.block == block) {
@@ -284,7 +285,7 @@ impl State {
         self.files_total < self.files_allowed(config)
     }
 
-    /// Two at least: only a file that was left behind is ever freed.
+    /// The limit on files. It is at least two, because only a sealed file can be freed.
     pub(crate) const fn files_allowed(&self, config: &WalConfig) -> usize {
         match (self.saves_space, self.files_total) {
             (false, _) => config.files_max,
@@ -298,7 +299,7 @@ impl State {
         begun.map(|file| config.file_size_bytes.saturating_sub(file.zeroed_bytes.get())).sum()
     }
 
-    /// Room that the filler should prepare: the next file, once a quarter of this one is used.
+    /// Whether the filler should prepare the next file: after a quarter of the current one is used.
     pub(crate) fn wants_spare(&self, config: &WalConfig) -> bool {
         self.spares.is_empty() && self.may_grow(config) && self.current.position >= config.file_size_bytes / 4
     }

@@ -28,7 +28,7 @@ fn config() -> WalConfig {
     }
 }
 
-/// A record that tells its number, `len` bytes of data long.
+/// A record with `number` as its index and `len` bytes of data.
 fn record(number: u64, len: usize) -> WalRecord {
     let data: Vec<u8> = (0..len).map(|at| (number as usize + at * 7) as u8).collect();
     let (index, term, kind) = (RaftIndex(number), Term(1), EntryKind::Batch);
@@ -51,7 +51,7 @@ fn start(pool: &mut LocalPool, disk: &SimDisk, config: WalConfig, from: u64) -> 
     let running = wal.clone();
     pool.spawner()
         .spawn_local(async move {
-            // The waiters get the error, and the tests look there.
+            // The tests check the error that the waiters receive.
             let _ = running.run().await;
         })
         .unwrap();
@@ -73,7 +73,7 @@ fn close(pool: &mut LocalPool, wal: &Wal) {
     assert!(wal.shared.state.borrow().ended, "run ends after close");
 }
 
-/// The waiter's answer, which must be there once nothing moves any more.
+/// The result of a wait, which must be ready once all tasks are idle.
 fn answer(pool: &mut LocalPool, wal: &Wal, after: u64) -> Result<WalSequence, StorageError> {
     pool.run_until_stalled();
     wal.wait_durable(WalSequence(after)).now_or_never().expect("an answer")

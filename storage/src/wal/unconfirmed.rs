@@ -1,8 +1,8 @@
-//! The last blocks of a log that was not closed: no later one says that they were on the device.
+//! The last blocks of a log that was not closed. No later block marks them as durable.
 //!
-//! What a killed process had under way may yet be lost from a cache. A sync is not enough: of one that fails Linux tells once, and the start
-//! after that would believe what it reads. So these blocks are written again where the log goes on, as one, which is there whole or not at
-//! all. It has the number of the first of them, and a reader goes on with it in their place.
+//! A killed process's last writes may still be only in the drive's cache. A sync is not enough, because Linux reports
+//! its failure only once, and the following start would trust the blocks. They are therefore rewritten as one block at
+//! the start of the next file. That block has the number of the first of them, and replaces them in later recoveries.
 
 use std::collections::VecDeque;
 
@@ -12,14 +12,14 @@ use super::scan::Block;
 use crate::StorageError;
 use crate::io::Disk;
 
-/// As many as were in flight at once.
+/// At most the blocks that were in flight together.
 #[derive(Default)]
 pub(super) struct Unconfirmed {
     blocks: VecDeque<Block>,
 }
 
 impl Unconfirmed {
-    /// The log's next block, which says how many of those before it were durable.
+    /// Adds the log's next block, and drops the blocks that it marks as durable.
     pub(super) fn push(&mut self, block: Block) {
         while self.blocks.front().is_some_and(|first| first.header.block <= block.header.durable_block) {
             self.blocks.pop_front();
@@ -27,7 +27,8 @@ impl Unconfirmed {
         self.blocks.push_back(block);
     }
 
-    /// The header of all as one, at the beginning of a file. `None` when there are none, or one block cannot hold them.
+    /// The header of the joined block at the start of `file`. `None` if there are no blocks, or if they exceed one
+    /// block.
     pub(super) fn joined(&self, file: &WalFile, file_size_bytes: u64) -> Option<BlockHeader> {
         let mut headers = self.blocks.iter().map(|block| block.header);
         let first = headers.next()?;
@@ -43,7 +44,7 @@ impl Unconfirmed {
         (joined.size_bytes() as u64 <= size_max_bytes).then_some(joined)
     }
 
-    /// Writes them as `header` has them joined. The file has its name for good, and is zeroed as far.
+    /// Writes the joined block. The file's name must be durable, and its space zeroed.
     pub(super) async fn write_again(
         &self,
         disk: &dyn Disk,

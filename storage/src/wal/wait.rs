@@ -1,4 +1,4 @@
-//! Who waits for the log: many for a sequence to be durable, the two halves of `run` for something to do.
+//! The log's waiters: tasks that wait for a durable sequence, and the writer and the filler, which wait for work.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use crate::types::WalSequence;
 
-/// Wakes one task. A call while it does not wait is kept.
+/// Wakes one task. A ring is kept until the task next waits.
 #[derive(Default)]
 pub(crate) struct Bell {
     rung: Cell<bool>,
@@ -55,7 +55,7 @@ impl Waiters {
         self.wakers.remove(&(after, id));
     }
 
-    /// Those who wait for less than `durable`.
+    /// Removes and returns the waiters whose sequence is below `durable`.
     pub(crate) fn satisfied(&mut self, durable: WalSequence) -> Vec<Waker> {
         let mut satisfied = Vec::new();
         while let Some(first) = self.wakers.first_entry().filter(|first| first.key().0 < durable) {

@@ -1,4 +1,4 @@
-//! The half of `run` that writes blocks.
+//! The task that writes blocks.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,11 +15,11 @@ use super::pace::{Pace, Written};
 use super::state::BlockWrite;
 use crate::StorageError;
 
-/// A block's number, and how its write went.
+/// A block's number, and the result of its write.
 type Done = (u64, io::Result<Written>);
 type Writes = FuturesUnordered<LocalBoxFuture<'static, Done>>;
 
-/// Since the last write began. While it lasts none begins, and what is gathered shares the next.
+/// The pause after the start of a write. Records gather during it, and share the next write.
 type Pause<'a> = Option<LocalBoxFuture<'a, ()>>;
 
 pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
@@ -49,7 +49,7 @@ fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'
         writes.push(Box::pin(write_block(write, !writes.is_empty())));
         *pause = (!interval.is_zero()).then(|| shared.disk.sleep(interval));
     }
-    // On a full disk the filler is woken by flush and trim only: it would fail at once, and wake the writer.
+    // On a full disk only flush and trim wake the filler. It would fail at once and wake the writer again.
     let needs_file = !state.disk_full && (state.current.file.number != before || state.wants_spare(&shared.config));
     drop(state);
     if needs_file {
@@ -57,7 +57,7 @@ fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'
     }
 }
 
-/// All is written and the log was closed. The closing mark, if one is needed, is started here.
+/// Whether the log is closed and completely written. Starts the closing mark if one is needed.
 fn finished(shared: &Shared, writes: &mut Writes) -> bool {
     let mut state = shared.state.borrow_mut();
     if !state.is_drained() {
@@ -77,7 +77,7 @@ async fn write_block(write: BlockWrite, overlapped: bool) -> Done {
     (block, result.map(|()| Written { payload_bytes: payload_len as u64, time: began.elapsed(), overlapped }))
 }
 
-/// A finished write, or `None` when there may be something to start.
+/// Waits for a finished write. Returns `None` when another write may be ready to start.
 async fn next_event(shared: &Shared, writes: &mut Writes, pause: &mut Pause<'_>) -> Option<Done> {
     poll_fn(|context| {
         if pause.as_mut().is_some_and(|rest| rest.poll_unpin(context).is_ready()) {

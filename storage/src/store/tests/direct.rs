@@ -1,4 +1,4 @@
-//! Direct appends: what they cost, and what becomes of them on drives that fail.
+//! The cost of direct appends, and their behaviour on failing drives.
 
 use super::moving::two_dirs;
 use super::*;
@@ -45,7 +45,7 @@ fn reopen(sim: &SimDisk, config: StoreConfig) -> (Running, LogRef) {
     (running, log)
 }
 
-/// Three direct appends of 20 kB that no checkpoint covers, and all bytes of the log.
+/// Writes three direct appends of 20 kB that no checkpoint covers. Returns all bytes of the log.
 fn crashed(sim: &SimDisk) -> Vec<u8> {
     let (mut running, log) = begin(sim, DirectAppends::OnAnyDrive);
     append(&mut running, &log, 3, 20_000);

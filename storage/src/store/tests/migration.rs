@@ -1,4 +1,4 @@
-//! A log migrates between two cores, to and fro, with a crash after any step.
+//! A log migrates back and forth between cores, with a crash after any step.
 
 use futures::executor::block_on;
 
@@ -51,7 +51,7 @@ impl Node {
         }
     }
 
-    /// So many steps of a migration; `stays` calls it off before it is final.
+    /// Runs the first `steps` of a migration. With `stays`, it is abandoned before it is final.
     fn migrate(&mut self, steps: u64, stays: bool) {
         let (from, to) = (self.owner(), (self.owner() + 1) % self.cores.len());
         let (owner, other) = if stays { (from, to) } else { (to, from) };

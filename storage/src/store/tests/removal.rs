@@ -1,4 +1,4 @@
-//! Replicas that are removed while everything else goes wrong.
+//! The removal of replicas during crashes, checkpoints and drive failures.
 
 use super::*;
 use crate::log::{FileKind, file_path};
@@ -9,8 +9,8 @@ fn exists(sim: &SimDisk, path: &str) -> bool {
     names.iter().any(|name| Some(name.as_os_str()) == path.file_name())
 }
 
-/// A removed replica, a checkpoint, and a power cut after so many turns: was the replica, or its directory, forgotten?
-/// A replica that is `busy` cannot be renamed before the power cut.
+/// Removes a replica, starts a checkpoint, and cuts the power after `turns`. The replica and its directory must both
+/// exist or both be gone. A `busy` replica cannot be renamed before the power cut.
 fn remove_and_crash(seed: u64, turns: u64, busy: bool) {
     let sim = SimDisk::new(seed);
     sim.set_faults(SimFaults { write_delay_polls_max: seed % 5, ..SimFaults::default() });
@@ -39,7 +39,7 @@ fn remove_and_crash(seed: u64, turns: u64, busy: bool) {
     again.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
     let has_directory = exists(&sim, "/data/t-1");
     match groups.as_slice() {
-        // The removal was not durable yet: whoever asked for it asks again.
+        // The removal was not durable, so the broker repeats it.
         [1, 2] => assert!(has_directory && !was_durable, "seed {seed}, {turns} turns"),
         [2] => assert!(!has_directory, "seed {seed}, {turns} turns: the directory was left behind"),
         other => panic!("seed {seed}, {turns} turns: {other:?}"),
@@ -102,7 +102,7 @@ fn a_replica_that_came_back_is_removed_again() {
     }
 }
 
-/// A topic is deleted and made again: its new replica is another core's, and has the same directory.
+/// A recreated topic's replica has the same directory, but belongs to another core.
 #[test]
 fn a_directory_that_another_core_has_now_is_left_alone_after_a_crash() {
     for turns in 0..40 {
@@ -134,7 +134,7 @@ fn a_directory_that_another_core_has_now_is_left_alone_after_a_crash() {
     }
 }
 
-/// The drive died before the directory was out of the way. What is left there is for whoever has the drive work again.
+/// The drive failed before the directory was renamed. The directory is left to the operator.
 #[test]
 fn a_replica_that_was_removed_from_a_dead_drive_ends_no_start() {
     let sim = SimDisk::new(1);
@@ -152,7 +152,7 @@ fn a_replica_that_was_removed_from_a_dead_drive_ends_no_start() {
     again.run(again.store.clone().finish_removals()).unwrap();
 }
 
-/// Whenever the power goes, the replica is still there, or its records are where they were put.
+/// After a power cut at any time, either the replica exists or its records are in the stray directory.
 #[test]
 fn a_replica_that_is_set_aside_leaves_its_records() {
     let aside = format!("/data/t-1.{:032x}-stray", 1);

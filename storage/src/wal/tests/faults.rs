@@ -1,14 +1,14 @@
-//! Power cuts, kills, delays and failing writes, by the hundred, each from its seed.
+//! Seeded power cuts, kills, delays and failed writes.
 
 use super::*;
 use crate::io::sim::SimRandom;
 
 const SEEDS: u64 = 300;
 
-/// What the log promised, over its lives.
+/// The records that the log has acknowledged, across restarts.
 #[derive(Default)]
 struct Promises {
-    /// Everything appended in the present life and what came back from earlier ones, by sequence from 1.
+    /// The recovered records and those appended since, by sequence from 1.
     records: Vec<WalRecord>,
     acknowledged: usize,
 }
@@ -26,7 +26,7 @@ fn every_acknowledged_record_comes_back_and_nothing_else() {
     }
 }
 
-/// Opens the log, checks what comes back, writes for a while, and leaves with writes in flight.
+/// Opens the log, checks the replay, writes for a while, and returns with writes in flight.
 fn live(seed: u64, life: u64, disk: &SimDisk, random: &mut SimRandom, promises: &mut Promises, trimmed: &mut u64) {
     let mut pool = LocalPool::new();
     disk.set_faults(SimFaults::default());
@@ -65,7 +65,7 @@ fn check(seed: u64, life: u64, promises: &mut Promises, replayed: &Replayed, tri
         assert_eq!(sequence.0 as usize, number, "seed {seed}, life {life}: order");
         assert_eq!(record, &promises.records[number - 1], "seed {seed}, life {life}: record {number}");
     }
-    // What came back is promised from here on; what did not was never acknowledged, and its numbers are given again.
+    // Replayed records count as acknowledged. The others never were, and their sequences are reused.
     promises.records.truncate(found);
     promises.acknowledged = found;
 }
@@ -91,7 +91,7 @@ fn rot_is_reported_or_harmless_but_never_replayed() {
                     sequence.0 == number && matches!(found, WalRecord::Entry { entry, .. } if entry.index.0 == number)
                 });
                 assert!(expected, "seed {seed}");
-                // Only the very last write may be missing: nothing later says that it was durable.
+                // Only the last write may be missing, because no later block marks it as durable.
                 assert!(replayed.len() as u64 + 1 >= in_last_write, "seed {seed}: {} of {count}", replayed.len());
             }
             Err(StorageError::WalCorrupt { file: reported_file, .. }) => {

@@ -1,4 +1,4 @@
-//! The format's bytes, frozen: a change here is a change of the format, and needs a new version.
+//! The format's golden bytes. A change here needs another format version.
 
 use super::*;
 use crate::types::HardState;

@@ -1,4 +1,4 @@
-//! The log on a real file system, through the reactor, and read offline behind it.
+//! The log on a real file system, and its offline inspection.
 
 use thalweg_reactor::{run, spawn};
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::io::direct_disk;
 use crate::wal::inspect::{Finding, inspect, verify, wal_files};
 
-/// Writes 1 to `count`, closes, and gives what a second opening replays.
+/// Writes records 1 to `count`, closes the log, and returns the replay after reopening it.
 fn write_and_reopen(dir: &Path, count: u64) -> Replayed {
     let config = WalConfig { dir: dir.to_path_buf(), ..config() };
     run(async move {

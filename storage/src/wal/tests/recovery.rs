@@ -1,4 +1,4 @@
-//! The decision table, row by row, and how the walk comes to each row.
+//! The decision table, and logs that reach each of its rows.
 
 use super::*;
 use crate::wal::recovery::{Decision, Here, Later, decide};
@@ -20,7 +20,7 @@ fn every_row_of_the_table() {
     }
 }
 
-/// Ten records of a page each, all acknowledged, the log then dropped as by a kill.
+/// Writes ten acknowledged records of one page each, and drops the log without closing it.
 fn ten_pages(pool: &mut LocalPool, disk: &SimDisk) {
     let (wal, _) = start(pool, disk, config(), 0).unwrap();
     for number in 1..=10 {
@@ -73,7 +73,7 @@ fn a_hole_that_was_never_acknowledged_is_cut_and_stays_cut() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
     write(&mut pool, &wal, &record(1, 100));
-    // Two blocks that know only the first one durable: the state is built by hand, then the first of them is damaged.
+    // Builds two blocks that mark only the first block as durable, and damages the earlier one.
     let writes: Vec<_> = (2..=3)
         .map(|number| {
             let mut state = wal.shared.state.borrow_mut();
@@ -88,7 +88,7 @@ fn a_hole_that_was_never_acknowledged_is_cut_and_stays_cut() {
     disk.rot(&wal_file(1), 4096 + 80, 1);
     let (wal, replayed) = start(&mut pool, &disk, config(), 0).unwrap();
     assert_eq!(numbers(&replayed), [1]);
-    // The number is given again; the block behind the hole is whole, and must not come back with it.
+    // The sequence is reused. The valid block after the gap must not be replayed with it.
     assert_eq!(write(&mut pool, &wal, &record(20, 100)), WalSequence(2));
     drop(wal);
     let (_, replayed) = open(&mut pool, &disk, config(), 0).unwrap();
@@ -134,7 +134,7 @@ fn a_checkpoint_ahead_of_the_log_is_where_it_goes_on() {
     assert_eq!(replayed, [(WalSequence(16), record(16, 10))]);
 }
 
-/// Linux tells of a failed sync once. What the next start reads it takes for durable, and so it has to be.
+/// Linux reports a failed sync only once, so the next start must itself make the replayed blocks durable.
 #[test]
 fn a_start_behind_a_failed_sync_believes_nothing() {
     for seed in 0..100 {
