@@ -121,7 +121,7 @@ pub(super) struct Replay {
     /// too.
     replaced: HashSet<GroupId>,
     /// Groups of the checkpoint to which replay has not yet appended an entry.
-    unmet: HashSet<GroupId>,
+    without_entries: HashSet<GroupId>,
     /// Groups with an invalid record, and the first error. Their later records are skipped, until one empties or
     /// removes the log. The error then only means that the checkpoint holds the log after that record.
     failed: BTreeMap<GroupId, String>,
@@ -151,7 +151,7 @@ impl Replay {
             logs: HashMap::new(),
             removed: Vec::new(),
             replaced: HashSet::new(),
-            unmet: HashSet::new(),
+            without_entries: HashSet::new(),
             failed: BTreeMap::new(),
         }
     }
@@ -163,7 +163,7 @@ impl Replay {
         let (head, logs) = checkpoint_file::decode(&path, &file, &self.log_config, &self.shared)?;
         check_core(&head, config, &path)?;
         let complete = config.files_complete_up_to(self.shared.disk.as_ref()).await == Some(head.sequence);
-        self.go_on_from(logs);
+        self.start_from(logs);
         self.logs.values_mut().for_each(|log| log.disk_state.incomplete = !complete);
         Ok(head.sequence)
     }
@@ -171,8 +171,8 @@ impl Replay {
     /// Starts from the checkpoint's logs. A leader may have replaced entries after the checkpoint's sequence and before
     /// its logs were encoded. The first records may then be replaced entries of an earlier term, which do not continue
     /// the log.
-    fn go_on_from(&mut self, logs: Vec<PartitionLog>) {
-        self.unmet = logs.iter().map(|log| log.group).collect();
+    fn start_from(&mut self, logs: Vec<PartitionLog>) {
+        self.without_entries = logs.iter().map(|log| log.group).collect();
         self.logs = logs.into_iter().map(|log| (log.group, log)).collect();
     }
 
@@ -286,20 +286,20 @@ impl Replay {
         let is_replaced = before.is_some_and(|before| entry.term < before);
         // A log that was emptied for a rebuild has its former end in `votes_from`.
         let is_old = entry.term < log.hard_state.term || entry.index <= log.descriptor.votes_from;
-        let may_be = self.replaced.contains(&group) || self.unmet.contains(&group) && is_old;
-        if is_replaced || before.is_none() && may_be {
+        let may_be_replaced = self.replaced.contains(&group) || self.without_entries.contains(&group) && is_old;
+        if is_replaced || before.is_none() && may_be_replaced {
             self.replaced.insert(group);
             return Ok(());
         }
         self.replaced.remove(&group);
-        self.unmet.remove(&group);
+        self.without_entries.remove(&group);
         if log.term_at(entry.index).is_some_and(|term| term != entry.term) {
             // The commit hint referred to the entry that this one replaces.
             log.hard_state.commit = log.hard_state.commit.min(entry.index.previous());
         }
         match log.try_append(entry) {
             // The offsets do not continue the log, so this entry was replaced together with its predecessor.
-            Err(AppendError::WrongOffset { .. }) if may_be => {
+            Err(AppendError::WrongOffset { .. }) if may_be_replaced => {
                 self.replaced.insert(group);
                 Ok(())
             }
@@ -399,7 +399,7 @@ mod tests {
         replay
     }
 
-    fn terms_behind(mut replay: Replay, records: &[(u64, u64)]) -> Result<Vec<u64>, StorageError> {
+    fn terms_after(mut replay: Replay, records: &[(u64, u64)]) -> Result<Vec<u64>, StorageError> {
         records.iter().for_each(|(index, term)| replay.apply(entry(*index, *term)));
         let replayed = replay.finish(&StoreConfig::default())?;
         let log = replayed.logs.get(&GROUP).unwrap().borrow();
@@ -407,22 +407,22 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_were_replaced_before_the_checkpoint_do_not_come_back() {
+    fn entries_that_were_replaced_before_the_checkpoint_are_skipped() {
         // A leader of term 1 wrote 2 to 5; one of term 4 replaced 2, which was committed, and wrote on.
         let old = [(2, 1), (3, 1), (4, 1), (5, 1)];
-        assert_eq!(terms_behind(from_checkpoint([1, 4]), &old).unwrap(), Vec::<u64>::new());
+        assert_eq!(terms_after(from_checkpoint([1, 4]), &old).unwrap(), Vec::<u64>::new());
         let then = [&old[..], &[(2, 4), (3, 4), (4, 6)]].concat();
-        assert_eq!(terms_behind(from_checkpoint([1, 4]), &then).unwrap(), [4, 6]);
+        assert_eq!(terms_after(from_checkpoint([1, 4]), &then).unwrap(), [4, 6]);
     }
 
     #[test]
     fn a_leader_may_replace_newer_entries_by_older_ones_that_a_majority_had() {
         let records = [(3, 1), (4, 3), (5, 3), (4, 2), (5, 4)];
-        assert_eq!(terms_behind(from_checkpoint([1, 1]), &records).unwrap(), [1, 2, 4]);
+        assert_eq!(terms_after(from_checkpoint([1, 1]), &records).unwrap(), [1, 2, 4]);
     }
 
     #[test]
-    fn what_is_left_of_replaced_entries_behind_a_checkpoint_hangs_on_nothing() {
+    fn replaced_entries_that_do_not_continue_the_checkpoint_are_skipped() {
         let again = |records: &[(u64, u64)]| {
             let mut behind = from_checkpoint([1, 2]);
             behind.apply(WalRecord::HardState {
@@ -430,8 +430,8 @@ mod tests {
                 state: HardState { term: Term(2), ..HardState::default() },
             });
             let logs = behind.logs.drain().map(|(_, log)| log).collect();
-            behind.go_on_from(logs);
-            terms_behind(behind, records)
+            behind.start_from(logs);
+            terms_after(behind, records)
         };
         // 3 to 6 were of term 1: the checkpoint's sequence lies behind 4, its log was cut before it was written.
         assert_eq!(again(&[(5, 1), (6, 1)]).unwrap(), Vec::<u64>::new());
@@ -441,8 +441,8 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_that_nothing_explains_is_still_an_error() {
-        assert!(terms_behind(from_checkpoint([1, 1]), &[(4, 1)]).is_err());
-        assert!(terms_behind(from_checkpoint([1, 4]), &[(3, 1), (3, 4), (5, 4)]).is_err());
+    fn any_other_gap_is_an_error() {
+        assert!(terms_after(from_checkpoint([1, 1]), &[(4, 1)]).is_err());
+        assert!(terms_after(from_checkpoint([1, 4]), &[(3, 1), (3, 4), (5, 4)]).is_err());
     }
 }

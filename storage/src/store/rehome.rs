@@ -55,10 +55,10 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     let Some(first) = log_dirs.first() else { return Ok(()) };
     for dir in log_dirs {
         // The order of `log.dirs` may have changed since an interrupted run.
-        put_in_place(disk.as_ref(), &staging_in(dir), log_dirs).await?;
+        install_staged(disk.as_ref(), &staging_in(dir), log_dirs).await?;
     }
     let old = find_cores(disk.as_ref(), log_dirs).await?;
-    check_whole(disk.as_ref(), log_dirs, &old, lost).await?;
+    check_all_cores_present(disk.as_ref(), log_dirs, &old, lost).await?;
     let back = take_wanted(&disk, log_dirs, lost).await?;
     let owners = Owners::read(disk.as_ref(), log_dirs).await?;
     let places = (0..cores).map(|core| (core, core_dir(log_dirs, core)));
@@ -93,7 +93,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     }
     let staging = staging_in(first);
     stage(disk.as_ref(), &staging, cores, &logs).await?;
-    put_in_place(disk.as_ref(), &staging, log_dirs).await?;
+    install_staged(disk.as_ref(), &staging, log_dirs).await?;
     forget_taken(disk, log_dirs).await
 }
 
@@ -101,7 +101,7 @@ pub(super) fn staging_in(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join("rehome")
 }
 
-async fn check_whole(
+async fn check_all_cores_present(
     disk: &dyn Disk,
     log_dirs: &[PathBuf],
     found: &[(usize, PathBuf)],
@@ -180,7 +180,7 @@ async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Option<usize>, 
 }
 
 /// Replaces the cores' directories with the staged state, if the marker exists. May be interrupted and repeated.
-async fn put_in_place(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+async fn install_staged(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     let Some(cores) = staged_cores(disk, staging).await? else { return remove_dir(disk, staging).await };
     for (_, dir) in find_cores(disk, log_dirs).await? {
         remove_dir(disk, &dir).await?;

@@ -51,7 +51,7 @@ pub enum NoBlock {
     #[error("the checksum is {found:08x}, not {expected:08x}")]
     Checksum { expected: u32, found: u32 },
     #[error("the block belongs to page {page}")]
-    Astray { page: u32 },
+    Misplaced { page: u32 },
 }
 
 impl BlockHeader {
@@ -145,7 +145,7 @@ pub(crate) fn check_payload(block: &[u8], position: u64) -> Result<(BlockHeader,
         return Err(NoBlock::Checksum { expected: raw.crc, found });
     }
     if u64::from(header.page) * BLOCK_SIZE_BYTES as u64 != position {
-        return Err(NoBlock::Astray { page: header.page });
+        return Err(NoBlock::Misplaced { page: header.page });
     }
     Ok((header, raw))
 }

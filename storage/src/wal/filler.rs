@@ -11,7 +11,7 @@ use crate::StorageError;
 pub(super) const ZERO_PIECE_BYTES: u64 = 1 << 20;
 
 /// The interval between warnings about a full disk. Every write retries, and the broker's log may be on the same disk.
-const TELL_AGAIN: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The filler's next task, by priority.
 enum Task {
@@ -27,7 +27,7 @@ enum Task {
 }
 
 pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
-    let mut told: Option<Instant> = None;
+    let mut warned_at: Option<Instant> = None;
     loop {
         let result = match next_task(shared) {
             Task::End => return Ok(()),
@@ -43,9 +43,9 @@ pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
         match result {
             Ok(()) => shared.state.borrow_mut().disk_full = false,
             Err(error) if error.is_disk_full() => {
-                if told.is_none_or(|told| told.elapsed() >= TELL_AGAIN) {
+                if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                     tracing::warn!(%error, "no space for the write-ahead log; retrying at the next write");
-                    told = Some(Instant::now());
+                    warned_at = Some(Instant::now());
                 }
                 shared.state.borrow_mut().disk_full = true;
                 shared.writer.ring();

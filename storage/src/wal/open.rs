@@ -13,7 +13,7 @@ use super::filler::ZERO_PIECE_BYTES;
 use super::frame::frames;
 use super::recovery::{Decision, Later, decide};
 use super::replay::{Place, Replay};
-use super::scan::{Block, Evidence, Scanner, classify, look_later};
+use super::scan::{Block, Evidence, Scanner, classify, find_evidence};
 use super::state::{Beginning, Sealed, State};
 use super::unconfirmed::Unconfirmed;
 use super::{WalConfig, WalRecord};
@@ -51,7 +51,7 @@ pub(super) async fn open(
     }
     disk.sync_dir(&config.dir).await.map_err(StorageError::sync(&config.dir))?;
     match &again {
-        Some(header) => found.unconfirmed.write_again(disk, &current, header).await?,
+        Some(header) => found.unconfirmed.rewrite(disk, &current, header).await?,
         None => sync(&needed).await?,
     }
     Ok(State::new(Beginning {
@@ -142,7 +142,7 @@ async fn recover(
             let walk = Walk { files, firsts: &firsts, replay, needed, unconfirmed, from, expected: first.header.block };
             walk.run(index).await
         }
-        None => nothing_reaches_back(files, &firsts, from).await,
+        None => recover_without_first_file(files, &firsts, from).await,
     }
 }
 
@@ -161,7 +161,7 @@ fn starts_record(block: &Block) -> bool {
 
 /// Handles a log in which no file starts at or before the checkpoint. Either no record was acknowledged, or the first
 /// file is lost. A later block's durable mark distinguishes the two.
-async fn nothing_reaches_back(
+async fn recover_without_first_file(
     files: &[Rc<WalFile>],
     firsts: &[Option<First>],
     from: WalSequence,
@@ -186,7 +186,7 @@ async fn nothing_reaches_back(
     let begins = firsts.iter().flatten().any(|first| first.header.file == file.number);
     let missing = if begins { header.file_first_block.saturating_sub(1) } else { header.file_first_block };
     let later: Vec<_> = files.iter().filter(|other| other.number > file.number).cloned().collect();
-    let evidence = look_later(&mut Scanner::new(&file), 0, &later, missing).await?;
+    let evidence = find_evidence(&mut Scanner::new(&file), 0, &later, missing).await?;
     if missing > 0 && evidence.later != Later::Silent {
         if begins {
             let (first_missing, last_missing) = (from.next(), WalSequence(header.first_sequence).previous());
@@ -231,10 +231,10 @@ impl Walk<'_> {
     async fn file(&mut self, index: usize, file: &Rc<WalFile>) -> Result<Option<usize>, StorageError> {
         let mut scanner = Scanner::new(file);
         let (mut position, mut last_sequence) = (0, WalSequence::ZERO);
-        let goes_on = loop {
+        let next_file = loop {
             let found = scanner.block(position).await?;
             let here = classify(&found, file.number, self.expected);
-            let next = self.goes_on_in(index);
+            let next = self.continuation(index);
             let evidence = match (next, &found) {
                 (Some(_), _) => Evidence { later: Later::Continues, text: String::new() },
                 (None, Ok(_)) if here == super::recovery::Here::Expected => {
@@ -242,7 +242,7 @@ impl Walk<'_> {
                 }
                 (None, _) => {
                     let later = self.files.get(index + 1..).unwrap_or_default();
-                    look_later(&mut scanner, position, later, self.expected).await?
+                    find_evidence(&mut scanner, position, later, self.expected).await?
                 }
             };
             match (decide(here, evidence.later), found) {
@@ -270,12 +270,12 @@ impl Walk<'_> {
         if last_sequence > self.from {
             self.needed.push(Sealed { file: Rc::clone(file), last_sequence });
         }
-        Ok(goes_on)
+        Ok(next_file)
     }
 
     /// The last of the later files that start with the expected block. Several starts may have rewritten the same
     /// blocks.
-    fn goes_on_in(&self, index: usize) -> Option<usize> {
+    fn continuation(&self, index: usize) -> Option<usize> {
         let begins = |first: &Option<First>| first.is_some_and(|first| first.header.block == self.expected);
         self.firsts.iter().rposition(begins).filter(|later| *later > index)
     }

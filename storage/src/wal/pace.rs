@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_wait_for_their_answers_are_rarely_tried() {
+    fn clients_that_wait_for_each_response_are_rarely_paced() {
         assert_eq!(paced_percent(BUSY, 2000), 1);
     }
 

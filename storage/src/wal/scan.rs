@@ -110,27 +110,27 @@ pub(crate) struct Evidence {
 }
 
 /// Searches the rest of the file and all later files for evidence about the expected block.
-pub(crate) async fn look_later(
+pub(crate) async fn find_evidence(
     current: &mut Scanner,
     position: u64,
     later_files: &[Rc<WalFile>],
     expected: u64,
 ) -> Result<Evidence, StorageError> {
-    if let Some(evidence) = look_through(current, position, u64::MAX, expected).await? {
+    if let Some(evidence) = find_evidence_in(current, position, u64::MAX, expected).await? {
         return Ok(evidence);
     }
     for file in later_files {
         let mut scanner = Scanner::new(file);
         let begins = matches!(scanner.block(0).await?, Ok(block) if block.header.file == file.number);
         let end = if begins { u64::MAX } else { SPARE_SCAN_BYTES };
-        if let Some(evidence) = look_through(&mut scanner, 0, end, expected).await? {
+        if let Some(evidence) = find_evidence_in(&mut scanner, 0, end, expected).await? {
             return Ok(evidence);
         }
     }
     Ok(Evidence { later: Later::Silent, text: String::new() })
 }
 
-async fn look_through(
+async fn find_evidence_in(
     scanner: &mut Scanner,
     mut position: u64,
     end: u64,

@@ -45,7 +45,7 @@ impl Unconfirmed {
     }
 
     /// Writes the joined block. The file's name must be durable, and its space zeroed.
-    pub(super) async fn write_again(
+    pub(super) async fn rewrite(
         &self,
         disk: &dyn Disk,
         file: &WalFile,

@@ -69,7 +69,7 @@ fn large_batches_are_written_once_where_that_is_allowed() {
 }
 
 #[test]
-fn a_rotten_batch_is_given_to_nobody_and_costs_no_other() {
+fn a_corrupt_batch_is_never_served_and_the_others_are() {
     let sim = SimDisk::new(1);
     crashed(&sim);
     assert!(sim.rot(Path::new(SEGMENT), 30_000, 1));
@@ -143,7 +143,7 @@ fn a_reference_has_these_bytes() {
 
 /// Recovery would look for them in the old directory.
 #[test]
-fn a_moved_log_takes_none_until_a_checkpoint_names_its_directory() {
+fn a_moved_log_takes_no_direct_appends_until_a_checkpoint_names_its_directory() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     let (store, gate) = (running.store.clone(), running.create(2).borrow().writing.clone());

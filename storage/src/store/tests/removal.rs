@@ -104,7 +104,7 @@ fn a_replica_that_came_back_is_removed_again() {
 
 /// A recreated topic's replica has the same directory, but belongs to another core.
 #[test]
-fn a_directory_that_another_core_has_now_is_left_alone_after_a_crash() {
+fn a_directory_that_another_core_reuses_survives_a_crash() {
     for turns in 0..40 {
         let sim = SimDisk::new(turns);
         let other = || {
@@ -136,7 +136,7 @@ fn a_directory_that_another_core_has_now_is_left_alone_after_a_crash() {
 
 /// The drive failed before the directory was renamed. The directory is left to the operator.
 #[test]
-fn a_replica_that_was_removed_from_a_dead_drive_ends_no_start() {
+fn a_replica_removed_from_a_dead_drive_does_not_prevent_a_start() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
     let (store, on_spare) = (running.store.clone(), LogDescriptor { dir: "/spare/t-1".into(), ..descriptor(1) });

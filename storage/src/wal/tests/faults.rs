@@ -14,7 +14,7 @@ struct Promises {
 }
 
 #[test]
-fn every_acknowledged_record_comes_back_and_nothing_else() {
+fn every_acknowledged_record_is_replayed_and_no_unwritten_one() {
     for seed in 0..SEEDS {
         let (disk, mut random) = (SimDisk::new(seed), SimRandom::new(seed ^ 0xABCD));
         let mut promises = Promises::default();

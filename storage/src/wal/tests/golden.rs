@@ -109,7 +109,7 @@ fn every_flipped_bit_of_a_block_is_noticed() {
         rotten[bit / 8] ^= 1 << (bit % 8);
         assert!(check_payload(&rotten, 2 * 4096).is_err(), "bit {bit}");
     }
-    assert_eq!(check_payload(&block, 4096).unwrap_err(), NoBlock::Astray { page: 2 });
+    assert_eq!(check_payload(&block, 4096).unwrap_err(), NoBlock::Misplaced { page: 2 });
     assert_eq!(check_payload(&[0; 4096], 0).unwrap_err(), NoBlock::Blank);
     assert_eq!(check_payload(&block[..20], 0).unwrap_err(), NoBlock::EndOfFile);
     let mut long = block;

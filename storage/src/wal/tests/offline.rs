@@ -29,7 +29,7 @@ fn write_and_reopen(dir: &Path, count: u64) -> Replayed {
 }
 
 #[test]
-fn a_log_on_the_device_comes_back_and_can_be_read_offline() {
+fn a_log_on_a_real_drive_is_replayed_and_can_be_read_offline() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("core-0/wal");
     let replayed = write_and_reopen(&path, 60);
@@ -50,7 +50,7 @@ fn a_log_on_the_device_comes_back_and_can_be_read_offline() {
 }
 
 #[test]
-fn verify_tells_what_is_missing() {
+fn verify_reports_missing_blocks() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("wal");
     write_and_reopen(&path, 60);

@@ -96,7 +96,7 @@ fn a_hole_that_was_never_acknowledged_is_cut_and_stays_cut() {
 }
 
 #[test]
-fn a_block_that_was_cut_and_reads_well_again_is_not_replayed() {
+fn a_cut_block_that_becomes_readable_is_not_replayed() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     ten_pages(&mut pool, &disk);
     disk.rot(&wal_file(1), 9 * 4096 + 100, 1);
@@ -123,7 +123,7 @@ fn a_missing_file_is_reported() {
 }
 
 #[test]
-fn a_checkpoint_ahead_of_the_log_is_where_it_goes_on() {
+fn the_log_continues_after_a_checkpoint_that_is_ahead_of_it() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     ten_pages(&mut pool, &disk);
     let (wal, replayed) = start(&mut pool, &disk, config(), 15).unwrap();
@@ -136,7 +136,7 @@ fn a_checkpoint_ahead_of_the_log_is_where_it_goes_on() {
 
 /// Linux reports a failed sync only once, so the next start must itself make the replayed blocks durable.
 #[test]
-fn a_start_behind_a_failed_sync_believes_nothing() {
+fn a_start_after_a_failed_sync_makes_the_last_blocks_durable() {
     for seed in 0..100 {
         let (mut pool, disk) = (LocalPool::new(), SimDisk::new(seed));
         disk.set_faults(SimFaults { write_delay_polls_max: 4, ..SimFaults::default() });

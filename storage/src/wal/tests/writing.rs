@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn what_was_durable_comes_back_in_order() {
+fn durable_records_are_replayed_in_order() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, replayed) = start(&mut pool, &disk, config(), 0).unwrap();
     assert!(replayed.is_empty());
@@ -50,7 +50,7 @@ fn records_gather_while_all_slots_are_taken() {
 }
 
 #[test]
-fn what_comes_within_the_interval_shares_the_next_write() {
+fn records_within_the_interval_share_the_next_write() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     // On the simulated disk no time passes.
     let config = WalConfig { write_interval: Some(Duration::from_millis(1)), ..config() };
@@ -88,7 +88,7 @@ fn nothing_is_written_before_flush() {
 }
 
 #[test]
-fn a_record_larger_than_a_file_is_split_and_comes_back() {
+fn a_record_larger_than_a_file_is_split_and_replayed() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
     for (number, len) in [(1, 10), (2, 150_000), (3, 0), (4, 20_000), (5, 1)] {
@@ -121,7 +121,7 @@ fn files_are_recycled_and_never_more_than_allowed() {
 }
 
 #[test]
-fn a_full_log_gathers_and_goes_on_after_trim() {
+fn a_full_log_gathers_records_and_resumes_after_a_trim() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
     for number in 1..=100 {
@@ -170,7 +170,7 @@ fn no_room_for_the_first_file_is_a_clean_error() {
 }
 
 #[test]
-fn a_failed_write_is_told_to_everybody() {
+fn a_failed_write_is_reported_to_all_waiters() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
     write(&mut pool, &wal, &record(1, 10));
@@ -197,7 +197,7 @@ fn waiting_on_a_closed_log_ends() {
 }
 
 #[test]
-fn hints_wait_for_company() {
+fn hints_wait_for_a_required_record() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
     write(&mut pool, &wal, &record(1, 10));
