@@ -100,6 +100,23 @@ impl Reader {
     }
 }
 
+/// Appends the CRC32C of all bytes.
+pub(crate) fn append_checksum(mut out: BytesMut) -> Bytes {
+    let checksum = crc32c::crc32c(&out);
+    out.put_u32_le(checksum);
+    out.freeze()
+}
+
+/// Verifies and removes the checksum that [`append_checksum`] added.
+pub(crate) fn without_checksum(bytes: &Bytes) -> Result<Bytes, CodecError> {
+    let (covered, stored) = bytes.split_last_chunk().ok_or(CodecError::Truncated { what: "checksum" })?;
+    let (stored, computed) = (u32::from_le_bytes(*stored), crc32c::crc32c(covered));
+    if stored != computed {
+        return Err(CodecError::ChecksumMismatch { stored, computed });
+    }
+    Ok(bytes.slice(..covered.len()))
+}
+
 /// Lengths and counts are 32 bits wide.
 pub(crate) trait WriteExt {
     fn put_count(&mut self, count: usize);

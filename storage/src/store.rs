@@ -32,6 +32,7 @@ mod move_log;
 mod open;
 mod owners;
 mod rehome;
+mod repair;
 mod retention;
 mod returned;
 mod scrub;

@@ -32,6 +32,7 @@ mod offset_map;
 pub mod producers;
 mod read;
 mod recover;
+mod repair;
 mod retention;
 mod scrub;
 mod segment;
@@ -67,16 +68,18 @@ pub use self::producers::ProducerState;
 pub use self::read::entries::read_entries;
 pub use self::read::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
 pub use self::read::{MemoryRead, ReadResult, read};
+pub use self::repair::{RepairAnswer, RepairRequest, Repaired};
+pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, repair, resume_writing};
 pub use self::retention::enforce_retention;
-pub(crate) use self::scrub::Scrub;
+pub(crate) use self::scrub::scrub;
 pub(crate) use self::segment::{
     Active, Content, FileKind, SNAPSHOT_SUFFIX, Segment, cleaned_path, file_name, file_path, parse_file_name,
 };
 pub(crate) use self::shared::CoreShared;
 pub use self::shared::{CoreLimits, UpkeepStats};
 pub use self::ship::{Delivery, Shipment, ShippedFile, Unloading};
-pub(crate) use self::ship::{encode_installed, pack};
-pub(crate) use self::state::STATE_VERSION;
+pub(crate) use self::ship::{drop_stale_delivery, encode_installed, pack};
+pub(crate) use self::state::{STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
 use self::tail::Tail;
 pub use self::terms::TermStart;
 pub(crate) use self::terms::Terms;
@@ -124,6 +127,8 @@ pub struct PartitionLog {
     compaction: compact::CompactionState,
     /// Each shipment in progress holds a clone.
     shipped: Rc<()>,
+    delivered: ship::Delivered,
+    pub(crate) damage: damage::Damage,
 }
 
 impl PartitionLog {
@@ -165,6 +170,8 @@ impl PartitionLog {
             direct: Direct::default(),
             compaction: compact::CompactionState::default(),
             shipped: Rc::default(),
+            delivered: ship::Delivered::default(),
+            damage: damage::Damage::default(),
         }
     }
 

@@ -89,6 +89,8 @@ pub(crate) struct CoreShared {
     pub(crate) move_rate: Cell<f64>,
     disk_full: Cell<bool>,
     pub(crate) damages: Damages,
+    /// Whether states are encoded with the checksums of their segments.
+    pub(crate) writes_checksums: Cell<bool>,
     /// What ended the trust in this core's files.
     failure: RefCell<Option<StorageError>>,
 }
@@ -128,6 +130,7 @@ impl CoreShared {
             move_rate: Cell::new(f64::MAX),
             disk_full: Cell::new(false),
             damages: Damages::default(),
+            writes_checksums: Cell::new(false),
             failure: RefCell::default(),
             disk,
         })

@@ -1,4 +1,4 @@
-//! One log as a checkpoint remembers it. Format: `docs/formats/checkpoint.md`.
+//! The state of one log in a checkpoint. Format: `docs/formats/checkpoint.md`.
 
 use std::rc::Rc;
 
@@ -6,6 +6,7 @@ use bytes::{BufMut as _, BytesMut};
 use thalweg_protocol::{KafkaOffset, ProducerId, TimestampMs};
 
 use super::segment::block_tail::BlockTail;
+use super::segment::sums::Sums;
 use super::segment::{Identity, Rewritten};
 use super::shared::CoreShared;
 use super::transactions::Transactions;
@@ -17,26 +18,43 @@ use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use crate::wal::BatchReference;
 
-/// The first version of the checkpoint that knows of transactions.
+/// The first checkpoint version with transactions.
 const WITH_TRANSACTIONS: u16 = 2;
-/// The first one that knows who belongs to a group.
+/// The first version with memberships. It is written until [`crate::store::Store::allow_checksums`].
 const WITH_MEMBERS: u16 = 3;
+/// The first version with the checksums of segments.
+pub(crate) const WITH_CHECKSUMS: u16 = 4;
 
-/// What is written now.
-pub(crate) const STATE_VERSION: u16 = WITH_MEMBERS;
+/// The highest version that can be read.
+pub(crate) const STATE_VERSION: u16 = WITH_CHECKSUMS;
+/// The lowest version that is written.
+pub(crate) const STATE_VERSION_LEAST: u16 = WITH_MEMBERS;
 
 const SEALED: u8 = 0;
 const ACTIVE: u8 = 1;
-/// Sealed, and written anew by compaction: its generation follows.
+/// Sealed and rewritten by compaction. The generation follows.
 const REWRITTEN: u8 = 2;
-/// The same, and all before its end was compared with it.
+/// Rewritten, and the log is fully compacted up to the segment's end.
 const CLEANED: u8 = 3;
+/// A flag in the segment's kind: the integrity fields follow. Each segment has its own flag, so a checkpoint can include
+/// a state that another core encoded in another version.
+const WITH_INTEGRITY: u8 = 0x80;
 
-/// Among the kinds of unflushed entries: a batch that could not be read back, and may be when its drive returns.
+/// The flags of the integrity fields.
+const HAS_SUMS: u8 = 1;
+const HAS_ABORTED_SUM: u8 = 2;
+const IS_SUSPECT: u8 = 4;
+
+/// The entry kind of a direct append that could not be read back. It may be readable when its drive returns.
 const REFERENCE: u8 = 3;
 
 impl PartitionLog {
-    /// Everything but the bytes that are in files: fragments and the entries behind them are here.
+    /// The version in which the state is encoded.
+    pub(crate) fn state_version(&self) -> u16 {
+        if self.shared.writes_checksums.get() { WITH_CHECKSUMS } else { WITH_MEMBERS }
+    }
+
+    /// Encodes everything that is not in files, including the fragments and the unflushed entries.
     pub(crate) fn encode_state(&self, out: &mut BytesMut) {
         self.encode_without_tail(&self.committed_producers(), self.commit, out);
         let unflushed = self.tail.from(self.flushed.index.next());
@@ -49,7 +67,7 @@ impl PartitionLog {
         }
     }
 
-    /// All but the entries that no segment holds. The producers are as of `commit`.
+    /// Encodes the state without the unflushed entries. `producers` is their state at `commit`.
     pub(crate) fn encode_without_tail(&self, producers: &ProducerState, commit: RaftIndex, out: &mut BytesMut) {
         out.put_u64_le(self.group.0);
         out.put_prefixed(&self.descriptor.encode());
@@ -67,7 +85,13 @@ impl PartitionLog {
             out.put_i64_le(held.offset.0);
         }
         out.put_count(self.segments.len());
-        self.segments.iter().for_each(|segment| segment.encode(out));
+        let with_integrity = self.state_version() >= WITH_CHECKSUMS;
+        for segment in &self.segments {
+            segment.encode(with_integrity, out);
+            if with_integrity {
+                segment.encode_integrity(self.is_suspect(segment.base_offset), out);
+            }
+        }
         producers.encode(out);
         let open = self.flushed_transactions.open();
         out.put_count(open.len());
@@ -83,7 +107,7 @@ impl PartitionLog {
         }
     }
 
-    /// A log by itself, behind the version that it is written in.
+    /// Decodes a state that is prefixed with its version.
     pub(crate) fn decode_versioned(
         bytes: bytes::Bytes,
         config: &Rc<LogConfig>,
@@ -116,7 +140,7 @@ impl PartitionLog {
         let commit = RaftIndex(reader.u64("commit index")?);
         log.terms = Terms::from_starts(list(reader, 24, "terms", decode_term)?);
         log.offset_map = OffsetMap::from_entries(list(reader, 29, "Raft-only entries", decode_raft_only)?);
-        log.segments = list(reader, 73, "segments", |reader| Segment::decode(reader, version))?.into();
+        log.restore_segments(list(reader, 73, "segments", |reader| Segment::decode(reader, version))?);
         let producers = ProducerState::decode(reader)?;
         let open = if version < WITH_TRANSACTIONS {
             let before = |(_, first): &(ProducerId, KafkaOffset)| *first < log.flushed.next_offset;
@@ -136,7 +160,7 @@ impl PartitionLog {
         if log.compacted.index > log.flushed.index {
             return Err(CodecError::BadValue { what: "first entry", found: log.compacted.index.0 });
         }
-        // It may be among the entries that are committed and in no segment yet: those have to be there first.
+        // The log start may be among the committed, unflushed entries, so those are restored first.
         log.log_start = log_start.min(log.high_watermark);
         log.restore_tail(tail, commit, producers)?;
         if log_start > log.high_watermark {
@@ -146,7 +170,25 @@ impl PartitionLog {
         Ok(log)
     }
 
-    /// The snapshot of the producers is as of the commit index; what lies behind is recorded again.
+    fn restore_segments(&mut self, decoded: Vec<(Segment, Option<Integrity>)>) {
+        let rewritten = decoded.iter().rev().find(|(segment, _)| segment.rewritten.generation > 0);
+        let rewritten_up_to = rewritten.map_or(KafkaOffset::ZERO, |(segment, _)| segment.content.next_offset);
+        for (mut segment, integrity) in decoded {
+            if let Some(Integrity { is_suspect }) = integrity {
+                // The state was written at a cluster level that allows checksums, and levels never decrease.
+                self.shared.writes_checksums.set(true);
+                if is_suspect {
+                    self.suspect(segment.base_offset);
+                }
+            } else if segment.rewritten.generation > 0 {
+                // Older versions do not record what compaction purged.
+                segment.rewritten.purged_up_to = rewritten_up_to;
+            }
+            self.segments.push_back(segment);
+        }
+    }
+
+    /// `producers` is their state at the commit index. The uncommitted entries are applied to it again.
     fn restore_tail(
         &mut self,
         tail: Vec<(LogEntry, Option<BatchReference>)>,
@@ -178,8 +220,14 @@ impl PartitionLog {
     }
 }
 
+/// The integrity fields that are not part of the [`Segment`].
+struct Integrity {
+    is_suspect: bool,
+}
+
 impl Segment {
-    fn encode(&self, out: &mut BytesMut) {
+    fn encode(&self, with_integrity: bool, out: &mut BytesMut) {
+        let flag = if with_integrity { WITH_INTEGRITY } else { 0 };
         out.put_i64_le(self.base_offset.0);
         out.put_u64_le(self.base_index.0);
         out.put_i64_le(self.created.0);
@@ -195,19 +243,49 @@ impl Segment {
         let Some(active) = &self.active else {
             let Rewritten { generation, cleaned, .. } = self.rewritten;
             if generation == 0 {
-                return out.put_u8(SEALED);
+                return out.put_u8(flag | SEALED);
             }
-            out.put_u8(if cleaned { CLEANED } else { REWRITTEN });
+            out.put_u8(flag | if cleaned { CLEANED } else { REWRITTEN });
             return out.put_u32_le(generation);
         };
-        out.put_u8(ACTIVE);
+        out.put_u8(flag | ACTIVE);
         for file in &active.files {
             out.put_u64_le(file.written);
             out.put_prefixed(&file.fragment);
         }
     }
 
-    fn decode(reader: &mut Reader, version: u16) -> Result<Self, CodecError> {
+    fn encode_integrity(&self, is_suspect: bool, out: &mut BytesMut) {
+        let Content { sums, aborted_sum, .. } = self.content;
+        let flags = [(sums.is_some(), HAS_SUMS), (aborted_sum.is_some(), HAS_ABORTED_SUM), (is_suspect, IS_SUSPECT)];
+        out.put_u8(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).sum());
+        out.put_i64_le(self.rewritten.purged_up_to.0);
+        let sums = sums.unwrap_or(Sums::empty(KafkaOffset::ZERO));
+        out.put_i64_le(sums.first_offset.0);
+        for sum in [sums.headers, sums.offsets, sums.times, aborted_sum.unwrap_or(0)] {
+            out.put_u32_le(sum);
+        }
+    }
+
+    fn decode_integrity(&mut self, reader: &mut Reader) -> Result<Integrity, CodecError> {
+        let flags = reader.u8("integrity flags")?;
+        if flags & !(HAS_SUMS | HAS_ABORTED_SUM | IS_SUSPECT) != 0 {
+            return Err(CodecError::BadValue { what: "integrity flags", found: u64::from(flags) });
+        }
+        self.rewritten.purged_up_to = KafkaOffset(reader.i64("purged offset")?);
+        let sums = Sums {
+            first_offset: KafkaOffset(reader.i64("offset of the first batch")?),
+            headers: reader.u32("checksum of the headers")?,
+            offsets: reader.u32("checksum of the offset index")?,
+            times: reader.u32("checksum of the time index")?,
+        };
+        let aborted_sum = reader.u32("checksum of the transaction index")?;
+        self.content.sums = (flags & HAS_SUMS != 0).then_some(sums);
+        self.content.aborted_sum = (flags & HAS_ABORTED_SUM != 0).then_some(aborted_sum);
+        Ok(Integrity { is_suspect: flags & IS_SUSPECT != 0 })
+    }
+
+    fn decode(reader: &mut Reader, version: u16) -> Result<(Self, Option<Integrity>), CodecError> {
         let base_offset = KafkaOffset(reader.i64("base offset")?);
         let base_index = RaftIndex(reader.u64("base index")?);
         let created = TimestampMs(reader.i64("creation time")?);
@@ -220,20 +298,34 @@ impl Segment {
             unindexed_bytes: reader.u64("bytes not indexed")?,
             indexed_timestamp: TimestampMs(reader.i64("indexed timestamp")?),
             aborted: if version < WITH_TRANSACTIONS { 0 } else { reader.u32("aborted transactions")? },
+            sums: None,
+            aborted_sum: None,
         };
         let mut rewritten = Rewritten::default();
-        let active = match reader.u8("segment kind")? {
+        let kind = reader.u8("segment kind")?;
+        let active = match kind & !WITH_INTEGRITY {
             SEALED => None,
             kind @ (REWRITTEN | CLEANED) => {
                 let generation = reader.u32("segment generation")?;
-                rewritten = Rewritten { generation, cleaned: kind == CLEANED, in_place: false };
+                rewritten = Rewritten { generation, cleaned: kind == CLEANED, ..rewritten };
                 None
             }
             ACTIVE => Some(Box::new(decode_active(reader, content.size_bytes, version)?)),
             other => return Err(CodecError::BadValue { what: "segment kind", found: u64::from(other) }),
         };
         let identity = Identity::default();
-        Ok(Self { base_offset, base_index, created, content, active, rewritten, identity })
+        let mut segment = Self { base_offset, base_index, created, content, active, rewritten, identity };
+        segment.content.aborted_sum = segment.aborted_in_state().map(crc32c::crc32c);
+        let integrity = (kind & WITH_INTEGRITY != 0).then(|| segment.decode_integrity(reader)).transpose()?;
+        Ok((segment, integrity))
+    }
+
+    /// The transaction index, if no part of it is in a file.
+    fn aborted_in_state(&self) -> Option<&[u8]> {
+        match self.active.as_ref().map(|active| active.file(super::FileKind::TransactionIndex)) {
+            Some(tail) => (tail.written == 0).then_some(&tail.fragment),
+            None => (self.content.aborted == 0).then_some(&[]),
+        }
     }
 }
 
@@ -245,7 +337,7 @@ fn decode_active(reader: &mut Reader, size_bytes: u64, version: u16) -> Result<A
         if !written.is_multiple_of(crate::io::BLOCK_SIZE_BYTES as u64) {
             return Err(CodecError::BadValue { what: "written bytes", found: written });
         }
-        // Memory of its own: the whole checkpoint must not stay because of it.
+        // A slice would keep the whole checkpoint in memory.
         let fragment = bytes::Bytes::copy_from_slice(&reader.bytes("fragment")?);
         *file = BlockTail { written, fragment };
     }
@@ -263,7 +355,7 @@ fn decode_open(reader: &mut Reader) -> Result<(ProducerId, KafkaOffset), CodecEr
 fn decode_members(reader: &mut Reader) -> Result<Members, CodecError> {
     let known = list(reader, 12, "members", |reader| {
         let from = RaftIndex(reader.u64("first entry of members")?);
-        // Memory of their own: the whole checkpoint must not stay because of them.
+        // A slice would keep the whole checkpoint in memory.
         Ok((from, bytes::Bytes::copy_from_slice(&reader.bytes("members")?)))
     })?;
     let newest = known.last().map_or(0, |(from, _)| from.0);
@@ -291,8 +383,13 @@ fn encode_term(start: &TermStart, out: &mut BytesMut) {
 }
 
 fn decode_term(reader: &mut Reader) -> Result<TermStart, CodecError> {
+    let term = reader.u64("term")?;
+    // A larger term has no leader epoch.
+    if i32::try_from(term).is_err() {
+        return Err(CodecError::BadValue { what: "term", found: term });
+    }
     Ok(TermStart {
-        term: Term(reader.u64("term")?),
+        term: Term(term),
         index: RaftIndex(reader.u64("first index of a term")?),
         offset: KafkaOffset(reader.i64("first offset of a term")?),
     })

@@ -1,7 +1,7 @@
-//! Taking a checkpoint: afterwards the write-ahead log is needed only from a later record on.
+//! Takes a checkpoint, after which the write-ahead log is needed only from a later record on.
 //!
-//! Logs go on while one is taken, so each is remembered as of its own moment. That is sound because replay over a
-//! newer state ends in the same place: committed entries are skipped, and what replaced others comes again.
+//! Logs accept entries meanwhile, so each one is encoded at a different moment. Replay over a newer state gives the same
+//! result: it skips committed entries, and repeats the records that replaced other entries.
 
 use std::cell::RefCell;
 use std::time::Instant;
@@ -12,17 +12,25 @@ use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::io::yield_now;
-use crate::log::{FlushMode, LogRef, Swaps, contain, flush, settle_swaps, sync_files, write_committed_so_far};
+use crate::log::{
+    FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, sync_files, write_committed_so_far,
+};
 
 /// Logs that are flushed or synced at the same time.
 const IN_FLIGHT_MAX: usize = 4;
-/// The same when nobody is served any more.
+/// The limit during shutdown, when no client is served.
 const SHUTDOWN_IN_FLIGHT_MAX: usize = 32;
-/// Logs encoded, flushed or synced before the core's other tasks get a turn: most have nothing that is waited for, and
-/// ten thousand of them in one go would hold up everybody for a tenth of a second.
+/// Logs encoded, flushed or synced between two yields. Most need no I/O, and 10 000 in a row would stall the core for
+/// 100 ms.
 const LOGS_PER_TURN: usize = 16;
 
 impl Store {
+    /// Lets checkpoints, install records and shipments include the checksums of segments. Releases before cluster level 5
+    /// cannot read them.
+    pub fn allow_checksums(&self) {
+        self.inner.shared.writes_checksums.set(true);
+    }
+
     /// Flushes what is committed, makes it durable, writes the checkpoint and frees the write-ahead log.
     ///
     /// # Errors
@@ -31,7 +39,7 @@ impl Store {
         self.inner.try_checkpoint().await.map(|_| ())
     }
 
-    /// The same, after which recovery knows nothing of the logs that were removed or have migrated. False on a full disk.
+    /// Takes a checkpoint that covers all removals and migrations so far. Returns false on a full disk.
     ///
     /// # Errors
     /// When the disk fails.
@@ -52,7 +60,7 @@ impl Inner {
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
         let _passage = self.checkpointing.pass().await;
         let began = Instant::now();
-        // Not what was appended last: a full write-ahead log can write nothing before this checkpoint frees it.
+        // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees it.
         let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
@@ -60,7 +68,11 @@ impl Inner {
         self.parked.borrow().values().for_each(|parked| draft.borrow_mut().file.add_encoded(&parked.state.0));
         add_all(&draft, &logs).await?;
         add_all(&draft, &self.deleter.pending()).await?;
-        let Draft { file, swaps } = draft.into_inner();
+        let Draft { mut file, swaps } = draft.into_inner();
+        // Parked logs are already encoded.
+        if self.shared.writes_checksums.get() {
+            file.raise_version(WITH_CHECKSUMS);
+        }
         let file = file.finish();
         let path = self.config.checkpoint_path();
         let size_bytes = file.len();
@@ -109,7 +121,7 @@ async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
     contain(log, sync_files(log)).await
 }
 
-/// All of them, some at the same time.
+/// Flushes the logs, several at a time.
 pub(super) async fn flush_all(logs: &[LogRef], mode: FlushMode) -> Result<(), StorageError> {
     if mode == FlushMode::Shutdown {
         return flush_together(logs, mode, SHUTDOWN_IN_FLIGHT_MAX).await;
@@ -125,14 +137,14 @@ async fn flush_together(logs: &[LogRef], mode: FlushMode, in_flight_max: usize) 
     finish_all(stream::iter(logs).map(|log| contain(log, flush(log, mode))), in_flight_max).await
 }
 
-/// Some at the same time, and all to their ends, also beside one that fails: nobody would hear how the syncs of the others went.
+/// Runs all work to its end even after a failure, because a cancelled sync would lose its error.
 async fn finish_all<W>(work: impl Stream<Item = W>, in_flight_max: usize) -> Result<(), StorageError>
 where
     W: Future<Output = Result<(), StorageError>>,
 {
     let done = work.buffer_unordered(in_flight_max);
     let mut failures: Vec<_> = done.filter_map(async |done| done.err()).collect().await;
-    // A full disk may pass, the others do not.
+    // A full disk is temporary, so any other error takes precedence.
     failures.sort_by_key(StorageError::is_disk_full);
     failures.into_iter().next().map_or(Ok(()), Err)
 }

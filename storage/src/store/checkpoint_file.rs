@@ -7,17 +7,17 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::codec::{CodecError, Reader};
 use crate::error::StorageError;
-use crate::log::{CoreShared, LogConfig, PartitionLog, STATE_VERSION};
+use crate::log::{CoreShared, LogConfig, PartitionLog, STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
 use crate::types::WalSequence;
 
 /// "THALWEGC", little-endian.
 const MAGIC: u64 = u64::from_le_bytes(*b"THALWEGC");
-/// Version 1 knows nothing of transactions, version 2 nothing of members.
+/// Version 1 lacks transactions, version 2 memberships, and version 3 the checksums of segments.
 const VERSION: u16 = STATE_VERSION;
 const OLDEST_VERSION: u16 = 1;
 const CHECKSUM_LEN: usize = 4;
 
-/// What a checkpoint says besides its groups.
+/// The fields of a checkpoint before its groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CheckpointHead {
     /// Every record of the write-ahead log up to here is covered.
@@ -26,18 +26,19 @@ pub struct CheckpointHead {
     pub groups: u32,
 }
 
-/// A checkpoint while its groups are being gathered.
+/// Encodes a checkpoint, group by group. The file has the highest version that one of its groups needs.
 pub(super) struct CheckpointWriter {
     out: BytesMut,
 }
 
+const VERSION_AT: usize = 8;
 const GROUPS_AT: usize = 22;
 
 impl CheckpointWriter {
     pub(super) fn new(sequence: WalSequence, core: usize) -> Self {
         let mut out = BytesMut::new();
         out.put_u64_le(MAGIC);
-        out.put_u16_le(VERSION);
+        out.put_u16_le(STATE_VERSION_LEAST);
         out.put_u64_le(sequence.0);
         out.put_u32_le(core as u32);
         debug_assert_eq!(out.len(), GROUPS_AT);
@@ -48,6 +49,13 @@ impl CheckpointWriter {
     pub(super) fn add(&mut self, log: &PartitionLog) {
         log.encode_state(&mut self.out);
         self.count_group();
+        self.raise_version(log.state_version());
+    }
+
+    pub(super) fn raise_version(&mut self, version: u16) {
+        if let Some(field) = self.out.get_mut(VERSION_AT..).and_then(<[u8]>::first_chunk_mut::<2>) {
+            *field = u16::from_le_bytes(*field).max(version).to_le_bytes();
+        }
     }
 
     pub(super) fn add_encoded(&mut self, state: &[u8]) {
@@ -79,6 +87,9 @@ pub(super) fn decode(
 ) -> Result<(CheckpointHead, Vec<PartitionLog>), StorageError> {
     let damaged = unreadable(path);
     let (head, version, mut reader) = decode_head(file).map_err(damaged)?;
+    if version >= WITH_CHECKSUMS {
+        shared.writes_checksums.set(true);
+    }
     let mut logs = Vec::with_capacity(head.groups.min(1 << 20) as usize);
     for _ in 0..head.groups {
         logs.push(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?);
@@ -87,7 +98,7 @@ pub(super) fn decode(
     Ok((head, logs))
 }
 
-/// Reads a checkpoint's head and checks the whole file's checksum: for `thalweg log dump|verify`, with no core at hand.
+/// Reads a checkpoint's head and verifies the file's checksum, for `thalweg log dump` and `thalweg log verify`.
 ///
 /// # Errors
 /// When the file cannot be read, or is not a whole checkpoint of this version.

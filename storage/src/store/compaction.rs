@@ -1,6 +1,6 @@
 //! Compaction over all logs of a core: the dirtiest first, one at a time, beside everything else.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub struct CompactionStats {
     pub time: Duration,
     /// Of all compacted logs, as of the last look.
     pub max_dirty_ratio: f64,
-    /// Logs that are left alone until the next start, because they are damaged.
+    /// Compacted logs that are skipped until their damage is repaired.
     pub uncleanable_logs: u64,
 }
 
@@ -37,7 +37,6 @@ pub(super) struct Compactor {
     gate: Gate,
     closing: Signal,
     stats: Cell<CompactionStats>,
-    uncleanable: RefCell<HashSet<GroupId>>,
     budget: Cell<CompactionBudget>,
 }
 
@@ -69,7 +68,9 @@ impl Store {
     }
 
     pub fn compaction_stats(&self) -> CompactionStats {
-        self.inner.compactor.stats.get()
+        let damaged = self.damaged().into_iter().filter_map(|(group, _)| self.log(group));
+        let uncleanable_logs = damaged.filter(|log| log.borrow().config().compact_enabled).count() as u64;
+        CompactionStats { uncleanable_logs, ..self.inner.compactor.stats.get() }
     }
 
     /// Looks for logs to compact every now and then, until the store is closed.
@@ -140,9 +141,8 @@ impl Inner {
             let Some(cleanable) = held.cleanable(now) else { continue };
             max_dirty_ratio = max_dirty_ratio.max(cleanable.dirty_ratio);
             let is_due = held.is_worth_compacting(&cleanable);
-            let is_left_alone = tried.contains(group) || self.compactor.uncleanable.borrow().contains(group);
             let is_dirtier = found.as_ref().is_none_or(|(_, best)| cleanable.dirty_ratio > best.dirty_ratio);
-            if is_due && !is_left_alone && is_dirtier {
+            if is_due && !tried.contains(group) && is_dirtier {
                 found = Some((LogRef::clone(log), cleanable));
             }
         }
@@ -178,10 +178,7 @@ impl Inner {
             Err(_) if log.borrow().disk_state.removed => Ok(false),
             Err(error) if error.is_damage() => {
                 log.borrow().note_damage(&error);
-                tracing::error!(%group, %error, "compaction of this log is disabled until the broker restarts");
-                let mut uncleanable = self.compactor.uncleanable.borrow_mut();
-                uncleanable.insert(group);
-                self.compactor.note(|stats| stats.uncleanable_logs = uncleanable.len() as u64);
+                tracing::error!(%group, %error, "compaction of this log is suspended until it is repaired");
                 Ok(false)
             }
             Err(error) => Err(error),

@@ -1,4 +1,4 @@
-//! Logs that are damaged: found when the store opens, and by whoever reads or writes them.
+//! The damaged logs of a core. Startup, reads, writes and the scrub find them.
 
 use super::{Inner, Store};
 use crate::error::StorageError;
@@ -7,8 +7,8 @@ use crate::log::check_files;
 use crate::types::GroupId;
 
 impl Store {
-    /// Groups with damaged logs, each with what was found first. [`Store::remove`] ends that, and so does a log that takes the damaged
-    /// one's place.
+    /// The groups with damaged logs, each with its first error. A group leaves the list when [`Store::damaged_ranges`]
+    /// finds nothing missing, or when its log is removed or replaced.
     pub fn damaged(&self) -> Vec<(GroupId, StorageError)> {
         self.inner.shared.damages.all()
     }

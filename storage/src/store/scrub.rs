@@ -1,6 +1,6 @@
-//! All segments are read again within a time that operators set, so that what rots is found while other replicas still have it.
+//! Verifies all segments once per interval, to find corruption while other replicas still have the data.
 //!
-//! Where it goes on after a start follows from the clock: each segment has its place in the interval, and nothing has to be remembered.
+//! Each segment has its place in the interval, so the clock determines where the scrub continues after a restart.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -11,15 +11,17 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::{Inner, Store};
 use crate::event::Signal;
-use crate::log::{LogRef, Pace, Scrub};
+use crate::log::{LogRef, Pace, drop_stale_delivery, scrub};
 use crate::types::GroupId;
 
 const TICK: Duration = Duration::from_secs(1);
+/// The ticks between two searches for the files of interrupted shipments.
+const TICKS_PER_SWEEP: u64 = 60;
 
-/// What reading everything again may take on this core.
+/// The pace of the scrub on one core.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ScrubBudget {
-    /// Within this time everything is read once; zero for never.
+    /// The time in which every segment is read once. Zero disables the scrub.
     pub interval: Duration,
     pub bytes_per_second_max: f64,
 }
@@ -36,7 +38,7 @@ pub(super) struct Scrubber {
     closing: Signal,
     /// The segment that was read last; none before the first.
     last: Cell<Option<Place>>,
-    /// Below zero while what was read is more than its time allowed.
+    /// Negative while the scrub is ahead of its pace.
     due_bytes: Cell<f64>,
     read_bytes: Cell<u64>,
 }
@@ -55,19 +57,32 @@ impl Store {
         self.inner.scrubber.budget.set(budget);
     }
 
-    /// Bytes that were read since the start only to check them.
+    /// The bytes that the scrub has read since the start.
     pub fn scrubbed_bytes(&self) -> u64 {
         self.inner.scrubber.read_bytes.get()
     }
 
     /// Reads a little each second, until the store is closed.
     pub(super) async fn run_scrub(&self) {
+        let mut ticks = 0_u64;
         while self.inner.pause_scrub(TICK).await {
             self.scrub_some().await;
+            ticks += 1;
+            if ticks.is_multiple_of(TICKS_PER_SWEEP) {
+                self.drop_stale_deliveries().await;
+            }
         }
     }
 
-    /// What is due in a second.
+    pub(super) async fn drop_stale_deliveries(&self) {
+        for log in self.logs() {
+            if let Err(error) = drop_stale_delivery(&log).await {
+                tracing::warn!(group = %log.borrow().group(), %error, "cannot remove the files of an interrupted shipment");
+            }
+        }
+    }
+
+    /// Verifies the segments that are due in one tick.
     pub(super) async fn scrub_some(&self) {
         let (inner, scrubber) = (&self.inner, &self.inner.scrubber);
         let ScrubBudget { interval, bytes_per_second_max } = scrubber.budget.get();
@@ -78,14 +93,14 @@ impl Store {
         let logs = self.logs();
         let total_bytes: u64 = logs.iter().map(|log| log.borrow().size_bytes()).sum();
         let per_second = (total_bytes as f64 / interval.as_secs_f64()).min(bytes_per_second_max);
-        // Whole segments are read: the next one waits until this one is paid for.
+        // Whole segments are read, so a large one delays the next.
         let mut due_bytes = scrubber.due_bytes.get() + per_second * TICK.as_secs_f64();
         while due_bytes > 0.0 && !inner.closing.get() {
             let next = match scrubber.last.get() {
                 Some(last) => after(&logs, last),
                 None => at(&logs, total_bytes as f64 * part_of(interval, inner.shared.disk.wall_clock())),
             };
-            // Behind the last one it begins again.
+            // The first segment follows the last.
             let Some((log, base)) = next.or_else(|| at(&logs, 0.0)) else { break };
             scrubber.last.set(Some((log.borrow().group(), base)));
             due_bytes -= inner.scrub(&log, base, bytes_per_second_max).await as f64;
@@ -95,7 +110,7 @@ impl Store {
 }
 
 impl Inner {
-    /// Whether the store is still open then.
+    /// Sleeps, and returns whether the store is still open.
     async fn pause_scrub(&self, time: Duration) -> bool {
         if !self.closing.get() {
             let closing = pin!(self.scrubber.closing.wait());
@@ -104,32 +119,18 @@ impl Inner {
         !self.closing.get()
     }
 
-    /// The bytes that were read, at least one.
+    /// Returns the bytes that were read, at least one.
     async fn scrub(&self, log: &LogRef, base: KafkaOffset, bytes_per_second_max: f64) -> u64 {
-        let mut read_bytes = 1;
         let mut pace = Pace::new(&self.shared, bytes_per_second_max, &self.closing);
-        let Some(mut scrub) = Scrub::of(log, base) else { return read_bytes };
-        loop {
-            match scrub.next().await {
-                Ok(Some(bytes)) => {
-                    read_bytes += bytes as u64;
-                    self.scrubber.read_bytes.set(self.scrubber.read_bytes.get() + bytes as u64);
-                    if pace.spend(bytes).await.is_err() {
-                        return read_bytes;
-                    }
-                }
-                Ok(None) => return read_bytes,
-                Err(error) => {
-                    // Retention and compaction may have taken it meanwhile: then it says nothing of the log.
-                    log.borrow().note_damage(&error);
-                    return read_bytes;
-                }
-            }
+        if let Err(error) = scrub(log, base, Some(&mut pace)).await {
+            log.borrow().note_damage(&error);
         }
+        self.scrubber.read_bytes.update(|bytes| bytes + pace.spent_bytes());
+        pace.spent_bytes().max(1)
     }
 }
 
-/// How much of the interval that `now` is in has passed.
+/// The elapsed fraction of the current interval.
 fn part_of(interval: Duration, now: TimestampMs) -> f64 {
     let interval_ms = i64::try_from(interval.as_millis()).unwrap_or(i64::MAX).max(1);
     now.0.rem_euclid(interval_ms) as f64 / interval_ms as f64

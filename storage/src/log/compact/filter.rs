@@ -1,4 +1,4 @@
-//! What stays of one batch. Pure: bytes in, bytes out.
+//! Decides which records of a batch compaction keeps. It does no I/O.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use super::transactions::{Decisions, MarkerWalk};
 use crate::log::ProducerState;
 use crate::log::transactions::Control;
 
-/// What becomes of a batch.
+/// The part of a batch that is kept.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Kept {
     Whole,
@@ -21,7 +21,7 @@ pub(super) enum Kept {
     Nothing,
 }
 
-/// The batch of each producer that must not vanish: its last one with records, or without such its marker's epoch
+/// Each producer's batch that must be kept: its last data batch or, if it has none, the markers of its epoch
 /// (`UnifiedLog.lastRecordsOfActiveProducers`).
 pub(super) struct LastBatches {
     of: HashMap<ProducerId, (Option<KafkaOffset>, ProducerEpoch)>,
@@ -53,6 +53,8 @@ pub(super) struct Filter<'a> {
     pub(super) markers: MarkerWalk,
     pub(super) now: TimestampMs,
     pub(super) delete_retention_ms: i64,
+    /// See [`crate::log::segment::Rewritten::purged_up_to`].
+    pub(super) purged_up_to: KafkaOffset,
 }
 
 impl Filter<'_> {
@@ -66,6 +68,10 @@ impl Filter<'_> {
             self.markers.data(header);
             self.decisions.is_aborted(header)
         };
+        if is_control && discarded {
+            // The transaction's records may have been replaced by any record that the key map covers.
+            self.purged_up_to = self.purged_up_to.max(self.keys.up_to());
+        }
         let records = if discarded { Vec::new() } else { self.records(header, batch, is_control)? };
         if records.is_empty() {
             return self.empty(header);
@@ -80,19 +86,21 @@ impl Filter<'_> {
         retained_batch(header, &records, horizon).map(Kept::Changed)
     }
 
-    fn records(&self, header: &BatchHeader, batch: &Bytes, is_control: bool) -> Result<Vec<Record>, RecordError> {
+    fn records(&mut self, header: &BatchHeader, batch: &Bytes, is_control: bool) -> Result<Vec<Record>, RecordError> {
         let mut kept = Vec::new();
         for record in BatchView::first(batch)?.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
             let record = record?;
             if is_control || self.stays(header, &record) {
                 kept.push(record);
+            } else if record.value.is_none() && self.is_past_horizon(header) {
+                self.purged_up_to = self.purged_up_to.max(record.offset.plus(1));
             }
         }
         Ok(kept)
     }
 
-    /// A record goes when a newer one of its key is there, or it is a tombstone that was there for long enough, or it
-    /// has no key: the topic was not always a compacted one.
+    /// A record is removed if its key has a newer record, or if it is an expired tombstone. A record without a key
+    /// predates the topic's compaction, and is removed too.
     fn stays(&self, header: &BatchHeader, record: &Record) -> bool {
         if record.offset >= self.keys.up_to() {
             return true;
@@ -106,7 +114,7 @@ impl Filter<'_> {
         header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
     }
 
-    /// The header stays where it says how far a producer came, or where the pass ended.
+    /// Keeps the header of a producer's last batch, and of the last batch of the pass.
     fn empty(&self, header: &BatchHeader) -> Result<Kept, RecordError> {
         if !self.last_batches.has(header) && header.next_offset() != self.keys.up_to() {
             return Ok(Kept::Nothing);

@@ -1,12 +1,12 @@
-//! Log compaction: of each key only the newest record stays, in Kafka's way (`LogCleaner`, `Cleaner`).
+//! Log compaction keeps only the newest record of each key, as Kafka does (`LogCleaner`, `Cleaner`).
 //!
-//! A pass reads what is dirty, notes the newest offset of each key in a map of bounded size, and writes all segments up to
-//! there anew, each batch through a pure [`filter`]. What a pass cannot hold in its memory is left to the next. Offsets
-//! never change; where records went there are gaps.
+//! A pass reads the dirty segments into a bounded map of each key's newest offset. It then rewrites all segments up to the
+//! map's end through a pure [`filter`]. The next pass continues from there. Offsets never change, so removed records leave
+//! gaps.
 //!
 //! - **Invariant:** the newest segment is never compacted.
-//! - **Invariant:** only transactions whose end is in the log are compacted, or aborted data would hide what came before.
-//! - **Invariant:** segments are replaced oldest first, so that a tombstone never goes before what it deletes.
+//! - **Invariant:** only transactions whose end is in the log are compacted, or aborted records would replace earlier ones.
+//! - **Invariant:** segments are replaced oldest first, so a tombstone outlasts the records that it deletes.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -17,9 +17,9 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use self::filter::{Filter, Kept, LastBatches};
 use self::key_map::KeyMap;
-use self::output::Output;
+pub(super) use self::output::Output;
 use self::plan::Cleanable;
-use self::survey::{Survey, checked, map_keys};
+use self::survey::{Survey, map_keys};
 use self::transactions::MarkerWalk;
 use super::read::piece::{Scan, SegmentView};
 use super::segment::Rewritten;
@@ -43,7 +43,7 @@ const SCAN_CHUNK_BYTES: usize = 512 << 10;
 /// Bytes after which the core's other tasks get a turn.
 const BYTES_PER_TURN: usize = 64 << 10;
 
-/// What compaction may use on one core.
+/// The resources of compaction on one core.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CompactionBudget {
     /// `log.cleaner.enable`
@@ -52,7 +52,7 @@ pub struct CompactionBudget {
     pub key_map_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`
     pub key_map_load_factor: f64,
-    /// This core's share of `log.cleaner.io.buffer.size`: what is gathered before it is written.
+    /// This core's share of `log.cleaner.io.buffer.size`, which is the size of a write.
     pub write_size_bytes: usize,
     /// This core's share of `log.cleaner.io.max.bytes.per.second`.
     pub bytes_per_second_max: f64,
@@ -73,7 +73,7 @@ impl Default for CompactionBudget {
     }
 }
 
-/// What a pass did.
+/// The totals of a pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Compacted {
     pub read_bytes: u64,
@@ -82,11 +82,12 @@ pub struct Compacted {
     pub segments_after: u64,
 }
 
-/// Holds a pass back: others get their turns, the disk its rest, and the pass ends when it is told to.
+/// Throttles background I/O, yields to other tasks, and ends the work when `stop` is set.
 pub(crate) struct Pace<'a> {
     shared: &'a CoreShared,
     stop: &'a Cell<bool>,
     bytes_per_second_max: f64,
+    spent_bytes: u64,
     unyielded_bytes: usize,
     owed_seconds: f64,
 }
@@ -96,11 +97,16 @@ const PAUSE_LEAST_SECONDS: f64 = 0.02;
 
 impl<'a> Pace<'a> {
     pub(crate) fn new(shared: &'a CoreShared, bytes_per_second_max: f64, stop: &'a Cell<bool>) -> Self {
-        Self { shared, stop, bytes_per_second_max, unyielded_bytes: 0, owed_seconds: 0.0 }
+        Self { shared, stop, bytes_per_second_max, spent_bytes: 0, unyielded_bytes: 0, owed_seconds: 0.0 }
     }
 
-    /// So much was read or written.
+    pub(crate) fn spent_bytes(&self) -> u64 {
+        self.spent_bytes
+    }
+
+    /// Accounts for bytes that were read or written.
     pub(crate) async fn spend(&mut self, bytes: usize) -> Result<(), StorageError> {
+        self.spent_bytes += bytes as u64;
         self.unyielded_bytes += bytes;
         self.owed_seconds += bytes as f64 / self.bytes_per_second_max.max(1.0);
         if self.owed_seconds >= PAUSE_LEAST_SECONDS {
@@ -115,7 +121,7 @@ impl<'a> Pace<'a> {
     }
 }
 
-/// One pass over a log that is due. `None` when there was nothing to do after all, or the segments went meanwhile.
+/// Runs one pass over a log. Returns `None` if there was nothing to compact, or the segments changed meanwhile.
 ///
 /// # Errors
 /// When the disk fails or is full, a segment is damaged, or `stop` was set.
@@ -128,9 +134,9 @@ pub(crate) async fn compact(
     let shared = Rc::clone(&log.borrow().shared);
     let mut pace = Pace::new(&shared, budget.bytes_per_second_max, stop);
     tidy(log).await?;
-    // Retention may have taken segments since it was looked.
+    // Retention may have deleted segments after the log was selected.
     let Some(cleanable) = log.borrow().cleanable(now) else { return Ok(None) };
-    let parts = Parts::of(log, cleanable);
+    let (parts, repairs) = (Parts::of(log, cleanable), log.borrow().damage.repairs);
     let survey = Survey::take(&parts, &mut pace).await?;
     let end = survey.decisions.first_undecided();
     let dirty: Vec<SegmentView> =
@@ -152,12 +158,17 @@ pub(crate) async fn compact(
         markers: MarkerWalk::default(),
         now,
         delete_retention_ms,
+        purged_up_to: KafkaOffset::ZERO,
     };
+    if log.borrow().damage.repairs != repairs {
+        // The key map may lack records that the repair restored.
+        return Ok(None);
+    }
     let groups = log.borrow().groups_before(keys.up_to());
     let mut done = Compacted::default();
     for group in groups {
         if !rewrite(log, &group, &mut filter, budget, &mut pace, &mut done).await? {
-            // What was not rewritten is not clean: the next pass begins where this one did.
+            // The remaining segments are still dirty, so the next pass starts at the same offset.
             return Ok((done.segments_before > 0).then_some(done));
         }
     }
@@ -165,7 +176,7 @@ pub(crate) async fn compact(
     Ok((done.segments_before > 0).then_some(done))
 }
 
-/// Files of a pass that a crash ended must not be taken for those of this one.
+/// Removes the files of a pass that a crash interrupted.
 async fn tidy(log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
@@ -180,7 +191,7 @@ async fn tidy(log: &LogRef) -> Result<(), StorageError> {
 struct Parts {
     dirty: Vec<SegmentView>,
     beyond: Vec<SegmentView>,
-    /// Markers that no segment has yet.
+    /// Committed, unflushed markers.
     unflushed: Vec<(BatchHeader, Control)>,
 }
 
@@ -193,7 +204,7 @@ impl Parts {
             dirty.map(|segment| log.view(segment)).collect()
         };
         let markers = log.committed_batches().filter(|(header, _)| header.attributes.is_control());
-        // What is in memory was checked before it was appended.
+        // Batches in memory were validated when they were appended.
         let markers = markers.map(|(header, batch)| (header, Control::parse(batch).unwrap_or(Control::Other)));
         Self {
             dirty: views(0..cleanable.segments),
@@ -203,7 +214,7 @@ impl Parts {
     }
 }
 
-/// Segments that become one, and what is known of it.
+/// Consecutive segments that are merged into one.
 struct Group {
     sources: Vec<Segment>,
     views: Vec<SegmentView>,
@@ -211,15 +222,15 @@ struct Group {
 }
 
 impl Group {
-    /// Names the new files: none of these segments had it.
+    /// The generation of the output, which no source has.
     fn generation(&self) -> u32 {
         self.sources.iter().map(|source| source.rewritten.generation).max().unwrap_or(0) + 1
     }
 }
 
 impl super::PartitionLog {
-    /// Neighbours that fit one segment together (`Cleaner.groupSegmentsBySize`); one that the key map does not reach the
-    /// end of stays alone, since it is looked at again.
+    /// Groups the segments that fit into one (`Cleaner.groupSegmentsBySize`). The segment in which the key map ends stays
+    /// alone, because the next pass rewrites it again.
     fn groups_before(&self, up_to: KafkaOffset) -> Vec<Group> {
         let mut groups: Vec<Group> = Vec::new();
         let last = self.segments.len().saturating_sub(1);
@@ -250,7 +261,7 @@ impl super::PartitionLog {
     }
 }
 
-/// As [`try_rewrite`]; a pass that fails or is stopped leaves no files behind: the disk may be full.
+/// Like [`try_rewrite`], but removes the output after a failure, because the disk may be full.
 async fn rewrite(
     log: &LogRef,
     group: &Group,
@@ -267,7 +278,7 @@ async fn rewrite(
         };
         for kind in FileKind::ALL {
             let base = group.sources.first().map_or(KafkaOffset::ZERO, |source| source.base_offset);
-            // Whether or not it is there; a next start looks again.
+            // The next start removes any file that remains.
             let _ = shared.disk.remove_file(&cleaned_path(&dir, base, kind, group.generation())).await;
         }
     }
@@ -283,7 +294,7 @@ async fn aborted_in(log: &LogRef, source: &Segment) -> Result<HashMap<KafkaOffse
     Ok(aborted.into_iter().map(|aborted| (aborted.last_offset, aborted)).collect())
 }
 
-/// False when the segments are no longer what they were.
+/// Returns false if the sources changed meanwhile.
 async fn try_rewrite(
     log: &LogRef,
     group: &Group,
@@ -298,25 +309,25 @@ async fn try_rewrite(
         (Rc::clone(&log.shared), log.descriptor.dir.clone(), log.config.index_interval_bytes)
     };
     let mut fresh = Segment::new(first.base_offset, first.base_index, last.created);
-    fresh.rewritten = Rewritten { generation: group.generation(), cleaned: group.cleaned, in_place: false };
+    fresh.rewritten = Rewritten { generation: group.generation(), cleaned: group.cleaned, ..Rewritten::default() };
+    filter.purged_up_to = KafkaOffset::ZERO;
     let had_aborted = group.sources.iter().any(|source| source.content.aborted > 0);
     let mut output = Output::create(shared, dir, fresh, interval, budget.write_size_bytes, had_aborted).await?;
     for (view, source) in group.views.iter().zip(&group.sources) {
         let aborted = aborted_in(log, source).await?;
-        let mut scan = Scan::new(view.clone(), 0, SCAN_CHUNK_BYTES);
-        while let Some((header, position)) = scan.next().await? {
-            let batch = checked(&mut scan, view, &header, position).await?;
+        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let damaged = |error: thalweg_protocol::records::RecordError| view.damaged(position, error.to_string());
             let (header, batch) = match filter.apply(&header, &batch).map_err(damaged)? {
                 Kept::Nothing => continue,
-                // In memory of its own: a slice would keep the whole chunk.
+                // A slice would keep the whole chunk in memory.
                 Kept::Whole => (header, bytes::Bytes::copy_from_slice(&batch)),
                 Kept::Changed(batch) => (BatchHeader::parse(&batch).map_err(damaged)?, batch),
             };
             pace.spend(batch.len()).await?;
             output.add(&header, batch).await?;
-            // Of a marker that was emptied nothing is left to leave out, and no reader would see where it ends.
+            // An emptied marker gets no entry: its transaction has no records left, and readers would not see its end.
             if header.records_count > 0
                 && let Some(aborted) = aborted.get(&header.base_offset)
             {
@@ -329,6 +340,9 @@ async fn try_rewrite(
     fresh.content.next_offset = last.content.next_offset;
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
+    // Read last, because a rebuild of a transaction index changes it.
+    let purged_before = log.borrow().purged_in(first.base_offset..last.content.next_offset);
+    fresh.rewritten.purged_up_to = filter.purged_up_to.max(purged_before);
     if !log.borrow_mut().replace_segments(&group.sources, fresh) {
         return Ok(false);
     }

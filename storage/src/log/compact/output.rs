@@ -1,4 +1,4 @@
-//! Writing the segment that takes the place of others. Nothing refers to its files until they are on the device.
+//! Writes a segment that will replace others. Nothing refers to its files until they are durable.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use crate::log::segment::{Content, FilePlace, IndexEntries};
 use crate::log::{AbortedTransaction, CoreShared, FileKind, Segment};
 
 /// The file of a segment that is being written.
-pub(super) struct Output {
+pub(in crate::log) struct Output {
     shared: Rc<CoreShared>,
     dir: PathBuf,
     segment: Segment,
@@ -26,7 +26,7 @@ pub(super) struct Output {
     indexes: IndexEntries,
     index_interval_bytes: u64,
     write_size_bytes: usize,
-    /// What it is made from has indexes of aborted transactions, which its own, even if empty, is to replace.
+    /// A source has a transaction index, so the output needs one to replace it, even an empty one.
     had_aborted: bool,
 }
 
@@ -36,7 +36,7 @@ fn place(segment: &Segment, dir: &std::path::Path, kind: FileKind) -> PathBuf {
 }
 
 impl Output {
-    pub(super) async fn create(
+    pub(in crate::log) async fn create(
         shared: Rc<CoreShared>,
         dir: PathBuf,
         segment: Segment,
@@ -45,7 +45,8 @@ impl Output {
         had_aborted: bool,
     ) -> Result<Self, StorageError> {
         let path = place(&segment, &dir, FileKind::Log);
-        // Left by a pass that did not come to its end.
+        // An interrupted pass may have left this file.
+        shared.files.close(&path);
         match shared.disk.remove_file(&path).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(StorageError::io("remove", &path)(error));
@@ -69,7 +70,7 @@ impl Output {
         })
     }
 
-    pub(super) async fn add(&mut self, header: &BatchHeader, batch: Bytes) -> Result<(), StorageError> {
+    pub(in crate::log) async fn add(&mut self, header: &BatchHeader, batch: Bytes) -> Result<(), StorageError> {
         let content: &mut Content = &mut self.segment.content;
         content.add(self.segment.base_offset, header, self.index_interval_bytes, &mut self.indexes);
         self.parts_bytes += batch.len();
@@ -77,9 +78,18 @@ impl Output {
         if self.parts_bytes >= self.write_size_bytes { self.write().await } else { Ok(()) }
     }
 
-    /// The batch just added is the marker that aborted this.
-    pub(super) fn add_aborted(&mut self, aborted: &AbortedTransaction) {
+    /// Indexes the transaction that the batch just added has aborted.
+    pub(in crate::log) fn add_aborted(&mut self, aborted: &AbortedTransaction) {
         self.segment.content.add_aborted(aborted, &mut self.indexes);
+    }
+
+    /// Leaves the transaction index of a segment with abort markers to be derived from the batches. Its file is empty
+    /// and fails its check until then.
+    pub(in crate::log) fn defer_aborted(&mut self, markers: u32) {
+        if markers > 0 {
+            (self.segment.content.aborted, self.segment.content.aborted_sum) = (markers, None);
+            self.had_aborted = true;
+        }
     }
 
     async fn write(&mut self) -> Result<(), StorageError> {
@@ -91,8 +101,8 @@ impl Output {
         Ok(())
     }
 
-    /// All files are on the device, names included.
-    pub(super) async fn finish(mut self) -> Result<Segment, StorageError> {
+    /// Makes the files and their names durable.
+    pub(in crate::log) async fn finish(mut self) -> Result<Segment, StorageError> {
         self.write().await?;
         let path = place(&self.segment, &self.dir, FileKind::Log);
         let mut staged = self.written.stage_fragment(self.shared.disk.as_ref());
@@ -116,7 +126,7 @@ impl Output {
         Ok(self.segment)
     }
 
-    pub(super) fn size_bytes(&self) -> u64 {
+    pub(in crate::log) fn size_bytes(&self) -> u64 {
         self.segment.content.size_bytes
     }
 }

@@ -1,15 +1,18 @@
-//! What of a log may be compacted now, and whether it is worth it (`LogCleanerManager.grabFilthiestCompactedLog`).
+//! Selects the part of a log that may be compacted, and decides whether a pass is due
+//! (`LogCleanerManager.grabFilthiestCompactedLog`).
+
+use std::ops::Range;
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use crate::log::{PartitionLog, Segment};
 
-/// A log as the cleaner sees it.
+/// The part of a log that may be compacted.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Cleanable {
-    /// How many segments, from the first one on, may be written anew.
+    /// The number of oldest segments that may be rewritten.
     pub(super) segments: usize,
-    /// No record before here has a newer one of its key before here.
+    /// Each key has at most one record before this offset.
     pub(super) first_dirty: KafkaOffset,
     pub(crate) dirty_ratio: f64,
     /// `max.compaction.lag.ms` has passed since the oldest dirty record.
@@ -17,14 +20,18 @@ pub(crate) struct Cleanable {
 }
 
 impl PartitionLog {
-    /// `None` when there is nothing that could be compacted, be it worth it or not, and while a replica is given this log's
-    /// segments: it reads on behind them, and must find what Raft wrote.
+    /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver needs
+    /// the Raft entries after the shipment.
     pub(crate) fn cleanable(&self, now: TimestampMs) -> Option<Cleanable> {
-        if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() {
+        if !self.config.compact_enabled
+            || self.disk_state.removed
+            || self.is_being_shipped()
+            || self.is_held_for_repair(now)
+        {
             return None;
         }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
-        // The newest segment is never touched, even if it is sealed: the log's end stays what it is.
+        // The newest segment is never compacted, even if it is sealed, so the log's end is preserved.
         let last = self.segments.len().checked_sub(1)?;
         let dirty = self.segments.iter().take(last).skip(cleaned);
         let segments = cleaned + dirty.take_while(|segment| !self.is_too_young(segment, now)).count();
@@ -42,7 +49,25 @@ impl PartitionLog {
         })
     }
 
-    /// Whether what could be compacted is worth it now.
+    /// The log holds only the newest record of each key, and no aborted records, up to this offset.
+    pub(in crate::log) fn cleaned_up_to(&self) -> KafkaOffset {
+        let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).last();
+        cleaned.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset)
+    }
+
+    /// The end of the last rewritten segment.
+    pub(in crate::log) fn rewritten_up_to(&self) -> Option<KafkaOffset> {
+        let last = self.segments.iter().rev().find(|segment| segment.rewritten.generation > 0)?;
+        Some(last.content.next_offset)
+    }
+
+    /// The highest [`crate::log::segment::Rewritten::purged_up_to`] of the segments that start in `offsets`.
+    pub(in crate::log) fn purged_in(&self, offsets: Range<KafkaOffset>) -> KafkaOffset {
+        let within = self.segments.iter().filter(|segment| offsets.contains(&segment.base_offset));
+        within.map(|segment| segment.rewritten.purged_up_to).max().unwrap_or(KafkaOffset::ZERO)
+    }
+
+    /// Whether the log is dirty enough, or has waited long enough, for a pass.
     pub(crate) fn is_worth_compacting(&self, cleanable: &Cleanable) -> bool {
         cleanable.overdue || cleanable.dirty_ratio > self.config.min_cleanable_dirty_ratio
     }

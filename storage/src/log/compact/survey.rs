@@ -1,8 +1,8 @@
-//! Looking at what is dirty before anything is written: how transactions ended, and the newest offset of each key.
+//! Reads the dirty segments before a pass writes anything: the outcomes of transactions, and each key's newest offset.
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::{BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES};
+use thalweg_protocol::records::{BatchView, DECOMPRESSED_SIZE_MAX_BYTES};
 
 use super::key_map::{Full, KeyMap};
 use super::transactions::Decisions;
@@ -11,19 +11,16 @@ use crate::error::StorageError;
 use crate::log::read::piece::{Scan, SegmentView};
 use crate::log::transactions::Control;
 
-/// Headers are small and batches often are not: little is read for each.
-const HEADER_CHUNK_BYTES: usize = 64 << 10;
-
-/// What a look at the headers gave.
+/// The result of the first scan.
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) decisions: Decisions,
-    /// Records in dirty batches: as many keys there are at most.
+    /// The records in dirty batches, an upper bound on the number of keys.
     pub(super) records: u64,
 }
 
 impl Survey {
-    /// Looks at the dirty segments, and then as far behind them as transactions that began in them go on.
+    /// Scans the dirty segments, and later ones until the transactions that started in the dirty ones have ended.
     pub(super) async fn take(parts: &Parts, pace: &mut Pace<'_>) -> Result<Self, StorageError> {
         let mut survey = Self::default();
         for view in &parts.dirty {
@@ -42,11 +39,11 @@ impl Survey {
     }
 
     async fn segment(&mut self, view: &SegmentView, beyond: bool, pace: &mut Pace<'_>) -> Result<(), StorageError> {
-        let mut scan = Scan::new(view.clone(), 0, HEADER_CHUNK_BYTES);
-        while let Some((header, position)) = scan.next().await? {
-            pace.spend(BatchHeader::LEN).await?;
+        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        // Whole batches are verified: a changed producer id or attribute would change the outcome of a transaction.
+        while let Some((header, position, batch)) = scan.next().await? {
+            pace.spend(batch.len()).await?;
             if header.attributes.is_control() {
-                let batch = checked(&mut scan, view, &header, position).await?;
                 let control = Control::parse(&batch).map_err(|error| view.damaged(position, error.to_string()))?;
                 self.decisions.note_control(&header, control);
             } else if !beyond {
@@ -58,20 +55,7 @@ impl Survey {
     }
 }
 
-/// The batch that was found there. What a rotten one says must not cost others their records.
-pub(super) async fn checked(
-    scan: &mut Scan,
-    view: &SegmentView,
-    header: &BatchHeader,
-    position: u64,
-) -> Result<Bytes, StorageError> {
-    let batch = scan.batch(header, position).await?;
-    let check = BatchView::first(&batch).and_then(|batch| batch.check_crc());
-    check.map_err(|error| view.damaged(position, error.to_string()))?;
-    Ok(batch)
-}
-
-/// Puts the keys of dirty records that count into the map, until it is full. The map then knows how far it reaches.
+/// Maps the keys of the dirty records that were not aborted, until the map is full. The map records where it ends.
 pub(super) async fn map_keys(
     map: &mut KeyMap,
     dirty: &[SegmentView],
@@ -80,9 +64,8 @@ pub(super) async fn map_keys(
     pace: &mut Pace<'_>,
 ) -> Result<(), StorageError> {
     for view in dirty {
-        let mut scan = Scan::new(view.clone(), 0, SCAN_CHUNK_BYTES);
-        while let Some((header, position)) = scan.next().await? {
-            let batch = checked(&mut scan, view, &header, position).await?;
+        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let counts = header.next_offset() > from && !header.attributes.is_control();
             if counts && !decisions.is_aborted(&header) {
@@ -107,7 +90,7 @@ fn map_batch(
         let record = record?;
         let Some(key) = record.key.filter(|_| record.offset >= from) else { continue };
         if map.put(&key, record.offset).is_err() {
-            // Up to the record before: so that even a batch of more keys than fit is not looked at for ever.
+            // Ending within the batch lets passes advance through a batch with more keys than the map holds.
             map.set_up_to(record.offset);
             return Ok(Err(Full));
         }

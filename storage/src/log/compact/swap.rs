@@ -1,15 +1,15 @@
-//! A compacted segment takes the place of those it was made from: in memory first, then in a checkpoint, then under
-//! their names.
+//! A rewritten segment replaces its sources: first in memory, then in a checkpoint, and last by renaming its files.
 //!
 //! | the checkpoint says | `.<generation>.cleaned` exists | the segment's file is |
 //! |---|---|---|
-//! | never rewritten | whatever | `.log`; what was cleaned is garbage |
-//! | generation g | g does | `.g.cleaned`; `.log` is what it replaces |
-//! | generation g | g does not | `.log`: it has taken its place |
+//! | never rewritten | irrelevant | `.log`; the `.cleaned` file is a leftover |
+//! | generation g | g does | `.g.cleaned`; `.log` is the old segment |
+//! | generation g | g does not | `.log`; the rename is done |
 //!
-//! So nothing that a checkpoint refers to is touched before a later checkpoint refers to its successor.
+//! A file that a checkpoint refers to is kept until a later checkpoint refers to its successor.
 
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 
 use thalweg_protocol::KafkaOffset;
@@ -19,19 +19,19 @@ use crate::log::segment::{Files, cleaned_path};
 use crate::log::{FileKind, LogPoint, LogRef, PartitionLog, Segment, file_path};
 use crate::types::Term;
 
-/// What compaction must remember beside the segments. In memory only.
+/// The compaction state of a log that is not persisted.
 #[derive(Default)]
 pub(crate) struct CompactionState {
-    /// Where in the first dirty segment the last pass ended, because its memory was full.
+    /// The offset in the first dirty segment at which the last pass filled its key map.
     pub(super) mapped_up_to: KafkaOffset,
     /// Segments that were merged into others, and whose files a checkpoint may still refer to.
     merged: Vec<KafkaOffset>,
 }
 
-/// What a checkpoint made final.
+/// The replacements that a checkpoint makes final.
 #[derive(Default)]
 pub(crate) struct Swaps {
-    /// Base offset and generation of segments whose files are to take their places.
+    /// Base offset and generation of segments whose files are to be renamed.
     segments: Vec<(KafkaOffset, u32)>,
     /// Base offsets of files that nothing refers to.
     pub(crate) merged: Vec<KafkaOffset>,
@@ -44,46 +44,64 @@ impl Swaps {
 }
 
 impl PartitionLog {
-    /// What a checkpoint that encodes the log now makes final.
+    /// The replacements that a checkpoint of the current state makes final.
     pub(crate) fn swaps(&self) -> Swaps {
         let waiting = |segment: &Segment| Some((segment.base_offset, segment.rewritten.waiting()?));
         let segments = self.segments.iter().filter_map(waiting).collect();
         Swaps { segments, merged: self.compaction.merged.clone() }
     }
 
-    /// Segments must not be written anew before those of the last time have their places.
+    /// Whether rewritten files await their rename. Segments must not be rewritten again until then.
     pub(crate) fn awaits_swaps(&self) -> bool {
         self.segments.iter().any(|segment| segment.rewritten.waiting().is_some())
     }
 
-    /// Puts `fresh` into the place of the segments it was made from. False if those are no longer there as they were.
-    pub(super) fn replace_segments(&mut self, sources: &[Segment], mut fresh: Segment) -> bool {
+    /// Replaces `sources` with their compacted form. Returns false if they changed or the log was found damaged.
+    pub(super) fn replace_segments(&mut self, sources: &[Segment], fresh: Segment) -> bool {
         let first = self.segments.iter().position(|segment| segment.base_offset == fresh.base_offset);
         let Some(first) = first.filter(|_| !self.disk_state.removed) else { return false };
-        let found = self.segments.iter().skip(first).take(sources.len());
-        if !found.eq(sources) || first + sources.len() >= self.segments.len() {
+        let has_changed = sources.iter().any(|source| source.identity.is_retired());
+        if has_changed || first + sources.len() >= self.segments.len() || self.shared.damages.has(self.group) {
             return false;
         }
-        fresh.active = None;
-        for gone in self.segments.drain(first..first + sources.len()) {
-            gone.identity.retire(Files::Replaced);
-        }
-        let merged: Vec<KafkaOffset> = sources.iter().skip(1).map(|segment| segment.base_offset).collect();
-        self.segments.insert(first, fresh);
-        let is_gone = |base| sources.iter().any(|source| source.base_offset == base);
-        self.shared.windows.forget(self.group, is_gone);
-        self.shared.indexes.forget(self.group, is_gone);
-        self.compaction.merged.extend(merged);
-        self.disk_state.incomplete = true;
-        if let Some(next) = self.segments.get(first + 1) {
-            let (base_index, base_offset) = (next.base_index, next.base_offset);
-            self.forget_entries_before(base_index.previous(), base_offset);
-        }
+        self.swap(first..first + sources.len(), vec![fresh]);
         true
     }
 
-    /// What is left of these entries is not what Raft wrote: for Raft, the log begins behind them. A replica that lacks
-    /// them needs the segments. Memory follows, so that it does not give what the segments no longer have.
+    /// Replaces the sealed segments at these positions with rewritten ones that cover the same offsets.
+    pub(in crate::log) fn swap(&mut self, old: Range<usize>, fresh: Vec<Segment>) {
+        let next = self.segments.get(old.end).map(|next| (next.base_index.previous(), next.base_offset));
+        let (last, next_offset) = next.unwrap_or((self.flushed.index, self.flushed.next_offset));
+        let first = old.start;
+        let gone: Vec<Segment> = self.segments.drain(old).collect();
+        for segment in &gone {
+            segment.identity.retire(Files::Replaced);
+            self.forget_findings(segment.base_offset);
+            if fresh.iter().all(|fresh| fresh.base_offset != segment.base_offset) {
+                self.compaction.merged.push(segment.base_offset);
+            }
+        }
+        for (at, segment) in (first..).zip(fresh) {
+            self.segments.insert(at, Segment { active: None, ..segment });
+        }
+        let is_gone = |base| gone.iter().any(|segment| segment.base_offset == base);
+        self.shared.windows.forget(self.group, is_gone);
+        self.shared.indexes.forget(self.group, is_gone);
+        self.disk_state.incomplete = true;
+        self.forget_entries_before(last, next_offset);
+    }
+
+    /// Marks the segments from position `first` on as dirty if they end after `cleaned_up_to`, and ends a running pass.
+    pub(in crate::log) fn mark_dirty(&mut self, first: usize, cleaned_up_to: KafkaOffset) {
+        for (at, segment) in self.segments.iter_mut().enumerate() {
+            segment.rewritten.cleaned &= at < first || segment.content.next_offset <= cleaned_up_to;
+            std::mem::take(&mut segment.identity).retire(Files::Replaced);
+        }
+        self.compaction.mapped_up_to = KafkaOffset::ZERO;
+    }
+
+    /// Moves Raft's first index past `last`, because rewritten batches are not Raft's entries. A replica that lacks them
+    /// needs a shipment. They are evicted too, so that memory serves the same records as the segments.
     fn forget_entries_before(&mut self, last: crate::types::RaftIndex, next_offset: KafkaOffset) {
         if last > self.compacted.index {
             let term = self.term_at(last).unwrap_or(Term::ZERO);
@@ -109,7 +127,7 @@ pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), Stor
         }
         for kind in FileKind::ALL {
             let (from, to) = (cleaned_path(&dir, base, kind, generation), file_path(&dir, base, kind));
-            // Held open since before the swap: whoever asks for the name from here on must get the new file.
+            // A cached handle for this name refers to the old file.
             shared.files.close_matching(|open| open == to);
             match shared.disk.rename(&from, &to).await {
                 // Renamed before the last start.
@@ -130,7 +148,7 @@ pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), Stor
 }
 
 impl PartitionLog {
-    /// The files of segments that were merged into others are not where this log is any more.
+    /// Called after a move, which leaves the files of merged segments in the old directory.
     pub(in crate::log) fn forget_merged(&mut self) {
         self.compaction.merged.clear();
     }
@@ -147,7 +165,7 @@ impl PartitionLog {
         let Ok(at) = self.segments.binary_search_by_key(&base, |segment| segment.base_offset) else { return };
         let Some(segment) = self.segments.get_mut(at) else { return };
         segment.rewritten.in_place = true;
-        // Whoever opens a file by its name from here on gets the new one.
+        // Readers of the `.cleaned` names must open the files again.
         std::mem::take(&mut segment.identity).retire(Files::Replaced);
         let names: Vec<_> = FileKind::ALL
             .into_iter()

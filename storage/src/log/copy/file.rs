@@ -33,24 +33,26 @@ impl LogCopy {
     pub(super) async fn copy_index(&self, place: &FilePlace, to: &Path) -> Result<(), StorageError> {
         if let Some(file) = self.open_source(place).await? {
             let len = file.len().await.map_err(StorageError::io("inspect", &place.path))?;
-            if matches!(self.copy_bytes(&file, place, to, 0..len).await?, FileCopy::Done) {
+            if matches!(self.copy_bytes(&file, place, to, 0..len, |_, _| {}).await?, FileCopy::Done) {
                 return Ok(());
             }
         }
         self.remove_file(to).await
     }
 
+    /// Passes each chunk to `inspect`, with its position.
     pub(super) async fn copy_file(
         &self,
         place: &FilePlace,
         to: &Path,
         range: std::ops::Range<u64>,
+        inspect: impl FnMut(u64, Bytes),
     ) -> Result<FileCopy, StorageError> {
         if range.is_empty() {
             return Ok(FileCopy::Done);
         }
         let Some(file) = self.open_source(place).await? else { return Ok(FileCopy::Changed) };
-        self.copy_bytes(&file, place, to, range).await
+        self.copy_bytes(&file, place, to, range, inspect).await
     }
 
     async fn open_source(&self, place: &FilePlace) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
@@ -70,6 +72,7 @@ impl LogCopy {
         place: &FilePlace,
         to: &Path,
         range: std::ops::Range<u64>,
+        mut inspect: impl FnMut(u64, Bytes),
     ) -> Result<FileCopy, StorageError> {
         debug_assert!(range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64), "copies resume at block boundaries");
         let file = self.open_target(to).await?;
@@ -84,6 +87,7 @@ impl LogCopy {
                 return Ok(FileCopy::Changed);
             }
             file.write_at(at, self.padded(&bytes)).await.map_err(StorageError::io("write", to))?;
+            inspect(at, bytes);
             at += len as u64;
             self.pause(len).await;
         }

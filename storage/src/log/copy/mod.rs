@@ -13,6 +13,9 @@ use std::rc::Rc;
 use thalweg_protocol::KafkaOffset;
 
 use self::file::FileCopy;
+use super::read::piece::SegmentView;
+use super::read::stream::StreamCheck;
+use super::scrub::{Verdict, scrub_segment, scrub_with_gate};
 use super::segment::file_names::parse_snapshot_name;
 use super::segment::{FilePlace, Files};
 use super::{FileKind, LogRef, PartitionLog, Segment, Unsynced, file_path};
@@ -42,6 +45,10 @@ pub(crate) struct LogCopy {
     dir: PathBuf,
     token: u64,
     copied: BTreeMap<KafkaOffset, Copied>,
+    /// The verification of each segment that is partly copied and has shown no damage.
+    checks: BTreeMap<KafkaOffset, StreamCheck>,
+    /// The log's count of repairs when the copied bytes were read.
+    repairs: u64,
     /// Disables the throttle for the last pass, which blocks writes.
     hurries: bool,
 }
@@ -66,6 +73,7 @@ struct Source {
     /// Only a segment with aborted transactions has a transaction index.
     has_aborted: bool,
     places: [FilePlace; 4],
+    view: SegmentView,
 }
 
 impl LogCopy {
@@ -73,7 +81,8 @@ impl LogCopy {
     pub(crate) async fn begin(log: LogRef, dir: PathBuf, token: u64) -> Result<Self, StorageError> {
         let disk = Rc::clone(&log.borrow().shared.disk);
         disk.create_dir_all(&dir).await.map_err(StorageError::io("create", &dir))?;
-        Ok(Self { log, disk, dir, token, copied: BTreeMap::new(), hurries: false })
+        let repairs = log.borrow().damage.repairs;
+        Ok(Self { log, disk, dir, token, copied: BTreeMap::new(), checks: BTreeMap::new(), repairs, hurries: false })
     }
 
     /// Whether the replica was removed, or the move was cancelled or superseded.
@@ -84,7 +93,11 @@ impl LogCopy {
 
     /// Copies the data added after the previous pass, and returns its size in bytes.
     pub(crate) async fn pass(&mut self) -> Result<u64, StorageError> {
-        let sources = self.log.borrow().sources();
+        let (sources, repairs) = (self.log.borrow().sources(), self.log.borrow().damage.repairs);
+        if std::mem::replace(&mut self.repairs, repairs) != repairs {
+            // A repair has written to files that may be copied already. No segment has this generation.
+            self.copied.values_mut().for_each(|copied| copied.generation = u32::MAX);
+        }
         let mut bytes = 0;
         for source in &sources {
             if self.is_called_off() {
@@ -102,12 +115,26 @@ impl LogCopy {
         }
         if known.is_none() {
             self.remove_segment(source.base).await?;
+            self.checks.insert(source.base, StreamCheck::new(source.view.clone()));
         }
         let from = known.map_or(0, |known| known.log_bytes);
         let [log, indexes @ ..] = &source.places;
         let path = file_path(&self.dir, source.base, FileKind::Log);
-        if matches!(self.copy_file(log, &path, from..source.log_bytes).await?, FileCopy::Changed) {
-            return self.changed(source, &path).map(|()| 0);
+        let mut check = self.checks.remove(&source.base).map(Ok);
+        check.iter_mut().flatten().for_each(|check| check.extend(source.view.clone()));
+        let feed = |position, bytes| {
+            check = check.take().map(|check| check.and_then(|mut check| check.feed(position, bytes).map(|()| check)));
+        };
+        let copied = self.copy_file(log, &path, from..source.log_bytes, feed).await;
+        if matches!(copied.inspect_err(|error| self.note_source_error(error))?, FileCopy::Changed) {
+            return self.changed(source).map(|()| 0);
+        }
+        match check {
+            Some(Err(error)) if !self.is_source_damaged(source).await? => {
+                return if source.view.is_replaced() { self.changed(source).map(|()| 0) } else { Err(error) };
+            }
+            Some(Ok(check)) if !source.sealed => _ = self.checks.insert(source.base, check),
+            _ => {}
         }
         if source.sealed {
             for (place, kind) in indexes.iter().zip(INDEXES) {
@@ -123,8 +150,25 @@ impl LogCopy {
         Ok(source.log_bytes - from)
     }
 
+    /// Surveys a segment whose copied bytes failed their check. A damaged segment is moved as it is, and repaired in
+    /// either place. An intact one must not be replaced by a damaged copy.
+    async fn is_source_damaged(&self, source: &Source) -> Result<bool, StorageError> {
+        let verdict = match self.hurries {
+            true => scrub_with_gate(&self.log, source.base).await?,
+            false => scrub_segment(&self.log, source.base, None).await?,
+        };
+        Ok(matches!(verdict, Verdict::Damaged(_)))
+    }
+
+    /// Notes an error as damage unless it concerns the destination.
+    fn note_source_error(&self, error: &StorageError) {
+        if error.path().is_none_or(|path| !path.starts_with(&self.dir)) {
+            self.log.borrow().note_damage(error);
+        }
+    }
+
     /// Handles a missing or short source file. This is damage unless the segment was deleted or replaced.
-    fn changed(&mut self, source: &Source, path: &Path) -> Result<(), StorageError> {
+    fn changed(&mut self, source: &Source) -> Result<(), StorageError> {
         self.copied.remove(&source.base);
         if self.is_called_off() {
             return Ok(());
@@ -135,7 +179,7 @@ impl LogCopy {
             return Ok(());
         }
         let problem = "cannot copy the file: it is missing or truncated".to_owned();
-        Err(StorageError::SegmentDamaged { file: path.to_path_buf(), position: source.log_bytes, problem })
+        Err(source.view.damaged(source.log_bytes, problem)).inspect_err(|error| log.note_damage(error))
     }
 
     fn note_progress(&self, next_offset: KafkaOffset) {
@@ -193,7 +237,7 @@ impl LogCopy {
         let [_, indexes @ ..] = &active.places;
         for ((place, kind), bytes) in indexes.iter().zip(INDEXES).zip(active.index_bytes) {
             // A missing or short index is rebuilt on its next write.
-            self.copy_file(place, &file_path(&self.dir, active.base, kind), 0..bytes).await?;
+            self.copy_file(place, &file_path(&self.dir, active.base, kind), 0..bytes, |_, _| {}).await?;
         }
         Ok(())
     }
@@ -267,11 +311,12 @@ impl PartitionLog {
             index_bytes: INDEXES.map(written),
             has_aborted: segment.content.aborted > 0,
             places: FileKind::ALL.map(|kind| segment.place(&self.descriptor.dir, kind)),
+            view: self.view(segment),
         }
     }
 
     /// Switches to `dir`, where all written segment bytes must be durable.
-    fn change_directory(&mut self, dir: &Path) {
+    pub(super) fn change_directory(&mut self, dir: &Path) {
         let old = self.descriptor.dir.clone();
         let mut descriptor = self.descriptor.as_ref().clone();
         descriptor.dir = dir.to_path_buf();

@@ -49,6 +49,8 @@ pub(crate) struct Direct {
     has_moved: bool,
     /// Entries whose bytes were unreadable at startup. The tail holds zeros in their place, which must never be served.
     unread: BTreeMap<RaftIndex, BatchReference>,
+    /// The last entry that was unread when Raft copied the tail. Raft's copy keeps its zeros after a repair.
+    last_placeholder: RaftIndex,
 }
 
 #[derive(Clone, Copy)]
@@ -99,6 +101,11 @@ impl Direct {
 
     pub(super) fn flushed(&mut self, index: RaftIndex) {
         self.ahead.drain(..self.ahead.partition_point(|ahead| ahead.index <= index));
+    }
+
+    /// Makes the next flush write all unflushed batches from memory, because their bytes in the files are damaged.
+    fn distrust_files(&mut self) {
+        self.ahead.iter_mut().for_each(|ahead| ahead.file_bytes = 0);
     }
 
     /// Called when a checkpoint holds the unflushed entries and the file is truncated to its logical end.

@@ -9,6 +9,7 @@ use thalweg_protocol::records::BatchHeader;
 
 use self::complete::complete_files;
 use self::layout::Layout;
+use self::prepare::prepare_indexes;
 pub(super) use self::prepare::{file_for_writing, tidy_directory, write_staged};
 pub(super) use self::roll::roll;
 use super::segment::block_tail::Staged;
@@ -79,6 +80,9 @@ async fn write_up_to(log: &LogRef, index: RaftIndex) -> Result<(), StorageError>
 
 async fn write_steps(log: &LogRef, up_to: RaftIndex) -> Result<(), StorageError> {
     log.borrow().check_drive()?;
+    if log.borrow().has_unflushed(up_to) {
+        prepare_indexes(log).await?;
+    }
     loop {
         let step = log.borrow().plan_flush(up_to);
         match step {
@@ -200,8 +204,12 @@ impl PartitionLog {
         self.segments.back().filter(|segment| segment.active.is_some())
     }
 
+    fn has_unflushed(&self, up_to: RaftIndex) -> bool {
+        !self.disk_state.removed && self.flushed.index < up_to.min(self.commit)
+    }
+
     fn plan_flush(&self, up_to: RaftIndex) -> Step {
-        if self.disk_state.removed || self.flushed.index >= up_to.min(self.commit) {
+        if !self.has_unflushed(up_to) {
             return Step::Done;
         }
         let (mut layout, mut fresh) = (self.lay_out_active(), None);

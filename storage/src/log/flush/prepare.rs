@@ -8,10 +8,10 @@ use thalweg_protocol::KafkaOffset;
 use super::aids::write_metadata;
 use crate::error::StorageError;
 use crate::io::DiskFile;
-use crate::log::index::rebuild::rebuild_active_indexes;
+use crate::log::scrub::{Verdict, scrub_with_gate};
 use crate::log::segment::block_tail::Staged;
 use crate::log::segment::{parse_cleaned_name, parse_snapshot_name};
-use crate::log::transactions::lookup::rebuild_transaction_index;
+use crate::log::transactions::rebuild::{Locking, rebuild_transaction_index};
 use crate::log::{FileKind, LogRef, file_path, parse_file_name};
 
 /// Opens the file and checks its length against the log's state.
@@ -40,15 +40,12 @@ pub(in crate::log) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Re
     }
     let len = file.len().await.map_err(StorageError::io("inspect", &path))?;
     if len < written && kind != FileKind::Log {
-        if kind == FileKind::TransactionIndex {
-            let base = log.borrow().segments.back().map_or(KafkaOffset::ZERO, |segment| segment.base_offset);
-            rebuild_transaction_index(log, base).await?;
-        } else {
-            rebuild_active_indexes(log).await?;
+        if rebuild_active_index(log, kind).await? {
+            return shared.files.open(shared.disk.as_ref(), &path).await.map_err(StorageError::io("open", &path));
         }
-        return shared.files.open(shared.disk.as_ref(), &path).await.map_err(StorageError::io("open", &path));
-    }
-    if len < written {
+        // The zeros fail the index's check, so it is rebuilt after the batches are repaired.
+        file.truncate(written).await.map_err(StorageError::io("extend", &path))?;
+    } else if len < written {
         let problem = format!("the file is truncated: {written} bytes were written");
         return Err(StorageError::SegmentDamaged { file: path, position: len, problem });
     }
@@ -59,6 +56,31 @@ pub(in crate::log) async fn file_for_writing(log: &LogRef, kind: FileKind) -> Re
         active.set_prepared(kind);
     }
     Ok(file)
+}
+
+/// Returns false if damaged batches prevent the rebuild.
+async fn rebuild_active_index(log: &LogRef, kind: FileKind) -> Result<bool, StorageError> {
+    let base = log.borrow().segments.back().map_or(KafkaOffset::ZERO, |segment| segment.base_offset);
+    if kind != FileKind::TransactionIndex {
+        return Ok(matches!(scrub_with_gate(log, base).await?, Verdict::Intact { .. }));
+    }
+    match rebuild_transaction_index(log, base, Locking::HoldsGate).await {
+        Err(error) if error.is_damage() => {
+            log.borrow().note_damage(&error);
+            Ok(false)
+        }
+        rebuilt => rebuilt.map(|_| true),
+    }
+}
+
+/// Checks the active segment's index files before a write is planned, because a rebuild changes their fragments.
+pub(super) async fn prepare_indexes(log: &LogRef) -> Result<(), StorageError> {
+    for kind in [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TransactionIndex] {
+        if unprepared_len(log, kind).is_some_and(|written| written > 0) {
+            file_for_writing(log, kind).await?;
+        }
+    }
+    Ok(())
 }
 
 fn active(log: &mut crate::log::PartitionLog) -> Option<&mut crate::log::Active> {
@@ -113,6 +135,7 @@ pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageEr
     // Always rewritten, because the directory may be left over from an earlier topic of the same name.
     write_metadata(log).await;
     let mut log = log.borrow_mut();
+    log.note_delivered_files(&names);
     log.disk_state.tidy = true;
     log.disk_state.unsynced.names = true;
     log.disk_state.unsynced.directory = true;
@@ -127,7 +150,8 @@ fn is_known(log: &LogRef, name: &Path) -> bool {
     }
     let log = log.borrow();
     if let Some((base, generation)) = parse_cleaned_name(name) {
-        return log.segment_at(base).is_some_and(|segment| segment.rewritten.generation == generation);
+        let is_current = log.segment_at(base).is_some_and(|segment| segment.rewritten.generation == generation);
+        return is_current || log.may_resume_delivery(name, generation);
     }
     let is_segment = |base| log.segments.iter().any(|segment| segment.base_offset == base);
     if let Some(offset) = parse_snapshot_name(name) {

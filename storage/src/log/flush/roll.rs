@@ -1,9 +1,9 @@
-//! Sealing the active segment: its files get their exact length, and are never written again.
+//! Seals the active segment: its files get their exact length, and only a repair writes to them again.
 
 use bytes::Bytes;
 
 use super::aids::write_producer_snapshot;
-use super::prepare::{file_for_writing, write_staged};
+use super::prepare::{file_for_writing, prepare_indexes, write_staged};
 use crate::error::StorageError;
 use crate::log::segment::IndexEntries;
 use crate::log::{FileKind, LogRef, PartitionLog};
@@ -18,6 +18,7 @@ pub(in crate::log) async fn roll(log: &LogRef) -> Result<(), StorageError> {
 
 /// Writes the fragments of the active segment's files. The caller holds the log's gate.
 pub(super) async fn write_fragments(log: &LogRef) -> Result<(), StorageError> {
+    prepare_indexes(log).await?;
     index_newest_timestamp(log).await?;
     let kinds = log.borrow().active_kinds();
     for kind in kinds {

@@ -1,4 +1,7 @@
-//! Index lookups in a segment. A missing or implausible index is rebuilt.
+//! Index lookups in a segment. An index is verified when it is loaded, and rebuilt if it is missing or damaged.
+//!
+//! An index without a checksum is compared with the batches before its first use. The offset index of a segment without
+//! gaps is the exception: the batch that an entry points to verifies that entry.
 
 use std::io;
 use std::rc::Rc;
@@ -7,88 +10,117 @@ use bytes::{Bytes, BytesMut};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::cache::IndexKey;
-use super::rebuild::{rebuild_active_indexes, rebuild_sealed_indexes};
 use super::{OffsetIndex, TimeIndex};
 use crate::error::StorageError;
-use crate::log::segment::{FileKind, FilePlace, Identity, Segment};
+use crate::log::read::piece::SegmentView;
+use crate::log::read::rules::{Cursor, Gaps};
+use crate::log::scrub::{Verdict, scrub_segment};
+use crate::log::segment::{Content, FileKind, FilePlace, Identity, Segment};
 use crate::log::shared::CoreShared;
 use crate::log::transactions::aborted::TransactionIndex;
-use crate::log::transactions::lookup::rebuild_transaction_index;
+use crate::log::transactions::rebuild::{Locking, rebuild_transaction_index};
 use crate::log::{LogRef, PartitionLog};
 
 /// The position in segment `base` from which to scan for the batch that contains `offset`.
 pub async fn position_before(log: &LogRef, base: KafkaOffset, offset: KafkaOffset) -> Result<u64, StorageError> {
-    let bytes = load_index(log, base, FileKind::OffsetIndex).await?;
-    Ok(OffsetIndex { base, bytes }.position_before(offset))
+    let bytes = load_index(log, base, FileKind::OffsetIndex).await?.unwrap_or_default();
+    Ok(OffsetIndex { base, bytes }.cursor_before(offset).position)
 }
 
 /// The offset in segment `base` from which to scan for timestamps at or after `at`.
 pub async fn offset_before(log: &LogRef, base: KafkaOffset, at: TimestampMs) -> Result<KafkaOffset, StorageError> {
-    let bytes = load_index(log, base, FileKind::TimeIndex).await?;
+    let bytes = load_index(log, base, FileKind::TimeIndex).await?.unwrap_or_default();
     Ok(TimeIndex { base, bytes }.offset_before(at))
 }
 
-pub(in crate::log) async fn load_index(log: &LogRef, base: KafkaOffset, kind: FileKind) -> Result<Bytes, StorageError> {
+/// The boundary from which to scan for the batch that contains `offset`, past any known damage before it. Also gives the
+/// view the index that verifies offsets after gaps.
+///
+/// # Errors
+/// When the disk fails, the segment was replaced, or `offset` is known to be damaged.
+pub(in crate::log) async fn seek(
+    log: &LogRef,
+    view: &mut SegmentView,
+    offset: KafkaOffset,
+) -> Result<Cursor, StorageError> {
+    let base = view.base_offset;
+    let index = load_index(log, base, FileKind::OffsetIndex).await?.map(|bytes| OffsetIndex { base, bytes });
+    // The index may belong to other files.
+    view.check()?;
+    let indexed = index.as_ref().map_or_else(|| view.start(), |index| index.cursor_before(offset));
+    let log = log.borrow();
+    let sums = log.segment_at(base).and_then(|segment| segment.content.sums);
+    if let Some((index, sums)) = index.zip(sums).filter(|_| view.may_have_gaps) {
+        view.rules.gaps = Gaps::Indexed { first_offset: sums.first_offset, index };
+    }
+    log.past_damage(base, offset, indexed)
+}
+
+/// Returns `None` if the segment is gone, or if its damaged batches prevent a rebuild of its offset or time index.
+pub(in crate::log) async fn load_index(
+    log: &LogRef,
+    base: KafkaOffset,
+    kind: FileKind,
+) -> Result<Option<Bytes>, StorageError> {
     loop {
-        if let Some(bytes) = try_load_index(log, base, kind).await? {
-            return Ok(bytes);
+        let Some(wanted) = log.borrow().wanted_index(base, kind) else { return Ok(None) };
+        // The checkpoint's checksum covers the fragment.
+        if wanted.file_len == Some(0) && wanted.is_trusted {
+            return Ok(Some(wanted.fragment));
         }
+        if let Some(bytes) = wanted.shared.indexes.get(wanted.key, wanted.len()) {
+            return Ok(Some(bytes));
+        }
+        let loaded = load_uncached(log, &wanted).await;
+        if wanted.is_replaced()? {
+            continue;
+        }
+        // If the segment was sealed during the read, these bytes are incomplete and must not be cached.
+        let is_whole = |segment: &Segment| segment.active.is_none() == wanted.file_len.is_none();
+        if let Ok(Some(bytes)) = &loaded
+            && log.borrow().segment_at(base).is_some_and(is_whole)
+        {
+            wanted.shared.indexes.put(wanted.key, bytes.clone());
+        }
+        return loaded;
     }
 }
 
-/// `None` when compaction replaced the segment meanwhile.
-async fn try_load_index(log: &LogRef, base: KafkaOffset, kind: FileKind) -> Result<Option<Bytes>, StorageError> {
-    let wanted = log.borrow().wanted_index(base, kind);
-    // Retention deleted the segment. The reader detects that itself.
-    let Some(wanted) = wanted else { return Ok(Some(Bytes::new())) };
-    if wanted.file_len == Some(0) {
-        return Ok(Some(wanted.fragment));
-    }
-    if let Some(bytes) = wanted.shared.indexes.get(wanted.key, wanted.len()) {
+async fn load_uncached(log: &LogRef, wanted: &WantedIndex) -> Result<Option<Bytes>, StorageError> {
+    if let Some(bytes) = wanted.read().await?.filter(|_| wanted.is_trusted) {
         return Ok(Some(bytes));
     }
-    let read = wanted.read().await;
-    if wanted.is_replaced()? {
-        return Ok(None);
-    }
-    let bytes = match read? {
-        Some(bytes) if log.borrow().is_plausible(&wanted.key, &bytes, wanted.file_len.is_none()) => bytes,
-        _ => {
-            tracing::warn!(group = %wanted.key.group, %base, ?kind, "rebuilding a missing or damaged index");
-            rebuild(log, base, kind, wanted.file_len.is_some()).await?
-        }
-    };
-    if wanted.is_replaced()? {
-        return Ok(None);
-    }
-    // If the segment was sealed during the read, these bytes are incomplete and must not be cached.
-    let is_whole = |segment: &Segment| segment.active.is_none() == wanted.file_len.is_none();
-    if log.borrow().segment_at(base).is_some_and(is_whole) {
-        wanted.shared.indexes.put(wanted.key, bytes.clone());
-    }
-    Ok(Some(bytes))
-}
-
-async fn rebuild(log: &LogRef, base: KafkaOffset, kind: FileKind, active: bool) -> Result<Bytes, StorageError> {
-    let gate = log.borrow().writing.clone();
+    let IndexKey { base, kind, .. } = wanted.key;
+    let gate = log.borrow().damage.surveying.clone();
     let _passage = gate.pass().await;
-    if kind == FileKind::TransactionIndex {
-        return rebuild_transaction_index(log, base).await;
+    // Another reader may have rebuilt the index meanwhile.
+    let Some(wanted) = log.borrow().wanted_index(base, kind) else { return Ok(None) };
+    if let Some(bytes) = wanted.read().await?.filter(|_| wanted.is_trusted) {
+        return Ok(Some(bytes));
     }
-    let still_active = active && log.borrow().segments.back().is_some_and(|segment| segment.active.is_some());
-    let entries =
-        if still_active { rebuild_active_indexes(log).await? } else { rebuild_sealed_indexes(log, base).await? };
-    Ok(Bytes::from(if kind == FileKind::TimeIndex { entries.times } else { entries.offsets }))
+    if kind == FileKind::TransactionIndex {
+        return rebuild_transaction_index(log, base, Locking::TakeGate).await.map(Some);
+    }
+    if log.borrow().findings(base).is_some() {
+        return Ok(None);
+    }
+    Ok(match scrub_segment(log, base, None).await? {
+        Verdict::Intact { offsets, times } => Some(if kind == FileKind::TimeIndex { times } else { offsets }),
+        Verdict::Damaged(_) | Verdict::Gone => None,
+    })
 }
 
-/// The location and expected size of a segment's index.
-struct WantedIndex {
+/// The location and expected content of a segment's index, at one point in time.
+pub(in crate::log) struct WantedIndex {
     key: IndexKey,
     place: FilePlace,
     identity: Identity,
     /// The valid bytes in the file. `None` for a sealed segment, whose whole file is valid.
     file_len: Option<u64>,
     fragment: Bytes,
+    content: Content,
+    /// Whether the result of [`Self::read`] can be used without a comparison with the batches.
+    pub(in crate::log) is_trusted: bool,
     shared: Rc<CoreShared>,
 }
 
@@ -106,25 +138,46 @@ impl WantedIndex {
         }
     }
 
-    /// `None` when the file is missing or too short.
-    async fn read(&self) -> Result<Option<Bytes>, StorageError> {
-        let mut found = None;
+    /// Reads the index from its file. Returns `None` if it is missing, unreadable or damaged.
+    pub(in crate::log) async fn read(&self) -> Result<Option<Bytes>, StorageError> {
+        if self.file_len == Some(0) {
+            return Ok(Some(self.fragment.clone()).filter(|bytes| self.is_valid(bytes)));
+        }
         for path in self.place.candidates() {
             match self.shared.disk.read_file(path).await {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if crate::is_of_drive(&error) => break,
                 read => {
-                    found = Some(read.map_err(StorageError::io("read", path))?);
-                    break;
+                    let file = read.map_err(StorageError::io("read", path))?;
+                    return Ok(self.with_fragment(file).filter(|bytes| self.is_valid(bytes)));
                 }
             }
         }
-        let Some(file) = found else { return Ok(None) };
-        let Some(len) = self.file_len else { return Ok(Some(file)) };
-        let Some(written) = file.get(..len as usize) else { return Ok(None) };
+        Ok(None)
+    }
+
+    fn with_fragment(&self, file: Bytes) -> Option<Bytes> {
+        let Some(len) = self.file_len else { return Some(file) };
+        let written = file.get(..len as usize)?;
         let mut whole = BytesMut::with_capacity(written.len() + self.fragment.len());
         whole.extend_from_slice(written);
         whole.extend_from_slice(&self.fragment);
-        Ok(Some(whole.freeze()))
+        Some(whole.freeze())
+    }
+
+    fn is_valid(&self, bytes: &Bytes) -> bool {
+        let (IndexKey { base, kind, .. }, content, bytes) = (self.key, &self.content, bytes.clone());
+        let matches_sum = content.index_sum(kind).is_none_or(|sum| sum == crc32c::crc32c(&bytes));
+        matches_sum
+            && match kind {
+                FileKind::TimeIndex => TimeIndex { base, bytes }.is_plausible(content.next_offset),
+                FileKind::TransactionIndex => {
+                    TransactionIndex { base, bytes }.is_plausible(content.next_offset, Some(content.aborted))
+                }
+                FileKind::Log | FileKind::OffsetIndex => {
+                    OffsetIndex { base, bytes }.is_plausible(content.next_offset, content.size_bytes)
+                }
+            }
     }
 }
 
@@ -134,33 +187,25 @@ impl PartitionLog {
         self.segments.get(at)
     }
 
-    fn wanted_index(&self, base: KafkaOffset, kind: FileKind) -> Option<WantedIndex> {
+    pub(in crate::log) fn segment_at_mut(&mut self, base: KafkaOffset) -> Option<&mut Segment> {
+        let at = self.segments.binary_search_by_key(&base, |segment| segment.base_offset).ok()?;
+        self.segments.get_mut(at)
+    }
+
+    pub(in crate::log) fn wanted_index(&self, base: KafkaOffset, kind: FileKind) -> Option<WantedIndex> {
         let segment = self.segment_at(base)?;
         let tail = segment.active.as_ref().map(|active| active.file(kind));
+        let is_checked_on_use = kind == FileKind::OffsetIndex && !segment.may_have_gaps();
+        let is_in_state = tail.is_some_and(|tail| tail.written == 0);
         Some(WantedIndex {
             key: IndexKey { group: self.group, base, kind },
             place: segment.place(&self.descriptor.dir, kind),
             identity: segment.identity.clone(),
             file_len: tail.map(|tail| tail.written),
             fragment: tail.map(|tail| tail.fragment.clone()).unwrap_or_default(),
+            content: segment.content.clone(),
+            is_trusted: segment.content.index_sum(kind).is_some() || is_checked_on_use || is_in_state,
             shared: Rc::clone(&self.shared),
         })
-    }
-
-    /// `is_whole` is true if the segment was already sealed when the read started.
-    fn is_plausible(&self, key: &IndexKey, bytes: &Bytes, is_whole: bool) -> bool {
-        let IndexKey { base, kind, .. } = *key;
-        let Some(segment) = self.segment_at(base) else { return true };
-        let (content, bytes) = (&segment.content, bytes.clone());
-        match kind {
-            FileKind::TimeIndex => TimeIndex { base, bytes }.is_plausible(content.next_offset),
-            FileKind::TransactionIndex => {
-                let count = is_whole.then_some(content.aborted);
-                TransactionIndex { base, bytes }.is_plausible(content.next_offset, count)
-            }
-            FileKind::Log | FileKind::OffsetIndex => {
-                OffsetIndex { base, bytes }.is_plausible(content.next_offset, content.size_bytes)
-            }
-        }
     }
 }

@@ -5,8 +5,12 @@ pub(super) mod cache;
 pub(super) mod lookup;
 pub(super) mod rebuild;
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+
+use super::read::rules::Cursor;
 
 /// Relative last offset of a batch, and where the batch begins: `OffsetIndex`.
 pub(crate) const OFFSET_ENTRY_LEN: usize = 8;
@@ -48,12 +52,29 @@ impl OffsetIndex {
         self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0.iter().map(|entry| decode_offset(self.base, entry))
     }
 
-    /// The position from which to scan for `offset`: the last indexed batch that ends at or before it, or 0.
-    pub(super) fn position_before(&self, offset: KafkaOffset) -> u64 {
+    /// The boundary from which to scan for `offset`: the last indexed batch that ends at or before it, or the start.
+    pub(in crate::log) fn cursor_before(&self, offset: KafkaOffset) -> Cursor {
         let entries = self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0;
         let after = entries.partition_point(|entry| decode_offset(self.base, entry).0 <= offset);
-        let found = after.checked_sub(1).and_then(|at| entries.get(at));
-        found.map_or(0, |entry| decode_offset(self.base, entry).1)
+        let found = after.checked_sub(1).and_then(|at| entries.get(at)).map(|entry| decode_offset(self.base, entry));
+        let position = found.map_or(0, |(_, position)| position);
+        Cursor { position, next_offset: self.base, last_offset: found.map(|(last_offset, _)| last_offset) }
+    }
+
+    /// The last offset of the batch at `position`, if that batch has an entry.
+    pub(in crate::log) fn last_offset_at(&self, position: u64) -> Option<KafkaOffset> {
+        let entries = self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0;
+        let at = entries.binary_search_by_key(&position, |entry| decode_offset(self.base, entry).1).ok()?;
+        entries.get(at).map(|entry| decode_offset(self.base, entry).0)
+    }
+
+    /// A copy of the entries for these positions.
+    pub(in crate::log) fn excerpt(&self, positions: Range<u64>) -> Self {
+        let entries = self.bytes.as_chunks::<OFFSET_ENTRY_LEN>().0;
+        let [from, to] = [positions.start, positions.end]
+            .map(|position| entries.partition_point(|entry| decode_offset(self.base, entry).1 < position));
+        let bytes = Bytes::copy_from_slice(entries.get(from..to).unwrap_or_default().as_flattened());
+        Self { base: self.base, bytes }
     }
 
     /// Whether offsets and positions increase strictly and stay within the segment's bounds.
@@ -102,13 +123,13 @@ impl TimeIndex {
 fn decode_offset(base: KafkaOffset, entry: &[u8; OFFSET_ENTRY_LEN]) -> (KafkaOffset, u64) {
     let [a, b, c, d, e, f, g, h] = *entry;
     let offset = i32::from_be_bytes([a, b, c, d]);
-    (base.plus(i64::from(offset)), u64::from(u32::from_be_bytes([e, f, g, h])))
+    (KafkaOffset(base.0.saturating_add(i64::from(offset))), u64::from(u32::from_be_bytes([e, f, g, h])))
 }
 
 fn decode_time(base: KafkaOffset, entry: &[u8; TIME_ENTRY_LEN]) -> (TimestampMs, KafkaOffset) {
     let [a, b, c, d, e, f, g, h, i, j, k, l] = *entry;
     let timestamp = i64::from_be_bytes([a, b, c, d, e, f, g, h]);
-    (TimestampMs(timestamp), base.plus(i64::from(i32::from_be_bytes([i, j, k, l]))))
+    (TimestampMs(timestamp), KafkaOffset(base.0.saturating_add(i64::from(i32::from_be_bytes([i, j, k, l])))))
 }
 
 #[cfg(test)]
@@ -127,7 +148,7 @@ mod tests {
     fn lookup_finds_the_entry_at_or_before() {
         let bytes = [(105, 4200), (110, 8400)].map(|(offset, at)| offset_entry(BASE, KafkaOffset(offset), at)).concat();
         let index = OffsetIndex { base: BASE, bytes: bytes.into() };
-        let found = [100, 104, 105, 109, 110, 500].map(|offset| index.position_before(KafkaOffset(offset)));
+        let found = [100, 104, 105, 109, 110, 500].map(|offset| index.cursor_before(KafkaOffset(offset)).position);
         assert_eq!(found, [0, 0, 4200, 4200, 8400, 8400]);
         assert!(index.is_plausible(KafkaOffset(111), 9000));
         assert!(!index.is_plausible(KafkaOffset(110), 9000));

@@ -1,4 +1,4 @@
-//! Rebuilds a segment's indexes from its batches. The caller holds the log's gate.
+//! Replaces a segment's index files with rebuilt ones. The caller holds the log's gate.
 
 use std::rc::Rc;
 
@@ -8,80 +8,42 @@ use thalweg_protocol::KafkaOffset;
 use crate::error::StorageError;
 use crate::io::BLOCK_SIZE_BYTES;
 use crate::log::LogRef;
-use crate::log::read::piece::Scan;
 use crate::log::segment::block_tail::BlockTail;
-use crate::log::segment::{FileKind, IndexEntries, Segment, file_path};
+use crate::log::segment::{FileKind, Segment};
 
-const SCAN_CHUNK_BYTES: usize = 1 << 20;
-
-/// Replaces the offset and time index files of a sealed segment.
-pub(in crate::log) async fn rebuild_sealed_indexes(
+/// Writes the given indexes. An active segment keeps the remainder after the last whole block in memory. `update` then
+/// changes the segment's checksums, in the same step as its fragments.
+pub(in crate::log) async fn replace_indexes(
     log: &LogRef,
     base: KafkaOffset,
-) -> Result<IndexEntries, StorageError> {
-    let mut entries = scan(log, base).await?.unwrap_or_default();
-    if let Some((mut content, base)) = log.borrow().segment_at(base).map(|segment| (segment.content.clone(), base)) {
-        content.indexed_timestamp = last_timestamp(&entries, base);
-        content.index_time(base, &mut entries);
-    }
-    replace(log, base, FileKind::OffsetIndex, &entries.offsets).await?;
-    replace(log, base, FileKind::TimeIndex, &entries.times).await?;
-    Ok(entries)
-}
-
-/// Rebuilds the active segment's indexes: whole blocks go to the files, and the remainder stays in memory.
-pub(in crate::log) async fn rebuild_active_indexes(log: &LogRef) -> Result<IndexEntries, StorageError> {
-    let base = log.borrow().segments.back().map(|segment| segment.base_offset);
-    let Some(base) = base else { return Ok(IndexEntries::default()) };
-    let Some(entries) = scan(log, base).await? else { return Ok(IndexEntries::default()) };
-    for (kind, bytes) in [(FileKind::OffsetIndex, &entries.offsets), (FileKind::TimeIndex, &entries.times)] {
-        let (blocks, fragment) = bytes.split_at(bytes.len() - bytes.len() % BLOCK_SIZE_BYTES);
-        replace(log, base, kind, blocks).await?;
-        let mut log = log.borrow_mut();
-        if let Some(active) = log.segments.back_mut().and_then(|segment| segment.active.as_mut()) {
-            let fragment = Bytes::copy_from_slice(fragment);
-            *active.file_mut(kind) = BlockTail { written: blocks.len() as u64, fragment };
-            active.set_prepared(kind);
-        }
-        log.shared.indexes.forget(log.group, |other| other == base);
-    }
-    Ok(entries)
-}
-
-pub(in crate::log) async fn replace(
-    log: &LogRef,
-    base: KafkaOffset,
-    kind: FileKind,
-    content: &[u8],
+    indexes: &[(FileKind, &Bytes)],
+    update: impl FnOnce(&mut Segment),
 ) -> Result<(), StorageError> {
-    let (shared, path) = {
-        let log = log.borrow();
-        let place = log.segment_at(base).map(|segment| segment.place(&log.descriptor.dir, kind));
-        let path = place.map(|place| place.cleaned.unwrap_or(place.path));
-        (Rc::clone(&log.shared), path.unwrap_or_else(|| file_path(&log.descriptor.dir, base, kind)))
-    };
-    shared.files.close_matching(|open| open == path);
-    let replaced = shared.disk.replace_file(&path, Bytes::copy_from_slice(content)).await;
-    replaced.map_err(StorageError::io("write", &path))
-}
-
-/// Recomputes the index entries from the segment's batches.
-async fn scan(log: &LogRef, base: KafkaOffset) -> Result<Option<IndexEntries>, StorageError> {
-    let found = {
-        let log = log.borrow();
-        log.segment_at(base).map(|segment| (log.view(segment), segment.base_index, log.config.index_interval_bytes))
-    };
-    let Some((view, base_index, interval)) = found else { return Ok(None) };
-    let mut content = Segment::new(base, base_index, log.borrow().shared.now()).content;
-    let mut entries = IndexEntries::default();
-    let mut scan = Scan::new(view, 0, SCAN_CHUNK_BYTES);
-    while let Some((header, _)) = scan.next().await? {
-        content.add(base, &header, interval, &mut entries);
+    let shared = Rc::clone(&log.borrow().shared);
+    let mut tails = Vec::new();
+    for &(kind, bytes) in indexes {
+        let (path, is_active) = {
+            let log = log.borrow();
+            let Some(segment) = log.segment_at(base).filter(|_| !log.disk_state.removed) else { return Ok(()) };
+            let place = segment.place(&log.descriptor.dir, kind);
+            (place.cleaned.unwrap_or(place.path), segment.active.is_some())
+        };
+        let whole = if is_active { bytes.len() - bytes.len() % BLOCK_SIZE_BYTES } else { bytes.len() };
+        shared.files.close(&path);
+        shared.disk.replace_file(&path, bytes.slice(..whole)).await.map_err(StorageError::io("write", &path))?;
+        let fragment = Bytes::copy_from_slice(&bytes.slice(whole..));
+        tails.push((kind, BlockTail { written: whole as u64, fragment }));
     }
-    Ok(Some(entries))
-}
-
-fn last_timestamp(entries: &IndexEntries, base: KafkaOffset) -> thalweg_protocol::TimestampMs {
-    let index = super::TimeIndex { base, bytes: Bytes::copy_from_slice(&entries.times) };
-    index.entries().next_back().map_or(thalweg_protocol::TimestampMs::NONE, |(timestamp, _)| timestamp)
+    let mut log = log.borrow_mut();
+    shared.indexes.forget(log.group, |other| other == base);
+    let Some(segment) = log.segment_at_mut(base) else { return Ok(()) };
+    update(segment);
+    let Some(active) = &mut segment.active else { return Ok(()) };
+    for (kind, tail) in tails {
+        *active.file_mut(kind) = tail;
+        active.set_prepared(kind);
+    }
+    // The files lack their fragments until the next clean shutdown.
+    log.disk_state.incomplete |= !indexes.is_empty();
+    Ok(())
 }

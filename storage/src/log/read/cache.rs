@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 
+use super::rules::Gaps;
 use crate::types::GroupId;
 
 /// A range of one segment that starts with a whole batch.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Window {
     pub(crate) group: GroupId,
     pub(crate) segment: KafkaOffset,
@@ -23,6 +24,9 @@ pub(crate) struct Window {
     pub(crate) up_to: KafkaOffset,
     /// The position of the batch at offset `up_to`, where a sequential reader continues.
     pub(crate) next_position: u64,
+    /// The gaps of the batches that start before position `gaps_up_to`, which spare a sequential reader the index.
+    pub(in crate::log) gaps: Gaps,
+    pub(crate) gaps_up_to: u64,
 }
 
 impl Window {
@@ -134,7 +138,17 @@ mod tests {
         let bytes = Bytes::from(vec![0; size]);
         let (from, up_to) = (KafkaOffset(from), KafkaOffset(up_to));
         let segment = KafkaOffset(from.0 / 100 * 100);
-        Window { group: GroupId(group), segment, position: 0, bytes, from, up_to, next_position: 0 }
+        Window {
+            group: GroupId(group),
+            segment,
+            position: 0,
+            bytes,
+            from,
+            up_to,
+            next_position: 0,
+            gaps: Gaps::None,
+            gaps_up_to: 0,
+        }
     }
 
     fn covers(cache: &ReadCache, group: u64, offset: i64) -> Option<i64> {

@@ -3,7 +3,7 @@
 use super::piece::Scan;
 use crate::error::StorageError;
 use crate::log::{LogRef, PartitionLog};
-use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
+use crate::types::{EntryKind, LogEntry, RaftIndex};
 
 const SCAN_CHUNK_BYTES: usize = 256 << 10;
 
@@ -61,7 +61,13 @@ async fn read_from(
         (scan, first)
     };
     let (mut entries, mut size_bytes) = (Vec::new(), 0);
-    while let Some((header, position)) = scan.next().await? {
+    loop {
+        // A damaged batch is reported by the read that starts with it.
+        let (header, position) = match scan.next_header().await {
+            Ok(Some(found)) => found,
+            Err(error) if entries.is_empty() => return Err(error),
+            Ok(None) | Err(_) => break,
+        };
         // Raft-only entries in between take an index, and are not in the segment.
         while let Some(entry) = log.borrow().raft_only(index) {
             if index >= low {
@@ -73,14 +79,15 @@ async fn read_from(
             break;
         }
         if index >= low {
-            let data = scan.batch(&header, position).await?;
-            match scan.check_crc(&data, &header, position) {
-                Err(rotten) if entries.is_empty() => return Err(rotten),
+            let data = match scan.batch(&header, position).await {
+                Ok(data) => data,
+                Err(error) if entries.is_empty() => return Err(error),
                 Err(_) => break,
-                Ok(()) => {}
-            }
+            };
+            // Retention or compaction may have removed the entry during the read.
+            let term = log.borrow().term_at(index).filter(|_| index >= log.borrow().first_index());
+            let Some(term) = term else { break };
             size_bytes += data.len();
-            let term = Term::from(header.leader_epoch);
             entries.push(LogEntry { index, term, kind: EntryKind::Batch, data });
         }
         index = index.next();
@@ -105,6 +112,6 @@ impl PartitionLog {
         }
         let after = self.segments.partition_point(|segment| segment.base_index <= index);
         let segment = self.segments.get(after.checked_sub(1)?)?;
-        Some((Scan::new(self.view(segment), 0, SCAN_CHUNK_BYTES), segment.base_index))
+        Some((Scan::new(self.view(segment), SCAN_CHUNK_BYTES), segment.base_index))
     }
 }

@@ -6,6 +6,8 @@
 pub(super) mod cache;
 pub(super) mod entries;
 pub(super) mod piece;
+pub(super) mod rules;
+pub(super) mod stream;
 pub(super) mod timestamp;
 
 use bytes::Bytes;
@@ -14,13 +16,17 @@ use thalweg_protocol::records::BatchHeader;
 
 use self::cache::Window;
 use self::piece::SegmentView;
-use super::index::lookup::position_before;
+use self::rules::{Cursor, Gaps};
+use super::index::lookup::seek;
+use super::scrub::survey_after_failure;
 use super::{LogRef, PartitionLog};
 use crate::error::StorageError;
 use crate::types::GroupId;
 
 /// The minimum size of a segment read.
 const READ_SIZE_MIN_BYTES: usize = 64 << 10;
+/// A sequential reader of a compacted segment loads its index once per this many windows.
+const WINDOWS_PER_EXCERPT: u64 = 32;
 
 /// The result of a read from memory.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,7 +71,7 @@ impl PartitionLog {
     }
 
     /// The segment that holds `offset`, or the first one after it.
-    fn segment_for(&self, offset: KafkaOffset) -> Option<SegmentView> {
+    pub(super) fn segment_for(&self, offset: KafkaOffset) -> Option<SegmentView> {
         let at = self.segments.partition_point(|segment| segment.content.next_offset <= offset);
         self.segments.get(at).map(|segment| self.view(segment))
     }
@@ -73,11 +79,11 @@ impl PartitionLog {
 
 /// The parameters of a read.
 #[derive(Clone, Copy)]
-struct Wanted {
-    group: GroupId,
-    from: KafkaOffset,
-    up_to: KafkaOffset,
-    size_max_bytes: usize,
+pub(super) struct Wanted {
+    pub(super) group: GroupId,
+    pub(super) from: KafkaOffset,
+    pub(super) up_to: KafkaOffset,
+    pub(super) size_max_bytes: usize,
 }
 
 /// Like [`PartitionLog::read_from_memory`], but reads from disk on a miss.
@@ -91,145 +97,150 @@ pub async fn read(
     size_max_bytes: usize,
 ) -> Result<ReadResult, StorageError> {
     loop {
-        let (memory, segment, wanted) = {
+        let (segment, wanted) = {
             let log = log.borrow();
-            let wanted = Wanted { group: log.group, from, up_to, size_max_bytes };
-            (log.read_from_memory(from, up_to, size_max_bytes), log.segment_for(from), wanted)
+            let segment = match log.read_from_memory(from, up_to, size_max_bytes) {
+                MemoryRead::Hit(batches) => return Ok(ReadResult { batches, out_of_range: false }),
+                MemoryRead::OutOfRange => None,
+                MemoryRead::Miss => log.check_read(from).map(|()| log.segment_for(from))?,
+            };
+            (segment, Wanted { group: log.group, from, up_to, size_max_bytes })
         };
-        if memory == MemoryRead::Miss {
-            log.borrow().check_read(from)?;
-        }
-        match (memory, segment) {
-            (MemoryRead::Hit(batches), _) => return Ok(ReadResult { batches, out_of_range: false }),
-            (MemoryRead::OutOfRange, _) | (MemoryRead::Miss, None) => {
-                return Ok(ReadResult { batches: Vec::new(), out_of_range: true });
+        let Some(mut segment) = segment else { return Ok(ReadResult { batches: Vec::new(), out_of_range: true }) };
+        match read_segment(log, &mut segment, wanted).await {
+            Ok(Some(batches)) => {
+                let batches = if batches.is_empty() { Vec::new() } else { vec![batches] };
+                return Ok(ReadResult { batches, out_of_range: false });
             }
-            (MemoryRead::Miss, Some(segment)) => match read_segment(log, &segment, wanted).await {
-                Ok(Some(batches)) => {
-                    let batches = if batches.is_empty() { Vec::new() } else { vec![batches] };
-                    return Ok(ReadResult { batches, out_of_range: false });
-                }
-                // Compaction removed the rest of this segment. Continue with the next one.
-                Ok(None) => from = from.max(segment.next_offset),
-                // Retention or compaction removed the segment during the read. Retry.
-                Err(StorageError::SegmentReplaced { .. }) => {}
-                Err(_) if log.borrow().segment_at(segment.base_offset).is_none() => {}
-                Err(error) => {
-                    log.borrow().note_damage(&error);
-                    return Err(error);
-                }
-            },
+            // Compaction removed the rest of this segment. Continue with the next one.
+            Ok(None) => from = from.max(segment.next_offset),
+            // Retention or compaction removed the segment during the read. Retry.
+            Err(StorageError::SegmentReplaced { .. }) => {}
+            Err(_) if log.borrow().segment_at(segment.base_offset).is_none() => {}
+            Err(error) => return Err(error),
         }
     }
 }
 
-/// `None` when no batch of the segment reaches the wanted offset.
-async fn read_segment(log: &LogRef, segment: &SegmentView, wanted: Wanted) -> Result<Option<Bytes>, StorageError> {
+/// Returns `None` when no batch of the segment reaches the wanted offset.
+///
+/// After a failure the segment is surveyed and the read is repeated once. The cause may be a damaged index, or a damaged
+/// batch near the wanted one.
+pub(super) async fn read_segment(
+    log: &LogRef,
+    segment: &mut SegmentView,
+    wanted: Wanted,
+) -> Result<Option<Bytes>, StorageError> {
+    match try_read_segment(log, segment, wanted).await {
+        Err(error) if error.is_damage() => survey_after_failure(log, segment, Some(wanted.from), error).await?,
+        read => return read,
+    }
+    try_read_segment(log, segment, wanted).await.inspect_err(|error| log.borrow().note_damage(error))
+}
+
+async fn try_read_segment(
+    log: &LogRef,
+    segment: &mut SegmentView,
+    wanted: Wanted,
+) -> Result<Option<Bytes>, StorageError> {
     let shared = std::rc::Rc::clone(&log.borrow().shared);
     if let Some(window) = shared.windows.covering(wanted.group, wanted.from) {
-        return carve(segment, &window, wanted).map(Some);
+        return Ok(Some(carve(&window, wanted)));
     }
-    let reads_on = shared.windows.ending_at(wanted.group, wanted.from);
-    let reads_on = reads_on.filter(|window| window.segment == segment.base_offset);
+    let previous = shared.windows.ending_at(wanted.group, wanted.from);
+    let previous = previous.filter(|window| window.segment == segment.base_offset);
     let read_ahead = shared.limits.read_ahead_bytes;
-    let (position, len) = match reads_on {
-        Some(window) => (window.next_position, read_ahead.max(wanted.size_max_bytes.min(read_ahead))),
-        None => {
-            let position = position_before(log, segment.base_offset, wanted.from).await?;
-            (position, wanted.size_max_bytes.clamp(READ_SIZE_MIN_BYTES.min(read_ahead), read_ahead))
+    let random_len = wanted.size_max_bytes.clamp(READ_SIZE_MIN_BYTES.min(read_ahead), read_ahead);
+    let len = if previous.is_some() { read_ahead } else { random_len };
+    let (cursor, gaps_up_to) = match previous.filter(|window| window.next_position + len as u64 <= window.gaps_up_to) {
+        Some(window) => {
+            let cursor = Cursor::at(window.next_position, window.up_to);
+            segment.rules.gaps = window.gaps;
+            (log.borrow().past_damage(segment.base_offset, wanted.from, cursor)?, Some(window.gaps_up_to))
         }
+        None => (seek(log, segment, wanted.from).await?, None),
     };
-    let window = read_window(segment, position, len, wanted).await?;
-    // Check even after an empty read: the position may come from the index of other files.
+    let intact_up_to = log.borrow().next_damage(segment.base_offset, cursor.position);
+    let window = read_window(segment, cursor, (len, intact_up_to), wanted).await?;
     segment.check()?;
-    let Some(window) = window else { return Ok(None) };
-    shared.windows.put(window.clone());
-    carve(segment, &window, wanted).map(Some)
+    let Some(mut window) = window else { return Ok(None) };
+    (window.gaps, window.gaps_up_to) = match (&segment.rules.gaps, gaps_up_to) {
+        (Gaps::Indexed { first_offset, index }, None) => {
+            let positions = window.next_position..window.next_position + WINDOWS_PER_EXCERPT * read_ahead as u64;
+            (Gaps::Indexed { first_offset: *first_offset, index: index.excerpt(positions.clone()) }, positions.end)
+        }
+        (gaps, up_to) => (gaps.clone(), up_to.unwrap_or(u64::MAX)),
+    };
+    let batches = carve(&window, wanted);
+    shared.windows.put(window);
+    Ok(Some(batches))
 }
 
 /// Reads a window that starts with the batch containing the requested offset, or with the next batch after a compaction
-/// gap. A gap can extend to the segment's end. `position` is the start of that batch or an earlier one.
+/// gap. A gap can extend to the segment's end. `cursor` is the start of that batch or an earlier one.
+///
+/// Reads are `len` bytes long, and stop at `intact_up_to`, where the drive might fail them.
 async fn read_window(
     segment: &SegmentView,
-    mut position: u64,
-    len: usize,
+    mut cursor: Cursor,
+    (len, intact_up_to): (usize, u64),
     wanted: Wanted,
 ) -> Result<Option<Window>, StorageError> {
-    let mut bytes = segment.read(position, len).await?;
-    loop {
-        match skip_to(segment, &bytes, position, wanted.from)? {
-            Place::Found { at, size } if at + size <= bytes.len() => {
-                return window(segment, bytes.slice(at..), position + at as u64, wanted).map(Some);
+    let read = |position: u64, least_bytes: usize| {
+        let intact_bytes = usize::try_from(intact_up_to.saturating_sub(position)).unwrap_or(usize::MAX);
+        segment.read(position, len.min(intact_bytes).max(least_bytes))
+    };
+    let mut bytes = Bytes::new();
+    while cursor.position < segment.size_bytes {
+        if bytes.len() < BatchHeader::LEN {
+            bytes = read(cursor.position, BatchHeader::LEN).await?;
+        }
+        let cut = || segment.damaged(cursor.position, "the segment ends within a batch header".to_owned());
+        let header = segment.header(&bytes, cursor)?.ok_or_else(cut)?;
+        let (is_wanted, size_bytes) = (header.next_offset() > wanted.from, header.size_bytes());
+        // Without gaps, the next batch's offset verifies a skipped batch's length and last offset.
+        if is_wanted || segment.may_have_gaps {
+            if bytes.len() < size_bytes {
+                bytes = read(cursor.position, size_bytes).await?;
             }
-            // The batch extends past the end of the window.
-            Place::Found { at, size } => {
-                position += at as u64;
-                bytes = segment.read(position, size.max(len)).await?;
-            }
-            Place::Behind { at } => {
-                if position + at as u64 >= segment.size_bytes {
-                    return segment.nothing_from(wanted.from);
-                }
-                position += at as u64;
-                bytes = segment.read(position, len.max(BatchHeader::LEN)).await?;
-            }
+            segment.check_crc(bytes.get(..size_bytes).unwrap_or_default(), &header, cursor.position)?;
         }
+        if is_wanted {
+            return Ok(Some(window(segment, &bytes, (cursor, header), wanted)));
+        }
+        bytes = bytes.slice(size_bytes.min(bytes.len())..);
+        cursor = cursor.after(&header);
     }
+    segment.check_end(cursor, None).map(|()| None)
 }
 
-impl SegmentView {
-    /// Handles a segment that ends before `offset`. This is damage unless the segment was compacted.
-    fn nothing_from(&self, offset: KafkaOffset) -> Result<Option<Window>, StorageError> {
-        if self.is_rewritten {
-            return Ok(None);
-        }
-        Err(self.damaged(self.size_bytes, format!("offset {offset} is missing")))
+/// Builds a window over the whole, intact batches in `bytes`. The first one is already verified.
+fn window(segment: &SegmentView, bytes: &Bytes, (start, first): (Cursor, BatchHeader), wanted: Wanted) -> Window {
+    let (mut cursor, mut at) = (start.after(&first), first.size_bytes());
+    // A damaged batch must not leave the node. The read that starts with it reports it.
+    while let Ok(Some(header)) = segment.rules.header(bytes.get(at..).unwrap_or_default(), cursor)
+        && let Some(batch) = bytes.get(at..at + header.size_bytes())
+        && rules::check_crc(batch, &header).is_ok()
+    {
+        (cursor, at) = (cursor.after(&header), at + header.size_bytes());
     }
-}
-
-enum Place {
-    /// The batch with the offset begins here.
-    Found { at: usize, size: usize },
-    /// The batch is past these bytes. `at` is the start of the first unexamined batch.
-    Behind { at: usize },
-}
-
-fn skip_to(segment: &SegmentView, bytes: &[u8], position: u64, offset: KafkaOffset) -> Result<Place, StorageError> {
-    let mut at = 0;
-    while let Some(header) = segment.header(bytes, at, position + at as u64)? {
-        if header.next_offset() > offset {
-            return Ok(Place::Found { at, size: header.size_bytes() });
-        }
-        at += header.size_bytes();
+    Window {
+        group: wanted.group,
+        segment: segment.base_offset,
+        position: start.position,
+        bytes: bytes.slice(..at),
+        from: wanted.from.min(first.base_offset),
+        up_to: cursor.next_offset,
+        next_position: cursor.position,
+        gaps: Gaps::None,
+        gaps_up_to: 0,
     }
-    Ok(Place::Behind { at })
-}
-
-/// Builds a window over the whole batches in `bytes`. The first batch contains the requested offset, or follows it
-/// after a compaction gap.
-fn window(segment: &SegmentView, bytes: Bytes, position: u64, wanted: Wanted) -> Result<Window, StorageError> {
-    let (mut at, mut from, mut up_to) = (0, wanted.from, wanted.from);
-    while let Some(header) = segment.header(&bytes, at, position + at as u64)? {
-        let Some(batch) = bytes.get(at..at + header.size_bytes()) else { break };
-        // A corrupt batch must not leave the node. The batches before it stay readable.
-        match segment.check_crc(batch, &header, position + at as u64) {
-            Err(rotten) if at == 0 => return Err(rotten),
-            Err(_) => break,
-            Ok(()) => {}
-        }
-        from = from.min(header.base_offset);
-        up_to = header.next_offset();
-        at += header.size_bytes();
-    }
-    let next_position = position + at as u64;
-    let group = wanted.group;
-    Ok(Window { group, segment: segment.base_offset, position, bytes: bytes.slice(..at), from, up_to, next_position })
 }
 
 /// The requested slice of the window.
-fn carve(segment: &SegmentView, window: &Window, wanted: Wanted) -> Result<Bytes, StorageError> {
+fn carve(window: &Window, wanted: Wanted) -> Bytes {
     let (mut start, mut at) = (None, 0);
-    while let Some(header) = segment.header(&window.bytes, at, window.position + at as u64)? {
+    while let Ok(header) = BatchHeader::parse(window.bytes.get(at..).unwrap_or_default()) {
         let end = at + header.size_bytes();
         if header.next_offset() > wanted.from {
             let begin = *start.get_or_insert(at);
@@ -240,6 +251,13 @@ fn carve(segment: &SegmentView, window: &Window, wanted: Wanted) -> Result<Bytes
         }
         at = end;
     }
-    let start = start.unwrap_or(at);
-    Ok(window.bytes.slice(start..at))
+    window.bytes.slice(start.unwrap_or(at)..at)
+}
+
+/// The position of the batch that starts at `offset`, in a segment without gaps.
+pub(super) async fn position_of(log: &LogRef, segment: &mut SegmentView, offset: KafkaOffset) -> Option<u64> {
+    let wanted = Wanted { group: log.borrow().group, from: offset, up_to: offset, size_max_bytes: 0 };
+    let cursor = seek(log, segment, offset).await.ok()?;
+    let window = read_window(segment, cursor, (crate::io::BLOCK_SIZE_BYTES, u64::MAX), wanted).await.ok()??;
+    (window.from == offset).then_some(window.position)
 }

@@ -5,10 +5,13 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::{BatchHeader, RecordError, compute_crc};
+use thalweg_protocol::records::BatchHeader;
 
+use super::rules::{Cursor, Rules, check_crc};
 use crate::error::StorageError;
+use crate::io::DiskFile;
 use crate::log::PartitionLog;
+use crate::log::segment::sums::{Sums, header_sum};
 use crate::log::segment::{FileKind, FilePlace, Identity, Segment};
 use crate::log::shared::CoreShared;
 
@@ -17,14 +20,16 @@ use crate::log::shared::CoreShared;
 #[derive(Clone)]
 pub(in crate::log) struct SegmentView {
     pub(in crate::log) base_offset: KafkaOffset,
-    place: FilePlace,
+    pub(in crate::log) place: FilePlace,
     identity: Identity,
     pub(in crate::log) size_bytes: u64,
     /// The first offset after the segment, even if compaction removed its last batches.
     pub(in crate::log) next_offset: KafkaOffset,
-    /// The segment was compacted, so its offsets may have gaps.
-    pub(in crate::log) is_rewritten: bool,
-    written: u64,
+    pub(in crate::log) may_have_gaps: bool,
+    pub(in crate::log) sums: Option<Sums>,
+    pub(in crate::log) rules: Rules,
+    /// The bytes in the file. The fragment holds the rest.
+    pub(in crate::log) written: u64,
     fragment: Bytes,
     shared: Rc<CoreShared>,
 }
@@ -38,7 +43,9 @@ impl PartitionLog {
             identity: segment.identity.clone(),
             next_offset: segment.content.next_offset,
             size_bytes: segment.content.size_bytes,
-            is_rewritten: segment.rewritten.generation > 0,
+            may_have_gaps: segment.may_have_gaps(),
+            sums: segment.content.sums,
+            rules: self.rules(segment),
             written: segment.file_bytes(),
             fragment: fragment.unwrap_or_default(),
             shared: Rc::clone(&self.shared),
@@ -50,6 +57,7 @@ impl SegmentView {
     /// Reads `len` bytes at `position`, or fewer at the segment's end.
     pub(in crate::log) async fn read(&self, position: u64, len: usize) -> Result<Bytes, StorageError> {
         let end = (position + len as u64).min(self.size_bytes);
+        let position = position.min(end);
         let from_file = self.read_file(position, end.min(self.written)).await?;
         if end <= self.written {
             return Ok(from_file);
@@ -80,20 +88,28 @@ impl SegmentView {
     }
 
     async fn read_at(&self, from: u64, len: usize) -> Result<Bytes, StorageError> {
-        let disk = self.shared.disk.as_ref();
-        let mut missing = None;
-        for path in self.place.candidates() {
-            match self.shared.files.open_while(disk, path, || !self.is_replaced()).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    missing = Some(StorageError::io("open", path)(error));
-                }
-                opened => {
-                    let file = opened.map_err(StorageError::io("open", path))?;
-                    return file.read_at(from, len).await.map_err(StorageError::io("read", path));
-                }
+        self.open().await?.read_at(from, len).await.map_err(StorageError::io("read", &self.place.path))
+    }
+
+    pub(in crate::log) async fn open(&self) -> Result<Rc<dyn DiskFile>, StorageError> {
+        let open = |path| self.shared.files.open_while(self.shared.disk.as_ref(), path, || !self.is_replaced());
+        if let Some(path) = &self.place.cleaned {
+            match open(path).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                opened => return opened.map_err(StorageError::io("open", path)),
             }
         }
-        missing.map_or_else(|| Ok(Bytes::new()), Err)
+        open(&self.place.path).await.map_err(StorageError::io("open", &self.place.path))
+    }
+
+    /// Makes the next read open the file by its name, because a cached handle may refer to a deleted file.
+    pub(in crate::log) fn close(&self) {
+        self.place.candidates().for_each(|path| self.shared.files.close(path));
+    }
+
+    /// The boundary before the first batch.
+    pub(in crate::log) fn start(&self) -> Cursor {
+        Cursor::at(0, self.base_offset)
     }
 
     /// Whether the segment's files were replaced after this view was created.
@@ -119,37 +135,34 @@ impl SegmentView {
         header: &BatchHeader,
         position: u64,
     ) -> Result<(), StorageError> {
-        if compute_crc(batch) == header.crc {
-            return Ok(());
-        }
-        let problem = format!("the batch with offset {} fails its CRC check", header.base_offset);
-        Err(self.damaged(position, problem))
+        check_crc(batch, header).map_err(|problem| self.damaged(position, problem))
     }
 
-    /// Parses the batch header at index `at` of `bytes`, which is `position` in the segment. Returns `None` if the
-    /// header is incomplete.
-    pub(in crate::log) fn header(
-        &self,
-        bytes: &[u8],
-        at: usize,
-        position: u64,
-    ) -> Result<Option<BatchHeader>, StorageError> {
-        match BatchHeader::parse(bytes.get(at..).unwrap_or_default()) {
-            Ok(header) if position + header.size_bytes() as u64 > self.size_bytes => Err(self.damaged(
-                position,
-                format!("a batch of {} bytes extends past the end of the segment", header.size_bytes()),
-            )),
-            Ok(header) => Ok(Some(header)),
-            Err(RecordError::Truncated { .. }) => Ok(None),
-            Err(error) => Err(self.damaged(position, error.to_string())),
+    /// Parses and checks the header at the start of `bytes`. Returns `None` if it is incomplete.
+    pub(in crate::log) fn header(&self, bytes: &[u8], cursor: Cursor) -> Result<Option<BatchHeader>, StorageError> {
+        self.rules.header(bytes, cursor).map_err(|problem| self.damaged(cursor.position, problem))
+    }
+
+    /// Checks a walk that has reached the segment's end. `headers` is the sum of the headers, if it saw them all.
+    pub(in crate::log) fn check_end(&self, cursor: Cursor, headers: Option<u32>) -> Result<(), StorageError> {
+        if !self.may_have_gaps && cursor.next_offset != self.next_offset {
+            return Err(self.damaged(self.size_bytes, format!("offset {} is missing", cursor.next_offset)));
         }
+        if self.sums.zip(headers).is_some_and(|(sums, headers)| sums.headers != headers) {
+            return Err(self.damaged(0, "the batch headers do not match their checksum".to_owned()));
+        }
+        Ok(())
     }
 }
 
-/// Walks the batch headers of a segment in large reads.
+/// Walks and checks the batches of a segment, in large reads.
+///
+/// With [`super::rules::Gaps::Anywhere`], offsets are verified only when a scan from the start reaches the end.
 pub(in crate::log) struct Scan {
     view: SegmentView,
-    position: u64,
+    cursor: Cursor,
+    /// The sum of the headers so far, for a scan from the segment's start.
+    headers: Option<u32>,
     chunk: Bytes,
     /// The position of the chunk's first byte.
     chunk_at: u64,
@@ -157,61 +170,67 @@ pub(in crate::log) struct Scan {
 }
 
 impl Scan {
-    pub(in crate::log) fn new(view: SegmentView, position: u64, chunk_size: usize) -> Self {
-        Self { view, position, chunk: Bytes::new(), chunk_at: position, chunk_size: chunk_size.max(BatchHeader::LEN) }
+    pub(in crate::log) fn new(view: SegmentView, chunk_size: usize) -> Self {
+        let start = view.start();
+        Self::at(view, start, chunk_size)
+    }
+
+    pub(in crate::log) fn at(view: SegmentView, cursor: Cursor, chunk_size: usize) -> Self {
+        let (headers, chunk_size) = ((cursor.position == 0).then_some(0), chunk_size.max(BatchHeader::LEN));
+        Self { view, cursor, headers, chunk: Bytes::new(), chunk_at: cursor.position, chunk_size }
+    }
+
+    /// Continues in a later view of the same files.
+    pub(in crate::log) fn extend(&mut self, view: SegmentView) {
+        self.view = view;
     }
 
     pub(in crate::log) fn damaged(&self, position: u64, problem: String) -> StorageError {
         self.view.damaged(position, problem)
     }
 
-    /// As [`SegmentView::check_crc`].
-    pub(in crate::log) fn check_crc(
-        &self,
-        batch: &[u8],
-        header: &BatchHeader,
-        position: u64,
-    ) -> Result<(), StorageError> {
-        self.view.check_crc(batch, header, position)
+    /// The next batch with its header and position.
+    pub(in crate::log) async fn next(&mut self) -> Result<Option<(BatchHeader, u64, Bytes)>, StorageError> {
+        let Some((header, position)) = self.next_header().await? else { return Ok(None) };
+        Ok(Some((header, position, self.batch(&header, position).await?)))
     }
 
-    /// The next batch's header and position.
-    pub(in crate::log) async fn next(&mut self) -> Result<Option<(BatchHeader, u64)>, StorageError> {
-        if self.position >= self.view.size_bytes {
-            return Ok(None);
+    /// The next batch's header and position. The fields that the CRC covers are unverified until [`Self::batch`].
+    pub(in crate::log) async fn next_header(&mut self) -> Result<Option<(BatchHeader, u64)>, StorageError> {
+        let position = self.cursor.position;
+        if position >= self.view.size_bytes {
+            return self.view.check_end(self.cursor, self.headers).map(|()| None);
         }
-        let at = self.position;
         let header = match self.in_chunk()? {
             Some(header) => header,
-            None => self.read_on(self.chunk_size).await?,
+            None => self.read_on().await?,
         };
-        self.position += header.size_bytes() as u64;
-        Ok(Some((header, at)))
+        self.cursor = self.cursor.after(&header);
+        self.headers = self.headers.map(|sum| sum.wrapping_add(header_sum(&header)));
+        Ok(Some((header, position)))
     }
 
     fn in_chunk(&self) -> Result<Option<BatchHeader>, StorageError> {
-        let at = (self.position - self.chunk_at) as usize;
-        if at >= self.chunk.len() {
-            return Ok(None);
-        }
-        self.view.header(&self.chunk, at, self.position)
+        let at = (self.cursor.position - self.chunk_at) as usize;
+        self.view.header(self.chunk.get(at..).unwrap_or_default(), self.cursor)
     }
 
-    async fn read_on(&mut self, len: usize) -> Result<BatchHeader, StorageError> {
-        self.chunk = self.view.read(self.position, len).await?;
-        self.chunk_at = self.position;
-        let problem = || self.view.damaged(self.position, "the segment ends within a batch header".into());
+    async fn read_on(&mut self) -> Result<BatchHeader, StorageError> {
+        let position = self.cursor.position;
+        self.chunk = self.view.read(position, self.chunk_size).await?;
+        self.chunk_at = position;
+        let problem = || self.view.damaged(position, "the segment ends within a batch header".into());
         self.in_chunk()?.ok_or_else(problem)
     }
 
-    /// Reads the whole batch whose header and position were returned last.
+    /// Reads and verifies the batch whose header and position were returned last.
     pub(in crate::log) async fn batch(&self, header: &BatchHeader, position: u64) -> Result<Bytes, StorageError> {
         let start = position.checked_sub(self.chunk_at).map(|at| at as usize);
-        if let Some(start) = start
-            && start + header.size_bytes() <= self.chunk.len()
-        {
-            return Ok(self.chunk.slice(start..start + header.size_bytes()));
-        }
-        self.view.read(position, header.size_bytes()).await
+        let batch = match start.filter(|start| start + header.size_bytes() <= self.chunk.len()) {
+            Some(start) => self.chunk.slice(start..start + header.size_bytes()),
+            None => self.view.read(position, header.size_bytes()).await?,
+        };
+        self.view.check_crc(&batch, header, position)?;
+        Ok(batch)
     }
 }

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use thalweg_protocol::records::{BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, Record};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 
-use super::piece::Scan;
+use super::piece::{Scan, SegmentView};
 use crate::error::StorageError;
-use crate::log::index::lookup::{offset_before, position_before};
+use crate::log::index::lookup::{offset_before, seek};
+use crate::log::scrub::survey_after_failure;
 use crate::log::{FileKind, LogRef, PartitionLog, file_path};
 
 const SCAN_CHUNK_BYTES: usize = 64 << 10;
@@ -31,7 +32,7 @@ pub async fn lookup_timestamp(log: &LogRef, at: TimestampMs) -> Result<Option<Ti
             Err(_) if log.borrow().segment_at(base).is_none() => {}
             Ok(None) if log.borrow().segment_at(base).is_none() => {}
             // The segment's matching records are before the log's start. Search later segments and memory.
-            Ok(None) => match search_behind(log, base, log_start, at).await {
+            Ok(None) => match search_after(log, base, log_start, at).await {
                 Err(StorageError::SegmentReplaced { .. }) => {}
                 found => return found,
             },
@@ -40,7 +41,7 @@ pub async fn lookup_timestamp(log: &LogRef, at: TimestampMs) -> Result<Option<Ti
     }
 }
 
-async fn search_behind(
+async fn search_after(
     log: &LogRef,
     base: KafkaOffset,
     log_start: KafkaOffset,
@@ -72,17 +73,38 @@ async fn search_segment(
         let gone = || StorageError::SegmentReplaced { file: file_path(&log.descriptor.dir, base, FileKind::Log) };
         log.view(log.segment_at(base).ok_or_else(gone)?)
     };
-    let from = offset_before(log, base, at).await?.max(log_start);
-    let position = position_before(log, base, from).await?;
-    view.check()?;
-    let mut scan = Scan::new(view.clone(), position, SCAN_CHUNK_BYTES);
-    while let Some((header, position)) = scan.next().await? {
+    with_survey(log, &view, async || search_view(log, view.clone(), log_start, at).await).await
+}
+
+/// Runs a search. After a failure it surveys the segment and searches once more, because an index may be the cause.
+async fn with_survey<T>(
+    log: &LogRef,
+    view: &SegmentView,
+    search: impl AsyncFn() -> Result<T, StorageError>,
+) -> Result<T, StorageError> {
+    match search().await {
+        Err(error) if error.is_damage() => survey_after_failure(log, view, None, error).await?,
+        found => return found,
+    }
+    search().await.inspect_err(|error| log.borrow().note_damage(error))
+}
+
+async fn search_view(
+    log: &LogRef,
+    mut view: SegmentView,
+    log_start: KafkaOffset,
+    at: TimestampMs,
+) -> Result<Option<TimestampedOffset>, StorageError> {
+    let from = offset_before(log, view.base_offset, at).await?.max(log_start);
+    let cursor = seek(log, &mut view, from).await?;
+    let mut scan = Scan::at(view, cursor, SCAN_CHUNK_BYTES);
+    while let Some((header, position, batch)) = scan.next().await? {
         if header.max_timestamp < at || header.next_offset() <= log_start {
             continue;
         }
-        let batch = scan.batch(&header, position).await?;
+        log.borrow().check_findings(header.base_offset)?;
         let found = first_record(&header, &batch, log_start, |timestamp| timestamp >= at);
-        if let Some(found) = found.map_err(|problem| view.damaged(position, problem))? {
+        if let Some(found) = found.map_err(|problem| scan.damaged(position, problem))? {
             return Ok(Some(found));
         }
     }
@@ -137,29 +159,31 @@ pub async fn lookup_max_timestamp(log: &LogRef) -> Result<Option<TimestampedOffs
 
 /// The newest timestamp at or after `log_start`. Scans the segment that contains `log_start`.
 async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs, StorageError> {
-    let (first, mut newest) = {
+    let (first, newest) = {
         let log = log.borrow();
         let mut readable = log.segments.iter().filter(|segment| segment.content.next_offset > log_start);
-        let first = readable.next().map(|segment| (segment.base_offset, log.view(segment)));
+        let first = readable.next().map(|segment| log.view(segment));
         let of_others = readable.map(|segment| segment.content.max_timestamp);
         let in_memory = log.committed_batches().map(|(header, batch)| newest_from(&header, batch, log_start));
         (first, of_others.chain(in_memory.filter_map(Result::ok)).max().unwrap_or(TimestampMs::NONE))
     };
-    let Some((base, view)) = first else { return Ok(newest) };
-    let position = position_before(log, base, log_start).await?;
-    view.check()?;
-    let mut scan = Scan::new(view.clone(), position, SCAN_CHUNK_BYTES);
-    while let Some((header, position)) = scan.next().await? {
-        if header.next_offset() <= log_start || header.max_timestamp <= newest {
-            continue;
+    let Some(view) = first else { return Ok(newest) };
+    with_survey(log, &view, async || newest_in(log, view.clone(), log_start, newest).await).await
+}
+
+/// The maximum of `newest` and the segment's timestamps at or after `from`.
+async fn newest_in(
+    log: &LogRef,
+    mut view: SegmentView,
+    from: KafkaOffset,
+    mut newest: TimestampMs,
+) -> Result<TimestampMs, StorageError> {
+    let cursor = seek(log, &mut view, from).await?;
+    let mut scan = Scan::at(view, cursor, SCAN_CHUNK_BYTES);
+    while let Some((header, position, batch)) = scan.next().await? {
+        if header.max_timestamp > newest && header.records_count > 0 {
+            newest = newest.max(newest_from(&header, &batch, from).map_err(|problem| scan.damaged(position, problem))?);
         }
-        newest = if header.base_offset >= log_start {
-            header.max_timestamp
-        } else {
-            let batch = scan.batch(&header, position).await?;
-            let left = newest_from(&header, &batch, log_start).map_err(|problem| view.damaged(position, problem))?;
-            newest.max(left)
-        };
     }
     Ok(newest)
 }

@@ -71,6 +71,12 @@ pub(crate) fn parse_cleaned_name(name: &Path) -> Option<(KafkaOffset, u32)> {
     generation.parse().ok().map(|generation| (offset, generation))
 }
 
+/// The base offset in the path of a segment's `.log` file, under its final or its `.cleaned` name.
+pub(crate) fn parse_log_path(path: &Path) -> Option<KafkaOffset> {
+    let (offset, rest) = parse_name(path.file_name()?.as_ref())?;
+    (rest.split('.').next() == Some(FileKind::Log.suffix())).then_some(offset)
+}
+
 pub(crate) fn file_name(base_offset: KafkaOffset, suffix: &str) -> String {
     format!("{:020}.{suffix}", base_offset.0)
 }

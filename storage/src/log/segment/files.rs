@@ -72,6 +72,13 @@ impl FileCache {
         state.order.retain(|_, path| !gone(path));
     }
 
+    pub(in crate::log) fn close(&self, path: &Path) {
+        let mut state = self.state.borrow_mut();
+        if let Some((_, used)) = state.files.remove(path) {
+            state.order.remove(&used);
+        }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.state.borrow().files.len()
     }

@@ -3,6 +3,7 @@
 pub(super) mod block_tail;
 pub(super) mod file_names;
 pub(super) mod files;
+pub(super) mod sums;
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ pub(crate) use self::file_names::{
     FileKind, SNAPSHOT_SUFFIX, cleaned_path, file_name, file_path, parse_cleaned_name, parse_file_name,
     parse_snapshot_name,
 };
+use self::sums::{Sums, header_sum};
 use super::config::LogConfig;
 use super::index::{offset_entry, time_entry};
 use super::transactions::AbortedTransaction;
@@ -38,6 +40,10 @@ pub(crate) struct Content {
     pub(crate) indexed_timestamp: TimestampMs,
     /// The number of entries in the transaction index.
     pub(crate) aborted: u32,
+    /// `None` for a segment from a state without checksums, until it is scrubbed.
+    pub(crate) sums: Option<Sums>,
+    /// CRC32C of the transaction index. `None` for an index from a state without checksums, until its first use.
+    pub(crate) aborted_sum: Option<u32>,
 }
 
 /// A segment of one log.
@@ -63,6 +69,9 @@ pub(crate) struct Rewritten {
     pub(crate) cleaned: bool,
     /// The rewritten files have replaced the originals. Not persisted, so always false after a restart.
     pub(crate) in_place: bool,
+    /// Tombstones or markers were removed from this segment, which is safe only if the log before it is compacted up
+    /// to this offset. Zero if none were removed.
+    pub(crate) purged_up_to: KafkaOffset,
 }
 
 impl Rewritten {
@@ -169,6 +178,8 @@ impl Segment {
             unindexed_bytes: 0,
             indexed_timestamp: TimestampMs::NONE,
             aborted: 0,
+            sums: Some(Sums::empty(base_offset)),
+            aborted_sum: Some(0),
         };
         Self {
             base_offset,
@@ -185,6 +196,11 @@ impl Segment {
         let waiting = self.rewritten.waiting();
         let cleaned = waiting.map(|generation| cleaned_path(dir, self.base_offset, kind, generation));
         FilePlace { cleaned, path: file_path(dir, self.base_offset, kind) }
+    }
+
+    /// Whether offsets may be absent between the segment's batches.
+    pub(crate) fn may_have_gaps(&self) -> bool {
+        self.rewritten.generation > 0
     }
 
     /// The timestamp that time-based retention uses (`LogSegment.largestTimestamp`).
@@ -208,7 +224,7 @@ pub(crate) struct IndexEntries {
 
 impl Content {
     /// Appends one batch like `LogSegment.append`. Adds an index entry once more than `index.interval.bytes` follow the
-    /// previous one.
+    /// previous one. A batch after a gap always gets an offset entry, which is the only check of its base offset.
     pub(crate) fn add(&mut self, base: KafkaOffset, header: &BatchHeader, interval: u64, indexes: &mut IndexEntries) {
         if self.size_bytes == 0 {
             self.first_timestamp = header.max_timestamp;
@@ -218,10 +234,21 @@ impl Content {
             self.max_timestamp = header.max_timestamp;
             self.max_timestamp_offset = header.last_offset();
         }
-        if self.unindexed_bytes > interval {
-            indexes.offsets.extend(offset_entry(base, header.last_offset(), self.size_bytes));
+        let is_due = self.unindexed_bytes > interval;
+        if is_due || self.size_bytes > 0 && header.base_offset != self.next_offset {
+            let entry = offset_entry(base, header.last_offset(), self.size_bytes);
+            self.sums.iter_mut().for_each(|sums| sums.offsets = crc32c::crc32c_append(sums.offsets, &entry));
+            indexes.offsets.extend(entry);
+        }
+        if is_due {
             self.index_time(base, indexes);
             self.unindexed_bytes = 0;
+        }
+        if let Some(sums) = &mut self.sums {
+            sums.headers = sums.headers.wrapping_add(header_sum(header));
+            if self.size_bytes == 0 {
+                sums.first_offset = header.base_offset;
+            }
         }
         self.size_bytes += header.size_bytes() as u64;
         self.unindexed_bytes += header.size_bytes() as u64;
@@ -231,15 +258,29 @@ impl Content {
     /// Indexes the newest timestamp if it has advanced. Also called on sealing (`TimeIndex.maybeAppend`).
     pub(crate) fn index_time(&mut self, base: KafkaOffset, indexes: &mut IndexEntries) {
         if self.max_timestamp > self.indexed_timestamp {
-            indexes.times.extend(time_entry(base, self.max_timestamp, self.max_timestamp_offset));
+            let entry = time_entry(base, self.max_timestamp, self.max_timestamp_offset);
+            self.sums.iter_mut().for_each(|sums| sums.times = crc32c::crc32c_append(sums.times, &entry));
+            indexes.times.extend(entry);
             self.indexed_timestamp = self.max_timestamp;
         }
     }
 
     /// Indexes the transaction that the batch just added has aborted.
     pub(crate) fn add_aborted(&mut self, aborted: &AbortedTransaction, indexes: &mut IndexEntries) {
-        indexes.aborted.extend(aborted.encode());
+        let entry = aborted.encode();
+        self.aborted_sum = self.aborted_sum.map(|sum| crc32c::crc32c_append(sum, &entry));
+        indexes.aborted.extend(entry);
         self.aborted += 1;
+    }
+
+    /// The checksum of an index file, if it is known.
+    pub(crate) fn index_sum(&self, kind: FileKind) -> Option<u32> {
+        match kind {
+            FileKind::Log => None,
+            FileKind::OffsetIndex => self.sums.map(|sums| sums.offsets),
+            FileKind::TimeIndex => self.sums.map(|sums| sums.times),
+            FileKind::TransactionIndex => self.aborted_sum,
+        }
     }
 
     /// Whether the batch must start a new segment (`LogSegment.shouldRoll`).

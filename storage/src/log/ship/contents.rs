@@ -3,10 +3,12 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
 
-use crate::codec::{CodecError, Reader, WriteExt as _};
-use crate::log::FileKind;
+use crate::codec::{CodecError, Reader, WriteExt as _, append_checksum, without_checksum};
+use crate::log::{FileKind, WITH_CHECKSUMS};
 
 const VERSION: u16 = 1;
+/// Ends with a checksum.
+const VERSION_WITH_CHECKSUM: u16 = 2;
 /// Base offset, kind, size.
 const FILE_BYTES: usize = 8 + 1 + 8;
 
@@ -18,10 +20,12 @@ pub struct ShippedFile {
     pub size_bytes: u64,
 }
 
-/// Encodes the file list, then the log's state in checkpoint format.
+/// Encodes the file list, then the log's state, which starts with its version. A peer that reads the checksums in a state
+/// also reads the table's checksum.
 pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a ShippedFile>, state: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(6 + files.len() * FILE_BYTES + state.len());
-    out.put_u16_le(VERSION);
+    let has_checksum = state.first_chunk().is_some_and(|version| u16::from_le_bytes(*version) >= WITH_CHECKSUMS);
+    out.put_u16_le(if has_checksum { VERSION_WITH_CHECKSUM } else { VERSION });
     out.put_count(files.len());
     for file in files {
         out.put_i64_le(file.base_offset.0);
@@ -29,15 +33,16 @@ pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a Shipp
         out.put_u64_le(file.size_bytes);
     }
     out.put_slice(state);
-    out.freeze()
+    if has_checksum { append_checksum(out) } else { out.freeze() }
 }
 
 pub(super) fn decode_contents(bytes: Bytes) -> Result<(Vec<ShippedFile>, Bytes), CodecError> {
-    let mut reader = Reader::new(bytes);
-    let found = reader.u16("shipment version")?;
-    if found != VERSION {
-        return Err(CodecError::BadVersion { found, known: VERSION });
-    }
+    let mut reader = match Reader::new(bytes.clone()).u16("shipment version")? {
+        VERSION => Reader::new(bytes),
+        VERSION_WITH_CHECKSUM => Reader::new(without_checksum(&bytes)?),
+        found => return Err(CodecError::BadVersion { found, known: VERSION_WITH_CHECKSUM }),
+    };
+    reader.u16("shipment version")?;
     let count = reader.count(FILE_BYTES, "files")?;
     let files = (0..count).map(|_| decode_file(&mut reader)).collect::<Result<_, _>>()?;
     Ok((files, reader.rest()))
@@ -68,7 +73,7 @@ mod tests {
 
     #[test]
     fn golden_bytes() {
-        let bytes = encode_contents(files().iter(), b"state");
+        let bytes = encode_contents(files().iter(), b"\x03\0state");
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let expected = [
             "0100",
@@ -80,12 +85,24 @@ mod tests {
             "03",
             "2200000000000000",
         ];
-        assert_eq!(hex, expected.concat() + "7374617465");
-        assert_eq!(decode_contents(bytes).unwrap(), (files(), Bytes::from_static(b"state")));
+        assert_eq!(hex, expected.concat() + "03007374617465");
+        assert_eq!(decode_contents(bytes).unwrap(), (files(), Bytes::from_static(b"\x03\0state")));
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn the_checksum_covers_every_byte_after_the_version() {
+        let bytes = encode_contents(files().iter(), b"\x04\0state");
+        assert_eq!(bytes.first_chunk(), Some(&[2, 0]));
+        assert_eq!(decode_contents(bytes.clone()).unwrap(), (files(), Bytes::from_static(b"\x04\0state")));
+        for at in 2..bytes.len() {
+            let mut changed = bytes.to_vec();
+            *changed.get_mut(at).unwrap() ^= 1;
+            assert!(matches!(decode_contents(changed.into()), Err(CodecError::ChecksumMismatch { .. })), "byte {at}");
+        }
+    }
+
+    #[test]
+    fn truncated_or_invalid_contents_are_refused() {
         let bytes = encode_contents(files().iter(), b"");
         for len in 0..bytes.len() {
             assert!(decode_contents(bytes.slice(..len)).is_err(), "cut at {len}");

@@ -1,29 +1,26 @@
 //! The receiving side of a shipment. Files are written to the directory of the log that they will replace.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::BatchView;
 
 use super::contents::{ShippedFile, decode_contents};
+use super::resume::remove_file;
 use crate::codec::CodecError;
 use crate::error::StorageError;
-use crate::io::{DiskFile, OpenMode, yield_now};
+use crate::io::{DiskFile, OpenMode};
 use crate::log::flush::tidy_directory;
-use crate::log::read::piece::Scan;
+use crate::log::scrub::{Verdict, begin_survey, examine, run};
 use crate::log::segment::Rewritten;
 use crate::log::segment::block_tail::BlockTail;
-use crate::log::state::STATE_VERSION;
-use crate::log::{CoreShared, FileKind, LogDescriptor, LogPoint, LogRef, Members, PartitionLog, Segment, cleaned_path};
+use crate::log::transactions::rebuild::{Locking, check_transaction_index};
+use crate::log::{CoreShared, FileKind, LogDescriptor, LogPoint, LogRef, Members, PartitionLog, cleaned_path};
 use crate::types::{HardState, RaftIndex};
-
-/// The generations reserved for compaction passes over the old log during the transfer.
-const GENERATIONS_BETWEEN: u32 = 1 << 10;
-
-const SCAN_CHUNK_BYTES: usize = 1 << 20;
 
 /// A log that is being received.
 pub struct Delivery {
@@ -32,7 +29,13 @@ pub struct Delivery {
     dir: PathBuf,
     generation: u32,
     files: Vec<ShippedFile>,
-    fresh: PartitionLog,
+    /// Nothing else refers to it between calls.
+    fresh: LogRef,
+    /// The segments whose checksums came with the shipment.
+    with_sums: BTreeSet<KafkaOffset>,
+    /// The segments whose `.log` files were verified after an earlier attempt had received them.
+    kept: RefCell<BTreeSet<KafkaOffset>>,
+    _hold: Rc<()>,
 }
 
 /// A delivered file that is being written.
@@ -47,6 +50,7 @@ pub struct Unloading {
 impl Delivery {
     /// Prepares to receive the files listed in `contents`, which comes from a peer and is validated.
     pub(crate) async fn begin(old: LogRef, contents: Bytes) -> Result<Self, StorageError> {
+        let hold = Rc::clone(&old.borrow().delivered.hold);
         {
             let gate = old.borrow().writing.clone();
             let _passage = gate.pass().await;
@@ -64,17 +68,33 @@ impl Delivery {
         let (files, state) = decode_contents(contents).map_err(damaged)?;
         let mut fresh = decode(&old, state).map_err(damaged)?;
         check(&fresh, &files).map_err(damaged)?;
-        let needed_bytes: u64 = files.iter().map(|file| file.size_bytes).sum();
-        let space = shared.disk.space(&dir).await.map_err(StorageError::io("inspect", &dir))?;
-        if space.free_bytes < needed_bytes {
-            return Err(StorageError::io("receive shipped segments in", &dir)(io::ErrorKind::StorageFull.into()));
-        }
-        let taken = old.borrow().segments.iter().map(|segment| segment.rewritten.generation).max().unwrap_or(0);
-        let generation = (taken / GENERATIONS_BETWEEN + 2) * GENERATIONS_BETWEEN;
+        let generation = old.borrow().delivery_generation();
         for segment in &mut fresh.segments {
-            segment.rewritten = Rewritten { generation, cleaned: segment.rewritten.cleaned, in_place: false };
+            segment.rewritten = Rewritten { generation, in_place: false, ..segment.rewritten };
         }
-        Ok(Self { old, shared, dir, generation, files, fresh })
+        let with_sums = fresh.segments.iter().filter(|it| it.content.sums.is_some()).map(|it| it.base_offset).collect();
+        let fresh = Rc::new(RefCell::new(fresh));
+        let delivery =
+            Self { old, shared, dir, generation, files, fresh, with_sums, kept: RefCell::default(), _hold: hold };
+        delivery.make_room().await?;
+        Ok(delivery)
+    }
+
+    /// Deletes the files of an earlier attempt that this shipment lacks, and checks the space for the others.
+    async fn make_room(&self) -> Result<(), StorageError> {
+        let (disk, dir) = (self.shared.disk.as_ref(), &self.dir);
+        let names = disk.read_dir(dir).await.map_err(StorageError::io("list", dir))?;
+        let mut earlier: BTreeSet<PathBuf> =
+            self.old.borrow().delivered_files(&names).into_iter().map(|name| dir.join(name)).collect();
+        let absent = self.files.iter().filter(|file| !earlier.remove(&self.path(file)));
+        let needed_bytes = absent.fold(0_u64, |sum, file| sum.saturating_add(file.size_bytes));
+        for path in earlier {
+            remove_file(&self.shared, &path).await?;
+        }
+        if disk.space(dir).await.map_err(StorageError::io("inspect", dir))?.free_bytes < needed_bytes {
+            return Err(StorageError::io("receive shipped segments in", dir)(io::ErrorKind::StorageFull.into()));
+        }
+        Ok(())
     }
 
     /// The files to request, in order.
@@ -84,17 +104,47 @@ impl Delivery {
 
     /// The last entry that the log will have.
     pub fn end(&self) -> LogPoint {
-        self.fresh.flushed
+        self.fresh.borrow().flushed
     }
 
     /// Whether the old log still exists, is in the same directory, and has committed less than the shipment holds.
     pub fn is_wanted(&self) -> bool {
         let old = self.old.borrow();
-        !old.disk_state.removed && old.descriptor.dir == self.dir && old.commit < self.fresh.flushed.index
+        !old.disk_state.removed && old.descriptor.dir == self.dir && old.commit < self.end().index
     }
 
     fn path(&self, file: &ShippedFile) -> PathBuf {
         cleaned_path(&self.dir, file.base_offset, file.kind, self.generation)
+    }
+
+    /// Whether an earlier attempt has left this file complete, so that it need not be requested. The file is read and
+    /// compared with the shipment's checksums. Indexes are always requested.
+    pub async fn has(&self, file: &ShippedFile) -> bool {
+        let is_kept = self.may_keep(file) && self.verify_kept(file).await.unwrap_or(false);
+        if is_kept {
+            self.kept.borrow_mut().insert(file.base_offset);
+        }
+        is_kept
+    }
+
+    /// Only a checksum shows that a file from another shipment has the same batches.
+    fn may_keep(&self, file: &ShippedFile) -> bool {
+        file.kind == FileKind::Log && self.with_sums.contains(&file.base_offset)
+    }
+
+    async fn verify_kept(&self, file: &ShippedFile) -> Result<bool, StorageError> {
+        let path = self.path(file);
+        let opened = self.shared.disk.open(&path, OpenMode { write: true, ..OpenMode::default() }).await;
+        let opened = opened.map_err(StorageError::io("open", &path))?;
+        opened.await_earlier_writes().await.map_err(StorageError::io("take over", &path))?;
+        if opened.len().await.map_err(StorageError::io("inspect", &path))? != file.size_bytes {
+            return Ok(false);
+        }
+        // The earlier process may have ended before its sync.
+        opened.fdatasync().await.map_err(StorageError::sync(&path))?;
+        let Some(mut survey) = begin_survey(&self.fresh, file.base_offset).await? else { return Ok(false) };
+        run(&mut survey, None).await?;
+        Ok(survey.finish(self.shared.now()).is_ok())
     }
 
     /// Starts writing a file.
@@ -103,6 +153,9 @@ impl Delivery {
     /// When the file cannot be created.
     pub async fn unload(&self, file: &ShippedFile) -> Result<Unloading, StorageError> {
         let path = self.path(file);
+        if file.kind == FileKind::Log {
+            self.kept.borrow_mut().remove(&file.base_offset);
+        }
         // An interrupted delivery may have left this file.
         remove_file(&self.shared, &path).await?;
         let mode = OpenMode { write: true, create_new: true, durable_writes: false };
@@ -111,40 +164,47 @@ impl Delivery {
         Ok(Unloading { shared, path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
     }
 
-    /// Verifies the segments and syncs the directory, after all files have arrived.
+    /// Verifies the segments, rebuilds damaged indexes and syncs the directory, after all files have arrived.
     ///
     /// # Errors
     /// When the disk fails or a segment holds invalid batches.
     pub async fn finish(&self) -> Result<(), StorageError> {
-        for segment in &self.fresh.segments {
-            self.check_batches(segment).await?;
+        let bases: Vec<KafkaOffset> = self.fresh.borrow().segment_sizes().map(|(base, _)| base).collect();
+        for base in bases {
+            // Corruption on the sender's drive must not spread to this replica.
+            if !self.is_verified(base).await?
+                && let Verdict::Damaged(findings) = examine(&self.fresh, base, None, Locking::TakeGate).await?
+            {
+                findings.extents.into_iter().try_for_each(|extent| Err(extent.error))?;
+            }
+            check_transaction_index(&self.fresh, base, Locking::TakeGate).await?;
         }
         self.shared.disk.sync_dir(&self.dir).await.map_err(StorageError::sync(&self.dir))
     }
 
-    /// Keeps corruption on the leader's drive from spreading to this replica.
-    async fn check_batches(&self, segment: &Segment) -> Result<(), StorageError> {
-        let mut scan = Scan::new(self.fresh.view(segment), 0, SCAN_CHUNK_BYTES);
-        let mut next_offset = segment.base_offset;
-        while let Some((header, position)) = scan.next().await? {
-            let batch = scan.batch(&header, position).await?;
-            let checked = BatchView::first(&batch).and_then(|view| view.check_crc());
-            checked.map_err(|error| scan.damaged(position, error.to_string()))?;
-            if header.base_offset < next_offset || header.next_offset() > segment.content.next_offset {
-                return Err(scan.damaged(position, format!("offset {} is out of order", header.base_offset)));
-            }
-            next_offset = header.next_offset();
-            yield_now().await;
+    /// Whether the segment's `.log` file was kept, and its received indexes match their checksums.
+    async fn is_verified(&self, base: KafkaOffset) -> Result<bool, StorageError> {
+        if !self.kept.borrow().contains(&base) {
+            return Ok(false);
         }
-        Ok(())
+        for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
+            let Some(index) = self.fresh.borrow().wanted_index(base, kind) else { return Ok(false) };
+            if index.read().await?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
-    /// Discards the delivery and keeps the old log.
+    /// Ends the delivery and keeps the old log. If the shipment is still needed and the disk has room, the `.log` files
+    /// stay for the next attempt.
     ///
     /// # Errors
     /// When the received files cannot be removed.
     pub async fn abandon(self) -> Result<(), StorageError> {
-        for file in &self.files {
+        let may_resume = self.is_wanted() && !self.shared.is_disk_full();
+        self.old.borrow_mut().delivered.kept_since = Some(self.shared.now());
+        for file in self.files.iter().filter(|file| !(may_resume && self.may_keep(file))) {
             remove_file(&self.shared, &self.path(file)).await?;
         }
         Ok(())
@@ -156,7 +216,8 @@ impl Delivery {
     /// When [`Self::is_wanted`] is false.
     pub(crate) fn install(self, members: Bytes) -> PartitionLog {
         assert!(self.is_wanted(), "{}: installing an obsolete delivery", self.dir.display());
-        let (mut old, mut fresh) = (self.old.borrow_mut(), self.fresh);
+        let Some(fresh) = Rc::into_inner(self.fresh) else { unreachable!("only the delivery refers to its log") };
+        let (mut old, mut fresh) = (self.old.borrow_mut(), fresh.into_inner());
         let end = fresh.flushed;
         // The topic's settings may have changed during the transfer.
         fresh.config = Rc::clone(&old.config);
@@ -203,13 +264,6 @@ impl Unloading {
     }
 }
 
-async fn remove_file(shared: &CoreShared, path: &std::path::Path) -> Result<(), StorageError> {
-    match shared.disk.remove_file(path).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(StorageError::io("remove", path)),
-    }
-}
-
 /// Decodes the leader's log state and adapts it to this replica.
 fn decode(old: &LogRef, state: Bytes) -> Result<PartitionLog, CodecError> {
     let old = old.borrow();
@@ -220,6 +274,8 @@ fn decode(old: &LogRef, state: Bytes) -> Result<PartitionLog, CodecError> {
     // The Raft log starts after the shipment, because shipped batches cannot be mapped back to entries.
     fresh.descriptor = Rc::new(LogDescriptor { start: fresh.flushed, ..old.descriptor.as_ref().clone() });
     fresh.compacted = fresh.flushed;
+    // Suspicions concern the sender's drive.
+    fresh.damage.suspects.take();
     fresh.offset_map.compact(fresh.flushed.index.next(), fresh.flushed.index);
     Ok(fresh)
 }
@@ -257,7 +313,7 @@ fn check(fresh: &PartitionLog, files: &[ShippedFile]) -> Result<(), CodecError> 
 /// The new log's state for the write-ahead log.
 pub(crate) fn encode_installed(log: &PartitionLog) -> Bytes {
     let mut out = BytesMut::new();
-    out.put_u16_le(STATE_VERSION);
+    out.put_u16_le(log.state_version());
     log.encode_state(&mut out);
     out.freeze()
 }

@@ -5,19 +5,23 @@
 //!
 //! | the replica crashes | state at its next start |
 //! |---|---|
-//! | while files arrive | the old log; the files are deleted as `.cleaned` files of an unknown generation |
+//! | while files arrive | the old log; the `.log` files are kept for the next attempt ([`resume`]) |
 //! | after the install record is durable | the new log, with its files under their `.cleaned` names |
 //! | after the next checkpoint | the new log, with some or all files under their final names ([`super::compact`]) |
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use thalweg_protocol::KafkaOffset;
 
 use super::flush::{roll, write_committed};
-use super::index::rebuild::rebuild_sealed_indexes;
-use super::state::STATE_VERSION;
-use super::transactions::lookup::rebuild_transaction_index;
+use super::read::piece::SegmentView;
+use super::read::stream::StreamCheck;
+use super::scrub::{Verdict, scrub_with_gate};
+use super::transactions::rebuild::{Locking, rebuild_transaction_index};
 use super::{FileKind, LogPoint, LogRef, PartitionLog, Segment, file_name, file_path, parse_file_name};
 use crate::codec::WriteExt as _;
 use crate::error::StorageError;
@@ -26,11 +30,14 @@ use crate::types::RaftIndex;
 
 mod contents;
 mod delivery;
+mod resume;
 
 pub use self::contents::ShippedFile;
 use self::contents::encode_contents;
 pub(crate) use self::delivery::encode_installed;
 pub use self::delivery::{Delivery, Unloading};
+pub(super) use self::resume::Delivered;
+pub(crate) use self::resume::drop_stale_delivery;
 
 /// A point-in-time set of a log's segments, readable until this value is dropped.
 pub struct Shipment {
@@ -41,7 +48,53 @@ pub struct Shipment {
     /// The table of contents, which [`Delivery`] decodes before the replica requests files.
     pub contents: Bytes,
     files: Vec<(ShippedFile, Rc<dyn DiskFile>)>,
+    verifier: Verifier,
     _hold: Rc<()>,
+}
+
+/// Verifies the `.log` files while receivers read them.
+#[derive(Default)]
+struct Verifier {
+    log: Weak<RefCell<PartitionLog>>,
+    views: BTreeMap<KafkaOffset, SegmentView>,
+    checks: RefCell<BTreeMap<KafkaOffset, StreamCheck>>,
+    /// The first damage. It fails all later reads.
+    failure: RefCell<Option<StorageError>>,
+}
+
+impl Verifier {
+    fn of(log: &LogRef) -> Self {
+        let held = log.borrow();
+        let views = held.segments.iter().map(|segment| (segment.base_offset, held.view(segment))).collect();
+        Self { log: Rc::downgrade(log), views, ..Self::default() }
+    }
+
+    /// Checks the result of a read of `len` bytes, and notes any damage on the log.
+    fn check(
+        &self,
+        view: &SegmentView,
+        position: u64,
+        len: usize,
+        read: io::Result<Bytes>,
+    ) -> Result<Bytes, StorageError> {
+        let checked = read.map_err(StorageError::io("read", &view.place.path)).and_then(|bytes| {
+            if bytes.len() < len {
+                return Err(view.damaged(position + bytes.len() as u64, "the file is truncated".to_owned()));
+            }
+            let mut checks = self.checks.borrow_mut();
+            // Each attempt of a receiver is verified, because the file may have changed after the previous one.
+            if position == 0 && checks.get(&view.base_offset).is_some_and(StreamCheck::has_begun) {
+                checks.remove(&view.base_offset);
+            }
+            let check = checks.entry(view.base_offset).or_insert_with(|| StreamCheck::new(view.clone()));
+            check.feed(position, bytes.clone()).map(|()| bytes)
+        });
+        if let Some(error) = checked.as_ref().err().filter(|error| error.is_damage()) {
+            self.failure.replace(Some(error.clone()));
+            self.log.upgrade().filter(|_| !view.is_replaced()).inspect(|log| log.borrow().note_damage(error));
+        }
+        checked
+    }
 }
 
 impl Shipment {
@@ -52,8 +105,9 @@ impl Shipment {
     /// Reads a range of one file. Returns `None` for an unknown file or a range past its end.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// When the disk fails or a segment is damaged. Damage is noted on the log, and ends the shipment.
     pub async fn read(&self, name: &str, position: u64, len: usize) -> Result<Option<Bytes>, StorageError> {
+        self.verifier.failure.borrow().clone().map_or(Ok(()), Err)?;
         let Some(wanted) = parse_file_name(name.as_ref()) else { return Ok(None) };
         let found = self.files.binary_search_by_key(&wanted, |(file, _)| (file.base_offset, file.kind));
         let Some((shipped, file)) = found.ok().and_then(|at| self.files.get(at)) else { return Ok(None) };
@@ -61,7 +115,11 @@ impl Shipment {
         if !is_within {
             return Ok(None);
         }
-        let read = file.read_at(position, len).await.map_err(StorageError::io("read", name.as_ref()))?;
+        let read = file.read_at(position, len).await;
+        if let Some(view) = self.verifier.views.get(&shipped.base_offset).filter(|_| shipped.kind == FileKind::Log) {
+            return self.verifier.check(view, position, len, read).map(Some);
+        }
+        let read = read.map_err(StorageError::io("read", name.as_ref()))?;
         Ok((read.len() == len).then_some(read))
     }
 }
@@ -70,8 +128,12 @@ impl Shipment {
 /// or direct appends are uncommitted, and for a removed replica.
 ///
 /// # Errors
-/// When the disk fails, is full, or has lost a segment.
+/// When the disk fails or is full, or a segment is damaged.
 pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+    try_pack(log).await.inspect_err(|error| log.borrow().note_damage(error))
+}
+
+async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
     write_committed(log).await?;
@@ -88,18 +150,21 @@ pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError>
     }
     let hold = Rc::clone(&log.borrow().shipped);
     let files = open_files(log).await?;
-    let log = log.borrow();
+    let (verifier, log) = (Verifier::of(log), log.borrow());
+    if let Some((_, extent)) = log.extents().into_iter().next() {
+        return Err(extent.error);
+    }
     let members = log.members_at(log.flushed.index);
     let noted = members.as_ref().map_or(RaftIndex::ZERO, |(from, _)| *from);
     if log.disk_state.removed || log.membership_changes(noted, log.flushed.index).next().is_some() {
         return Ok(None);
     }
     let mut state = BytesMut::new();
-    state.put_u16_le(STATE_VERSION);
+    state.put_u16_le(log.state_version());
     log.encode_without_tail(&producers, log.flushed.index, &mut state);
     state.put_count(0);
     let contents = encode_contents(files.iter().map(|(file, _)| file), &state);
-    Ok(Some(Shipment { end: log.flushed, members, contents, files, _hold: hold }))
+    Ok(Some(Shipment { end: log.flushed, members, contents, files, verifier, _hold: hold }))
 }
 
 /// The caller holds the log's gate, and all segments are sealed.
@@ -112,33 +177,38 @@ async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>
                 continue;
             }
             let (base_offset, file) = (segment.base_offset, open_file(log, segment, kind).await?);
+            // A rebuild drops the entries of transactions whose records are gone.
+            let has_aborted = log.borrow().segment_at(base_offset).is_some_and(|it| it.content.aborted > 0);
+            if kind == FileKind::TransactionIndex && !has_aborted {
+                continue;
+            }
             let size_bytes = file
                 .len()
                 .await
                 .map_err(StorageError::io("inspect", file_name(base_offset, kind.suffix()).as_ref()))?;
-            if kind == FileKind::Log && size_bytes != segment.content.size_bytes {
+            if kind == FileKind::Log && size_bytes < segment.content.size_bytes {
                 let file = file_path(&log.borrow().descriptor.dir, base_offset, kind);
                 let problem = format!("the file is truncated: {} bytes were written", segment.content.size_bytes);
                 return Err(StorageError::SegmentDamaged { file, position: size_bytes, problem });
             }
+            let size_bytes = if kind == FileKind::Log { segment.content.size_bytes } else { size_bytes };
             files.push((ShippedFile { base_offset, kind, size_bytes }, file));
         }
     }
     Ok(files)
 }
 
-/// A missing index is rebuilt first.
+/// A missing or damaged index is rebuilt first.
 async fn open_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Rc<dyn DiskFile>, StorageError> {
-    if let Some(file) = find_file(log, segment, kind).await? {
-        return Ok(file);
-    }
-    match kind {
-        FileKind::Log => {}
-        FileKind::OffsetIndex | FileKind::TimeIndex => {
-            rebuild_sealed_indexes(log, segment.base_offset).await?;
-        }
-        FileKind::TransactionIndex => {
-            rebuild_transaction_index(log, segment.base_offset).await?;
+    let base = segment.base_offset;
+    let index = log.borrow().wanted_index(base, kind).filter(|_| kind != FileKind::Log);
+    if let Some(index) = index
+        && index.read().await?.is_none()
+    {
+        if kind == FileKind::TransactionIndex {
+            rebuild_transaction_index(log, base, Locking::HoldsGate).await?;
+        } else if let Verdict::Damaged(findings) = scrub_with_gate(log, base).await? {
+            findings.extents.into_iter().try_for_each(|extent| Err(extent.error))?;
         }
     }
     let missing = || {

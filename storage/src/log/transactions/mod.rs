@@ -13,6 +13,7 @@ use thalweg_protocol::{KafkaOffset, ProducerId};
 pub(crate) mod aborted;
 pub(crate) mod control;
 pub(super) mod lookup;
+pub(super) mod rebuild;
 
 pub use self::aborted::AbortedTransaction;
 pub(crate) use self::control::Control;
