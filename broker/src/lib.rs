@@ -21,6 +21,7 @@ pub mod preflight;
 pub mod probe;
 pub mod quota;
 pub mod replicas;
+pub mod replication;
 pub mod security;
 pub mod service_manager;
 pub mod settings;

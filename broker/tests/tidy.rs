@@ -95,7 +95,7 @@ fn crates_use_what_the_map_says() {
 fn lower_modules_use_no_higher_ones() {
     let layers: [(_, &[_]); 2] = [
         ("broker/model/src", &["limits", "state_memory", "security", "quota", "config", "metadata"]),
-        ("broker/src", &["logging", "errors", "telemetry", "probe", "settings", "partition", "shards"]),
+        ("broker/src", &["logging", "errors", "telemetry", "probe", "settings", "partition", "shards", "replication"]),
     ];
     for (folder, modules) in layers {
         let uses = mentions(folder, &["crate::"]);

@@ -113,6 +113,10 @@ pub struct NodeDuty {
     pub damaged: u64,
     #[serde(default)]
     pub dead_drives: u64,
+    /// Partitions, as `topic-partition`, that a recovery left with fewer replicas than they had. Only for the node that
+    /// answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacking_replicas: Vec<String>,
     /// Only for the node that answers. Releases before 0.3.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Build>,

@@ -5,7 +5,7 @@ use thalweg_raft_types::{EntryKind, LogEntry, Term};
 
 use crate::group::Group;
 use crate::group::replacement::is_progress_reset_request;
-use crate::membership::MembershipChange;
+use crate::membership::{MembershipChange, SoleVoter};
 use crate::message::{PeerMessage, PeerMessageKind};
 
 /// How to handle a valid message.
@@ -27,6 +27,10 @@ impl Group {
         let raft = &self.node.raft;
         if message.to != raft.id || message.from == raft.id || message.from == raft::INVALID_ID {
             return Err("its sender or recipient is invalid");
+        }
+        if message.incarnation != self.incarnation {
+            // Terms and indexes of different incarnations cannot be compared.
+            return Ok(Admission::Drop);
         }
         if message.term == Term::ZERO {
             return Err("it has no term");
@@ -110,7 +114,10 @@ fn check_data(entry: &LogEntry) -> Result<(), &'static str> {
     let fits = match entry.kind {
         EntryKind::Batch => !entry.data.is_empty(),
         EntryKind::Noop => entry.data.is_empty(),
-        EntryKind::Membership => MembershipChange::decode(&entry.data).is_ok(),
+        EntryKind::Membership => {
+            MembershipChange::decode(&entry.data).is_ok() || SoleVoter::decode(&entry.data).is_some()
+        }
+        EntryKind::LogStart => entry.log_start().is_some(),
     };
     if fits { Ok(()) } else { Err("an entry's data does not match its kind") }
 }

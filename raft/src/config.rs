@@ -2,7 +2,7 @@
 
 use raft::Config;
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{HardState, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{HardState, Incarnation, LogEntry, RaftIndex, Term};
 
 /// The Raft id of a node: its node id plus 1. Kafka's node ids start at 0, which Raft reserves for "no node".
 ///
@@ -78,6 +78,7 @@ impl RaftConfig {
 /// The stored state of a group, or the initial state of a new one.
 #[derive(Clone, Debug, Default)]
 pub struct GroupRestore {
+    pub incarnation: Incarnation,
     pub hard_state: HardState,
     /// This replica neither votes nor campaigns until its commit index reaches this index. It joined after the group's
     /// creation, and an earlier replica on the same node may have voted or acknowledged entries. Zero for a replica

@@ -2,11 +2,15 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::{StateRole, eraftpb};
-use thalweg_raft_types::{EntryKind, HardState, LogEntry, RaftIndex, Term};
+use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::{EntryKind, HardState, Incarnation, LogEntry, RaftIndex, Term};
 
 use crate::membership::{Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerMessageKind, PeerSnapshot};
 use crate::ready::Role;
+
+/// The context that distinguishes a log start from a batch among the library's normal entries.
+const LOG_START_CONTEXT: Bytes = Bytes::from_static(b"s");
 
 pub(crate) fn role(state: StateRole) -> Role {
     match state {
@@ -30,7 +34,8 @@ pub(crate) fn hard_state(state: &eraftpb::HardState) -> HardState {
 pub(crate) fn log_entry(entry: eraftpb::Entry) -> LogEntry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryNormal if entry.data.is_empty() => (EntryKind::Noop, Bytes::new()),
-        eraftpb::EntryType::EntryNormal => (EntryKind::Batch, entry.data),
+        eraftpb::EntryType::EntryNormal if entry.context.is_empty() => (EntryKind::Batch, entry.data),
+        eraftpb::EntryType::EntryNormal => (EntryKind::LogStart, entry.data),
         _ if !entry.context.is_empty() => (EntryKind::Membership, entry.context),
         _ if entry.data.is_empty() => (EntryKind::Membership, MembershipChange::leave_joint().encode()),
         _ => (EntryKind::Membership, entry.data),
@@ -43,9 +48,18 @@ pub(crate) fn library_entry(entry: &LogEntry) -> eraftpb::Entry {
     made.index = entry.index.0;
     made.term = entry.term.0;
     made.data = entry.data.clone();
-    if entry.kind == EntryKind::Membership {
-        made.set_entry_type(eraftpb::EntryType::EntryConfChangeV2);
+    match entry.kind {
+        EntryKind::Batch | EntryKind::Noop => {}
+        EntryKind::Membership => made.set_entry_type(eraftpb::EntryType::EntryConfChangeV2),
+        EntryKind::LogStart => made.context = LOG_START_CONTEXT,
     }
+    made
+}
+
+pub(crate) fn log_start_proposal(offset: KafkaOffset) -> eraftpb::Entry {
+    let mut made = eraftpb::Entry::default();
+    made.data = LogEntry::log_start_data(offset);
+    made.context = LOG_START_CONTEXT;
     made
 }
 
@@ -131,6 +145,8 @@ pub(crate) fn peer_message(mut message: eraftpb::Message) -> Option<PeerMessage>
         commit_term: Term(message.commit_term),
         reject: message.reject,
         reject_hint: RaftIndex(message.reject_hint),
+        incarnation: Incarnation::ZERO,
+        damaged: false,
         transfer: message.context == raft::CAMPAIGN_TRANSFER,
         entries: message.take_entries().into_iter().map(log_entry).collect(),
         snapshot,

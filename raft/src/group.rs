@@ -16,7 +16,7 @@ mod sole_voter;
 use std::collections::VecDeque;
 
 use raft::{RawNode, StateRole};
-use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, Incarnation, LogEntry, RaftIndex, Term};
 
 use crate::convert;
 use crate::membership::Membership;
@@ -28,6 +28,7 @@ use crate::timeout::ElectionTimeouts;
 /// Owned by one core's [`crate::MultiRaft`].
 pub(crate) struct Group {
     pub(crate) id: GroupId,
+    pub(crate) incarnation: Incarnation,
     pub(crate) node: RawNode<Tail>,
     /// Readies that were taken and await a write, oldest first. The first always has `must_persist`, because a ready
     /// with nothing to wait for completes at once.

@@ -7,6 +7,8 @@ use crate::error::MessageError;
 use crate::message::Reader;
 
 const VERSION: u8 = 1;
+/// Takes the place of the version in the entry of a [`SoleVoter`].
+const SOLE_VOTER: u8 = 2;
 /// The most members of one kind in a group, and the most members in one change. Decoding checks it before allocating.
 pub const MEMBERS_MAX: usize = 64;
 
@@ -194,5 +196,21 @@ impl MembershipChange {
         }
         reader.end()?;
         Ok(Self { changes })
+    }
+}
+
+/// The first entry of an incarnation, of kind `Membership`: it makes one replica the only member, whatever the
+/// membership was. No leader proposes it. The kept replica appends it to its own log as committed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SoleVoter(pub u64);
+
+impl SoleVoter {
+    pub fn encode(self) -> Bytes {
+        [[SOLE_VOTER].as_slice(), &self.0.to_le_bytes()].concat().into()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let id = u64::from_le_bytes(bytes.strip_prefix(&[SOLE_VOTER])?.try_into().ok()?);
+        (id != raft::INVALID_ID).then_some(Self(id))
     }
 }

@@ -2,7 +2,7 @@
 //! never sent.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
 
 use crate::error::MessageError;
 use crate::membership::Membership;
@@ -16,6 +16,7 @@ const FLAG_REJECT: u8 = 1;
 const FLAG_TRANSFER: u8 = 2;
 const FLAG_ENTRIES: u8 = 4;
 const FLAG_SNAPSHOT: u8 = 8;
+const FLAG_DAMAGED: u8 = 16;
 
 /// The Raft message types that are sent between nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -62,6 +63,8 @@ pub struct PeerMessage {
     /// Raft ids, that is `NodeId + 1`.
     pub from: u64,
     pub to: u64,
+    /// The incarnation of the sending replica.
+    pub incarnation: Incarnation,
     pub term: Term,
     pub log_term: Term,
     /// In an append, the index before its first entry.
@@ -72,6 +75,8 @@ pub struct PeerMessage {
     pub reject_hint: RaftIndex,
     /// Marks a vote request of a leadership transfer, which voters may grant despite the leader's lease.
     pub transfer: bool,
+    /// In a follower's response: its files lack records that it acknowledged. The application sets and reads this flag.
+    pub damaged: bool,
     /// Consecutive, the first at `index + 1`.
     pub entries: Vec<LogEntry>,
     pub snapshot: Option<PeerSnapshot>,
@@ -183,11 +188,11 @@ fn decode(
     }
     let kind = PeerMessageKind::from_wire(reader.u8()?)?;
     let flags = reader.u8()?;
-    if flags & !(FLAG_REJECT | FLAG_TRANSFER | FLAG_ENTRIES | FLAG_SNAPSHOT) != 0 {
+    if flags & !(FLAG_REJECT | FLAG_TRANSFER | FLAG_ENTRIES | FLAG_SNAPSHOT | FLAG_DAMAGED) != 0 {
         return Err(MessageError::Unknown { what: "flags", value: flags });
     }
     let present = reader.u8()?;
-    if present & 0xc0 != 0 {
+    if present & 0x80 != 0 {
         return Err(MessageError::Unknown { what: "numbers", value: present });
     }
     let group = GroupId(reader.u64()?);
@@ -203,6 +208,8 @@ fn decode(
         commit: RaftIndex(number(3)?),
         commit_term: Term(number(4)?),
         reject_hint: RaftIndex(number(5)?),
+        incarnation: Incarnation(number(6)?),
+        damaged: flags & FLAG_DAMAGED != 0,
         reject: flags & FLAG_REJECT != 0,
         transfer: flags & FLAG_TRANSFER != 0,
         entries: Vec::new(),
@@ -234,12 +241,8 @@ fn read_entries(
     for _ in 0..count {
         index = index.next();
         let term = Term(reader.u64()?);
-        let kind = match reader.u8()? {
-            0 => EntryKind::Batch,
-            1 => EntryKind::Noop,
-            2 => EntryKind::Membership,
-            value => return Err(MessageError::Unknown { what: "entry kind", value }),
-        };
+        let value = reader.u8()?;
+        let kind = EntryKind::from_byte(value).ok_or(MessageError::Unknown { what: "entry kind", value })?;
         let len = reader.len("entry", limits.entry_size_max_bytes)?;
         let data = data.as_deref_mut().unwrap_or(reader).bytes(len)?;
         entries.push(LogEntry { index, term, kind, data });
@@ -256,15 +259,45 @@ fn read_snapshot(reader: &mut Reader, limits: &MessageLimits) -> Result<PeerSnap
 }
 
 impl PeerMessage {
+    /// A message of this kind with nothing else set.
+    pub fn new(kind: PeerMessageKind, from: u64, to: u64, term: Term) -> Self {
+        Self {
+            kind,
+            from,
+            to,
+            incarnation: Incarnation::ZERO,
+            term,
+            log_term: Term::ZERO,
+            index: RaftIndex::ZERO,
+            commit: RaftIndex::ZERO,
+            commit_term: Term::ZERO,
+            reject: false,
+            reject_hint: RaftIndex::ZERO,
+            transfer: false,
+            damaged: false,
+            entries: Vec::new(),
+            snapshot: None,
+        }
+    }
+
     /// The optional numbers, in the order of their bits in the mask.
-    fn numbers(&self) -> [u64; 6] {
-        [self.term.0, self.log_term.0, self.index.0, self.commit.0, self.commit_term.0, self.reject_hint.0]
+    fn numbers(&self) -> [u64; 7] {
+        [
+            self.term.0,
+            self.log_term.0,
+            self.index.0,
+            self.commit.0,
+            self.commit_term.0,
+            self.reject_hint.0,
+            self.incarnation.0,
+        ]
     }
 
     fn flags(&self) -> u8 {
         let bit = |set: bool, flag: u8| if set { flag } else { 0 };
         bit(self.reject, FLAG_REJECT)
             | bit(self.transfer, FLAG_TRANSFER)
+            | bit(self.damaged, FLAG_DAMAGED)
             | bit(!self.entries.is_empty(), FLAG_ENTRIES)
             | bit(self.snapshot.is_some(), FLAG_SNAPSHOT)
     }

@@ -6,6 +6,7 @@ use std::mem;
 use bytes::Bytes;
 use raft::eraftpb;
 use slog::{Discard, Logger, o};
+use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 
 use crate::admit::Admission;
@@ -105,6 +106,15 @@ impl MultiRaft {
         let mut entry = eraftpb::Entry::default();
         entry.data = batch;
         self.propose_entry(group, entry)
+    }
+
+    /// Proposes to move the partition's log start to `offset`. Returns the entry's index and term.
+    pub fn propose_log_start(
+        &mut self,
+        group: GroupId,
+        offset: KafkaOffset,
+    ) -> Result<(RaftIndex, Term), ProposeError> {
+        self.propose_entry(group, convert::log_start_proposal(offset))
     }
 
     /// Proposes a membership change. Several changes at once go through a joint configuration, which the group leaves
@@ -326,6 +336,11 @@ impl MultiRaft {
             it.node.report_unreachable(peer);
             it.wake_group();
         });
+    }
+
+    /// Wakes a quiescent group on all its members, so that the followers respond to the leader again.
+    pub fn wake(&mut self, group: GroupId) {
+        let _closed_meanwhile = self.with(group, Group::wake_group);
     }
 
     /// Reports that a node is up, so that groups with a member on it may quiesce. Report a restarted node as down

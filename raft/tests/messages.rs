@@ -23,6 +23,8 @@ fn message(kind: PeerMessageKind) -> PeerMessage {
         reject: false,
         reject_hint: RaftIndex(0),
         transfer: false,
+        damaged: false,
+        incarnation: Default::default(),
         entries: Vec::new(),
         snapshot: None,
     }

@@ -23,6 +23,8 @@ fn message(kind: PeerMessageKind, term: u64) -> PeerMessage {
         reject: false,
         reject_hint: RaftIndex::ZERO,
         transfer: false,
+        damaged: false,
+        incarnation: Default::default(),
         entries: Vec::new(),
         snapshot: None,
     }

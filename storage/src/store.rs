@@ -12,10 +12,10 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
-    CompactionBudget, CoreLimits, CoreShared, Delivery, Held, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, PartitionLog, Shipment, UpkeepStats, encode_installed, pack,
+    AppendError, CompactionBudget, CoreLimits, CoreShared, Delivery, Held, LogConfig, LogDescriptor, LogPoint, LogRef,
+    LogStartError, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
 };
-use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
+use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
 
 mod background;
@@ -209,8 +209,19 @@ impl Store {
     /// # Panics
     /// When there is no such group, or the entry cannot follow: both are bugs of the caller.
     pub fn persist_entry(&self, group: GroupId, entry: LogEntry) -> WalSequence {
+        self.try_persist_entry(group, entry).unwrap_or_else(|error| panic!("group {group}: {error}"))
+    }
+
+    /// Like [`Self::persist_entry`], for an entry from a peer.
+    ///
+    /// # Errors
+    /// When the entry cannot follow. Nothing is changed then.
+    ///
+    /// # Panics
+    /// When there is no such group.
+    pub fn try_persist_entry(&self, group: GroupId, entry: LogEntry) -> Result<WalSequence, AppendError> {
         let (log, index, bytes) = (self.existing(group), entry.index, entry.data.len());
-        log.borrow_mut().append(entry.clone());
+        log.borrow_mut().try_append(entry.clone())?;
         let goes_direct = self.inner.goes_direct(&log.borrow(), &entry);
         let (wal, record) = (&self.inner.wal, WalRecord::Entry { group, entry });
         let sequence = if goes_direct { wal.append_held(&record) } else { wal.append(&record) };
@@ -218,7 +229,7 @@ impl Store {
             self.inner.direct.hold(&log, Held { index, sequence });
         }
         self.inner.note_appended(bytes);
-        sequence
+        Ok(sequence)
     }
 
     /// # Panics
@@ -254,16 +265,59 @@ impl Store {
     /// # Panics
     /// When there is no such group, or it has more than that already: both are bugs of the caller.
     pub fn install_snapshot(&self, group: GroupId, start: LogPoint, members: Bytes) -> LogRef {
+        self.install_snapshot_with(group, start, members, ProducerState::default())
+    }
+
+    /// Like [`Self::install_snapshot`], with the producers of the records before `start`.
+    ///
+    /// # Panics
+    /// As [`Self::install_snapshot`].
+    pub fn install_snapshot_with(
+        &self,
+        group: GroupId,
+        start: LogPoint,
+        members: Bytes,
+        producers: ProducerState,
+    ) -> LogRef {
         let old = self.existing(group);
         assert!(
             old.borrow().commit < start.index,
             "group {group} has already committed snapshot index {}",
             start.index
         );
-        let log = old.borrow_mut().begin_again(start, members.clone());
-        let descriptor = log.descriptor.encode();
-        self.inner.wal.append(&WalRecord::Snapshot { group, index: start.index, members, descriptor });
+        let mut log = old.borrow_mut().begin_again(start, members.clone());
+        let record = if producers.is_empty() {
+            WalRecord::Snapshot { group, index: start.index, members, descriptor: log.descriptor.encode() }
+        } else {
+            log.inherit(producers);
+            WalRecord::Installed { group, state: encode_installed(&log) }
+        };
+        self.inner.wal.append(&record);
         self.inner.take_place(group, log)
+    }
+
+    /// Continues the group from this log alone. One record makes that durable. It holds the incarnation's first entry,
+    /// with the data `members` and a term of at least `term_min`.
+    ///
+    /// # Panics
+    /// When there is no such group.
+    pub fn begin_incarnation(&self, group: GroupId, incarnation: Incarnation, term_min: Term, members: Bytes) {
+        let log = self.existing(group);
+        let mut log = log.borrow_mut();
+        let term = term_min.max(log.hard_state.term.max(log.last_term()).next());
+        let entry = LogEntry { index: log.last_index().next(), term, kind: EntryKind::Membership, data: members };
+        if let Err(error) = log.begin_incarnation(incarnation, entry.clone()) {
+            panic!("group {group}: {error}");
+        }
+        self.inner.wal.append(&WalRecord::Incarnation { group, incarnation, entry });
+    }
+
+    /// Waits until everything appended to the write-ahead log so far is durable.
+    ///
+    /// # Errors
+    /// When the write-ahead log fails or closes.
+    pub async fn sync(&self) -> Result<(), StorageError> {
+        self.inner.wait_durable(self.inner.wal.last_appended()).await
     }
 
     /// A damaged log begins anew: it is empty, and its group gives it everything again. One record makes that durable; term and vote

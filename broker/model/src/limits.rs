@@ -225,7 +225,7 @@ pub const SHIPMENT_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Delay before a declined shipment is offered again, so that the log can be compacted. The receiver's drive may be
 /// full.
-pub const SHIPMENT_DECLINED_PAUSE: Duration = Duration::from_secs(300);
+pub const SHIPMENT_DECLINED_PAUSE: Duration = Duration::from_secs(60);
 
 /// Size of a shipment's manifest: its files and the partition's producers.
 pub const SHIPMENT_CONTENTS_MAX_BYTES: u64 = 128 * 1024 * 1024;

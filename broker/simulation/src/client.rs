@@ -10,25 +10,26 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchBuilder, Marker};
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{LeaderEpoch, ProducerEpoch, ProducerId};
-use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;
 use super::faults::Fault;
-use super::model::{Model, Verdict, name};
+use super::model::{History, Model, Verdict, name};
 use super::process::SimCore;
+use super::seen::Count;
 
 /// Batches that a producer may send again although it knows where they are; a partition remembers five.
 const AGAIN_MAX: usize = 4;
 
+/// Few enough for compaction to remove records.
+const KEYS: u64 = 8;
+
 type Outcome = Result<(), ErrorCode>;
 
 pub(super) struct Client {
-    pub(super) group: GroupId,
+    pub(super) history: History,
     id: ProducerId,
     transactional: bool,
-    /// Its partition remembers what it wrote, as nothing of it is deleted.
-    is_remembered: bool,
     next_sequence: i32,
     /// Of the newest leader that it knows. It does not go back to one of before, which may not have heard that it was deposed.
     leader_epoch: LeaderEpoch,
@@ -37,8 +38,6 @@ pub(super) struct Client {
     waits: Option<Waits>,
     /// Acknowledged: first sequence, records, bytes.
     last: VecDeque<(i32, i32, Bytes)>,
-    /// Times that a host had no room for what it sent.
-    pub(super) refused: usize,
     fault: Fault,
 }
 
@@ -55,20 +54,22 @@ enum What {
 }
 
 impl Client {
-    pub(super) fn new(group: GroupId, id: i64, is_remembered: bool, fault: Fault) -> Self {
+    pub(super) fn new(history: History, id: i64, fault: Fault) -> Self {
         Self {
-            group,
+            history,
             id: ProducerId(id),
             transactional: id % 2 == 0,
-            is_remembered,
             next_sequence: 0,
             leader_epoch: LeaderEpoch::default(),
             written: 0,
             waits: None,
             last: VecDeque::new(),
-            refused: 0,
             fault,
         }
+    }
+
+    pub(super) fn has_written(&self) -> bool {
+        self.next_sequence > 0
     }
 
     /// Looks at what it waits for, or sends to a host.
@@ -86,7 +87,7 @@ impl Client {
             },
             None => {
                 if let Some(host) = host {
-                    waits.answer = self.send(&waits.what, host)?;
+                    waits.answer = self.send(&waits.what, host, model)?;
                 }
                 if self.fault == Fault::EarlyAnswers
                     && let Some((offset, _)) = waits.answer
@@ -103,7 +104,7 @@ impl Client {
         if self.transactional && self.written > 0 && random.one_in(3) {
             return What::End(if random.one_in(3) { Marker::Abort } else { Marker::Commit });
         }
-        if !self.last.is_empty() && !self.transactional && self.is_remembered && random.one_in(5) {
+        if !self.last.is_empty() && !self.transactional && random.one_in(5) {
             let at = usize::try_from(random.below(self.last.len() as u64)).unwrap();
             let (sequence, count, bytes) = self.last[at].clone();
             return What::Batch { sequence, count, bytes };
@@ -117,13 +118,22 @@ impl Client {
             // Some are large enough for a direct append.
             let times = if random.one_in(6) { 1000 } else { 1 };
             let value = format!("{}-{}", self.id.0, sequence + record).repeat(times);
-            builder.push(BEGIN, None, Some(value.as_bytes()), &[]).unwrap();
+            builder
+                .push(BEGIN, Some(&[b'a' + u8::try_from(random.below(KEYS)).unwrap()]), Some(value.as_bytes()), &[])
+                .unwrap();
         }
         What::Batch { sequence, count, bytes: builder.build().unwrap().freeze() }
     }
 
-    fn send(&mut self, what: &What, host: &SimCore) -> Result<Option<(i64, Receiver<Outcome>)>, String> {
-        let Some(partition) = host.partition(self.group) else { return Ok(None) };
+    fn send(
+        &mut self,
+        what: &What,
+        host: &SimCore,
+        model: &mut Model,
+    ) -> Result<Option<(i64, Receiver<Outcome>)>, String> {
+        let partition =
+            host.partition(self.history.group).filter(|it| it.borrow().incarnation() == self.history.incarnation);
+        let Some(partition) = partition else { return Ok(None) };
         let (mut partition, now) = (partition.borrow_mut(), host.clock.get().wall);
         if partition.leads() {
             if partition.leader_epoch() < self.leader_epoch {
@@ -162,19 +172,13 @@ impl Client {
         match refused {
             // Its drive is full, or it is damaged.
             ErrorCode::KafkaStorageError => {
-                self.refused += 1;
+                model.seen.note(Count::Refusals);
                 Ok(None)
             }
             ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas => Ok(None),
             code => {
                 let log = partition.log.borrow();
                 let (id, sequence, known) = (self.id.0, self.next_sequence, log.producers().get(self.id));
-                // A replica that began after its records were deleted expects sequence 0 after a marker, or a batch that it once
-                // turned away (ARCHITECTURE.md, "Known and small"). A real client goes on with another epoch.
-                let is_forgotten = log.descriptor().start.index.0 > 0 && known.is_none_or(|it| it.batches.is_empty());
-                if is_forgotten && code == ErrorCode::OutOfOrderSequenceNumber {
-                    return Ok(None);
-                }
                 Err(format!("producer {id} is refused at sequence {sequence}: {code:?}; {log:?} knows {known:?}"))
             }
         }
@@ -185,7 +189,12 @@ impl Client {
             self.written = 0;
             return Ok(());
         };
-        model.acknowledges(self.group, name(self.id, ProducerEpoch(0), sequence), offset, offset + i64::from(count))?;
+        model.acknowledges(
+            self.history,
+            name(self.id, ProducerEpoch(0), sequence),
+            offset,
+            offset + i64::from(count),
+        )?;
         if sequence == self.next_sequence {
             self.next_sequence += count;
             self.written += 1;

@@ -11,8 +11,9 @@ use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, 
 use thalweg_protocol::messages::{OffsetCommitRequest, TopicName};
 use thalweg_storage::io::sim::SimRandom;
 
-use super::model::Verdict;
+use super::model::{Model, Verdict};
 use super::process::SimCore;
+use super::seen::Count;
 
 const GROUP: &str = "committer";
 const TOPIC: &str = "read";
@@ -23,8 +24,6 @@ pub(super) struct Committer {
     sent: i64,
     kept: i64,
     waits: Option<Waits>,
-    /// Fetches that were answered.
-    pub(super) fetched: usize,
 }
 
 enum Waits {
@@ -35,7 +34,7 @@ enum Waits {
 
 impl Committer {
     /// Looks at what it waits for, or asks whoever coordinates.
-    pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom) -> Verdict {
+    pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom, model: &mut Model) -> Verdict {
         match self.waits.take() {
             Some(Waits::Commit(offset, mut answer)) => match answer.try_recv() {
                 Ok(Some(Response::OffsetCommit(response)))
@@ -48,10 +47,9 @@ impl Committer {
                 _ => {}
             },
             Some(Waits::Fetch(kept, mut answer)) => match answer.try_recv() {
-                Ok(Some(Response::OffsetFetch(response))) if response.error_code == 0 => {
-                    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-                    let found = partitions.next().map_or(-1, |partition| partition.committed_offset);
-                    self.fetched += 1;
+                Ok(Some(response)) => {
+                    let Some(found) = fetched_offset(&response) else { return Ok(()) };
+                    model.seen.note(Count::OffsetFetches);
                     if found < kept || found > self.sent {
                         return Err(format!(
                             "offset {found} is committed, after {kept} was; {} was the last",
@@ -69,38 +67,50 @@ impl Committer {
 
     fn ask(&mut self, core: &SimCore, random: &mut SimRandom) -> Option<Waits> {
         let group = core.internal(OFFSETS_TOPIC)?;
-        let caller = |token: ReplyToken| Caller {
-            token,
-            version: 8,
-            client_id: StrBytes::default(),
-            client_host: StrBytes::default(),
-            rights: Rights::default(),
-        };
         if self.kept > 0 && random.one_in(2) {
-            let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
-            let request = OffsetFetchRequestGroup::default()
-                .with_group_id(StrBytes::from_static_str(GROUP).into())
-                .with_topics(Some(vec![topic]));
-            let asked = core.ask(&core.shards.groups, group, move |shard, token, now| {
-                shard.fetch(&request, false, &caller(token), now)
-            })?;
-            return Some(Waits::Fetch(self.kept, asked));
+            return Some(Waits::Fetch(self.kept, fetch(core, StrBytes::from_static_str(GROUP), false)?));
         }
         let offset = self.sent + 1;
         let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-        let topic = OffsetCommitRequestTopic::default().with_name(name()).with_partitions(vec![partition]);
+        let topic = OffsetCommitRequestTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
         let request = OffsetCommitRequest::default()
             .with_group_id(StrBytes::from_static_str(GROUP).into())
             .with_generation_id_or_member_epoch(-1)
             .with_retention_time_ms(-1)
             .with_topics(vec![topic]);
-        let asked =
-            core.ask(&core.shards.groups, group, move |shard, token, now| shard.commit(&request, &caller(token), now))?;
+        let asked = core
+            .ask(&core.shards.groups, group, move |shard, token, now| shard.commit(&request, &caller(token, 8), now))?;
         self.sent = offset;
         Some(Waits::Commit(offset, asked))
     }
 }
 
-fn name() -> TopicName {
+pub(super) fn topic_name() -> TopicName {
     StrBytes::from_static_str(TOPIC).into()
+}
+
+pub(super) fn caller(token: ReplyToken, version: i16) -> Caller {
+    Caller {
+        token,
+        version,
+        client_id: StrBytes::default(),
+        client_host: StrBytes::default(),
+        rights: Rights::default(),
+    }
+}
+
+pub(super) fn fetch(core: &SimCore, group_id: StrBytes, require_stable: bool) -> Option<Receiver<Response>> {
+    let topic = OffsetFetchRequestTopics::default().with_name(topic_name()).with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequestGroup::default().with_group_id(group_id.into()).with_topics(Some(vec![topic]));
+    core.ask(&core.shards.groups, core.internal(OFFSETS_TOPIC)?, move |shard, token, now| {
+        shard.fetch(&request, require_stable, &caller(token, 8), now)
+    })
+}
+
+/// The offset in a response without errors, or -1 if none is committed.
+pub(super) fn fetched_offset(response: &Response) -> Option<i64> {
+    let Response::OffsetFetch(response) = response else { return None };
+    let partition = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+    let is_ok = response.error_code == 0 && partition.is_none_or(|partition| partition.error_code == 0);
+    is_ok.then(|| partition.map_or(-1, |partition| partition.committed_offset))
 }

@@ -1,13 +1,16 @@
 //! Coordinators on a simulated host: shards beside the partitions of internal topics that it leads, driven as a core drives them.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
+use futures::channel::oneshot;
 use thalweg_broker::partition::PartitionRef;
+use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_broker::shards::drive::ShardHost;
 use thalweg_broker::shards::{Coordinators, Hosted, drive};
-use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC};
+use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::share::{STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
 use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
 use thalweg_coordinator::{Effects, ReplyToken, Shard, share};
@@ -18,9 +21,9 @@ use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{NodeId, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::GroupId;
 
-use super::network::Said;
+use super::network::Payload;
+use super::peers::PERIOD_TICKS;
 use super::process::SimCore;
-use super::upkeep::ASK_TICKS;
 
 /// Ticks after which nobody is expected to say any more what became of a marker.
 const MARKER_TICKS: u32 = 20;
@@ -35,8 +38,6 @@ pub(super) struct Shards {
     asked: RefCell<BTreeMap<u64, Asked>>,
     /// Markings that need all that the controller has decided: they wait for a feature of this name.
     inherited: RefCell<Vec<Inherited>>,
-    /// Markings and producer ids so far.
-    count: Cell<u64>,
 }
 
 /// The feature that is waited for, and what is to be marked then.
@@ -63,7 +64,7 @@ struct Asked {
 #[derive(Clone, Copy)]
 pub(super) struct MarkerOrder {
     id: u64,
-    group: GroupId,
+    pub(super) group: GroupId,
     end: EndRequest,
     marker: Marker,
 }
@@ -84,8 +85,22 @@ impl ShardHost<GroupShard> for SimCore {
         self.partition(hosted.group)
     }
 
-    fn run(&self, _: &Rc<Hosted<GroupShard>>, errand: Errand) {
-        unreachable!("nobody commits offsets in a transaction here: {errand:?}");
+    fn run(&self, hosted: &Rc<Hosted<GroupShard>>, errand: Errand) {
+        let (token, appended) = match errand {
+            Errand::Offsets { token, batch, guard } => {
+                (token, self.replicas.with(hosted.group, |partition| partition.append_offsets(self, &batch, guard)))
+            }
+            Errand::End { token, end, commit } => {
+                let marker = if commit { Marker::Commit } else { Marker::Abort };
+                (token, self.replicas.with(hosted.group, |it| it.end_transaction(self, &end, marker, self.timestamp())))
+            }
+        };
+        let fate = appended.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)).unwrap_or_else(|code| {
+            let (sender, fate) = oneshot::channel();
+            sender.send(Err(code)).unwrap();
+            fate
+        });
+        let _unloaded = hosted.appends.unbounded_send((token, fate));
     }
 }
 
@@ -99,8 +114,7 @@ impl ShardHost<ShareStateShard> for SimCore {
     }
 
     fn run(&self, hosted: &Rc<Hosted<ShareStateShard>>, share::Errand::DeleteBefore(offset): share::Errand) {
-        self.store.persist_log_start(hosted.group, offset).unwrap();
-        self.touch(hosted.group);
+        self.delete_records(hosted.group, offset);
     }
 }
 
@@ -141,8 +155,8 @@ impl SimCore {
             self.shards.asked.borrow_mut().insert(id, Asked { hosted, marking, partition, until });
             match info.map(|info| info.group) {
                 // Who leads it answers; who asks hears it over the network too, after everything that it does now.
-                Some(group) => self.tell_everybody(&Said::Mark(MarkerOrder { id, group, end, marker })),
-                None => self.say(self.birth.node, Said::Marked(MarkerFate { id, result: Ok(()) })),
+                Some(group) => self.tell_everybody(&Payload::Mark(MarkerOrder { id, group, end, marker })),
+                None => self.say(self.birth.node, Payload::Marked(MarkerFate { id, result: Ok(()) })),
             }
         }
     }
@@ -154,18 +168,10 @@ impl SimCore {
             self.shards.inherited.borrow_mut().extract_if(.., |(feature, ..)| image.feature(feature) > 0).collect();
         known.iter().for_each(|(_, hosted, marking)| self.order_markers(hosted, marking));
         let unknown = self.shards.inherited.borrow();
-        if !unknown.is_empty() && self.clock.get().ticks.is_multiple_of(ASK_TICKS) {
+        if !unknown.is_empty() && self.clock.get().ticks.is_multiple_of(PERIOD_TICKS) {
             let levels = unknown.iter().map(|(feature, ..)| (feature.clone(), 1)).collect();
             self.tell_controller(vec![Command::SetFeatures { levels }]);
         }
-    }
-
-    /// Different in every process of every host.
-    fn next_id(&self) -> u64 {
-        let count = self.shards.count.get() + 1;
-        self.shards.count.set(count);
-        let node = u64::try_from(self.birth.node.0).unwrap() + 1;
-        node << 40 | self.birth.incarnation << 20 | count
     }
 
     /// The group of the one partition of an internal topic.
@@ -176,16 +182,18 @@ impl SimCore {
     /// Shards are there as soon as this process serves their partitions, and do what is due.
     pub(super) fn tick_shards(&self) {
         if let Some(group) = self.internal(OFFSETS_TOPIC).filter(|group| self.serves(*group)) {
-            self.host(&self.shards.groups, group, || GroupShard::new(GroupConfig::default(), self.next_id()));
+            self.host(|shards| &shards.groups, group, || GroupShard::new(GroupConfig::default(), self.next_id()));
         }
         if let Some(group) = self.internal(STATE_TOPIC).filter(|group| self.serves(*group)) {
             let epoch = || self.partition(group).unwrap().borrow().leader_epoch().0;
-            self.host(&self.shards.transactions, group, || {
-                TransactionShard::new(TransactionConfig::default(), epoch())
-            });
+            self.host(
+                |shards| &shards.transactions,
+                group,
+                || TransactionShard::new(TransactionConfig::default(), epoch()),
+            );
         }
         if let Some(group) = self.internal(SHARE_TOPIC).filter(|group| self.serves(*group)) {
-            self.host(&self.shards.shares, group, || ShareStateShard::new(share_config()));
+            self.host(|shards| &shards.shares, group, || ShareStateShard::new(share_config()));
         }
         self.order_inherited();
         self.shards.groups.all().iter().for_each(|hosted| drive::tick(self, hosted));
@@ -204,16 +212,20 @@ impl SimCore {
         }
     }
 
-    fn host<S: Shard>(&self, of: &Coordinators<S>, group: GroupId, open: impl FnOnce() -> S)
+    fn host<S: Shard>(&self, of: fn(&Shards) -> &Coordinators<S>, group: GroupId, open: impl FnOnce() -> S)
     where
         Self: ShardHost<S>,
     {
-        if of.get(group).is_none() {
-            let (hosted, queue) = of.host(group, open());
+        if of(&self.shards).get(group).is_none() {
+            let (hosted, queue) = of(&self.shards).host(group, open());
             let core = self.clone();
             self.spawn(async move {
                 if drive::load(&core, &hosted).await {
                     drive::report_appends(&core, &hosted, queue).await;
+                } else {
+                    // Its log may be damaged. The next tick loads it again.
+                    core.sleep(Duration::from_secs(1)).await;
+                    of(&core.shards).forget(&hosted);
                 }
             });
         }
@@ -238,7 +250,7 @@ impl SimCore {
         of: &Coordinators<S>,
         group: GroupId,
         handle: impl FnOnce(&mut S, ReplyToken, TimestampMs) -> Effects<S> + 'static,
-    ) -> Option<futures::channel::oneshot::Receiver<S::Response>>
+    ) -> Option<oneshot::Receiver<S::Response>>
     where
         Self: ShardHost<S>,
     {
@@ -262,14 +274,17 @@ impl SimCore {
         Some(answer)
     }
 
-    fn tell_everybody(&self, said: &Said) {
-        super::run::HOSTS.into_iter().for_each(|node| self.say(node, said.clone()));
+    fn tell_everybody(&self, payload: &Payload) {
+        super::run::HOSTS.into_iter().for_each(|node| self.say(node, payload.clone()));
     }
 
     /// Writes a marker where this process leads the partition.
     pub(super) fn write_marker(&self, from: NodeId, order: MarkerOrder) {
         let MarkerOrder { id, group, end, marker } = order;
         let Some(partition) = self.partition(group).filter(|partition| partition.borrow().serves()) else { return };
+        if self.internal(OFFSETS_TOPIC) == Some(group) {
+            return self.write_offsets_marker(from, order);
+        }
         let appended = partition.borrow_mut().end_transaction(self, &end, marker, self.clock.get().wall);
         let core = self.clone();
         self.spawn(async move {
@@ -277,7 +292,26 @@ impl SimCore {
                 Ok(fate) => fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
                 Err(code) => Err(code),
             };
-            core.say(from, Said::Marked(MarkerFate { id, result }));
+            core.say(from, Payload::Marked(MarkerFate { id, result }));
+        });
+    }
+
+    /// The marker goes through the group shard, so that it takes effect after the shard's earlier appends.
+    fn write_offsets_marker(&self, from: NodeId, MarkerOrder { id, group, end, marker }: MarkerOrder) {
+        let commit = marker == Marker::Commit;
+        let asked = self
+            .ask(&self.shards.groups, group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
+        let (core, Some(asked)) = (self.clone(), asked) else { return };
+        self.spawn(async move {
+            let Ok(Response::TransactionEnd(code)) = asked.await else { return };
+            let result = match ErrorCode::from_code(code).unwrap() {
+                ErrorCode::None => Ok(()),
+                ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::CoordinatorLoadInProgress
+                | ErrorCode::NotCoordinator => Err(ErrorCode::NotLeaderOrFollower),
+                code => Err(code),
+            };
+            core.say(from, Payload::Marked(MarkerFate { id, result }));
         });
     }
 

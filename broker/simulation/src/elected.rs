@@ -33,7 +33,7 @@ fn a_leader_that_stays_one_takes_the_first_batch_first() {
     let mut partition = partition.borrow_mut();
     let me = core.birth.node;
     let other = FOUNDERS.into_iter().find(|node| *node != me).unwrap();
-    let hand_over = |to| core.raft.borrow_mut().transfer_leader(GROUP, raft_id(to)).unwrap();
+    let hand_over = |to| core.replicas.raft.borrow_mut().transfer_leader(GROUP, raft_id(to)).unwrap();
     hand_over(other);
     assert_eq!(produce(&core, &mut partition, 0), Err(ErrorCode::NotLeaderOrFollower));
     // To itself: that calls it off.

@@ -29,9 +29,21 @@ pub(super) enum Fault {
     KeptLeaders,
     /// Replicas on a dead drive stay as they are.
     LeftDamaged,
+    /// A damaged follower discards its whole log.
+    DiscardedLogs,
+    /// Replicas take messages of any incarnation.
+    IgnoredIncarnations,
+    /// The controller does not record which nodes were down when a topic was created.
+    UnmarkedAbsences,
+    /// A new leader calls all replicas in sync.
+    TrustedFollowers,
+    /// DeleteRecords moves only the leader's log start.
+    LocalDeletes,
+    /// A snapshot carries no producer state.
+    SnapshotsWithoutProducers,
 }
 
-const ALL: [Fault; 11] = [
+const ALL: [Fault; 17] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -43,6 +55,12 @@ const ALL: [Fault; 11] = [
     Fault::BelievedSyncs,
     Fault::KeptLeaders,
     Fault::LeftDamaged,
+    Fault::DiscardedLogs,
+    Fault::IgnoredIncarnations,
+    Fault::UnmarkedAbsences,
+    Fault::TrustedFollowers,
+    Fault::LocalDeletes,
+    Fault::SnapshotsWithoutProducers,
 ];
 
 impl Fault {
@@ -61,7 +79,11 @@ impl Fault {
             Self::LateWrites => &["write-ahead log is damaged"],
             Self::BelievedSyncs => &["SegmentDamaged"],
             Self::KeptLeaders => &["has no room, and still leads"],
-            Self::LeftDamaged => &["hosts do not come to agree"],
+            Self::LeftDamaged | Self::DiscardedLogs | Self::UnmarkedAbsences => &["does not become healthy"],
+            Self::IgnoredIncarnations => &["commits something else", "rejects a message"],
+            Self::TrustedFollowers => &["in sync with"],
+            Self::LocalDeletes => &["deleted was up to"],
+            Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
         }
     }
 

@@ -1,55 +1,101 @@
-//! The end of a run: everything works again, so all hosts must come to agree, to have all that was acknowledged, and to rest.
+//! The end of a run. Without further faults, every partition must become healthy and writable, all replicas must serve
+//! the committed records, and all groups must quiesce.
 
 use std::collections::BTreeSet;
 
-use super::content::content;
-use super::machine::Room;
-use super::model::Verdict;
-use super::process::SimCore;
-use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS};
+use thalweg_broker::controller::GROUP;
+use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
+use thalweg_raft_types::RaftIndex;
 
-/// Rounds after healing within which all hosts agree, and then those within which they rest.
-const ROUNDS_MAX: usize = 600;
-/// Between two lists of all replicas in a trace.
-const TRACE_ROUNDS: usize = 20;
+use super::client::Client;
+use super::machine::Room;
+use super::model::{History, Verdict, View};
+use super::process::SimCore;
+use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS, current_history, user_groups};
+use super::seen::Count;
+
+/// The rounds in which the clients keep working.
+const WORK_ROUNDS: usize = 120;
+/// The limit for each later phase. It exceeds the longest pause of repairs and shipments.
+const ROUNDS_MAX: usize = 2000;
+/// The rounds between two traces of all replicas.
+const TRACE_ROUNDS: usize = 100;
 
 impl Run {
-    /// Everything works again: clients are answered, all hosts have all, and then there is nothing left to say.
     pub(super) fn heal(&mut self) -> Verdict {
+        self.end_faults();
+        for round in 0..ROUNDS_MAX {
+            let is_cramped = self.machines.iter().any(|machine| machine.room == Room::None);
+            if round >= WORK_ROUNDS && !is_cramped {
+                break;
+            }
+            self.calm_round()?;
+            self.relieve(round)?;
+            if user_groups(&self.model.image()).is_empty() {
+                self.operate()?;
+            }
+            (0..CLIENTS).try_for_each(|_| self.client())?;
+            (0..TRANSACTORS * 2).try_for_each(|_| self.application())?;
+        }
+        self.until("the cluster level is not raised", Self::upgrade)?;
+        (0..HOSTS.len()).try_for_each(|at| self.scrub(at))?;
+        self.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))?;
+        self.write_everywhere()?;
+        self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
+        self.check_logs()?;
+        self.until("idle groups do not quiesce", |run| {
+            Ok(run.cores().all(|core| core.replicas.raft.borrow().awake() == 0))
+        })
+    }
+
+    fn end_faults(&mut self) {
         self.network.heal();
         self.is_calm = true;
-        for at in 0..HOSTS.len() {
-            self.machines[at].slow_down(0);
-            self.machines[at].disk.change_faults(|faults| faults.syncs_until_loss = None);
-            if self.machines[at].room == Room::Nearly {
-                self.machines[at].leave_room(Room::Plenty, &mut self.random);
+        for machine in &mut self.machines {
+            machine.slow_down(0);
+            machine.down_until = 0;
+            machine.disk.change_faults(|faults| faults.syncs_until_loss = None);
+            if machine.room == Room::Nearly {
+                machine.leave_room(Room::Plenty, &mut self.random);
             }
-            if self.machines[at].live.is_none() {
-                self.machines[at].start();
+            if machine.live.is_none() {
+                machine.start();
             }
         }
-        let before = self.model.acknowledged();
-        for round in 0..ROUNDS_MAX {
+    }
+
+    /// Runs calm rounds until `is_done`.
+    fn until(&mut self, failure: &str, mut is_done: impl FnMut(&mut Self) -> Result<bool, String>) -> Verdict {
+        for round in 1..=ROUNDS_MAX {
             self.calm_round()?;
+            if is_done(self)? {
+                return Ok(());
+            }
             if round.is_multiple_of(TRACE_ROUNDS) {
                 tracing::debug!(round, "healing{}", self.standing());
             }
-            self.relieve(round)?;
-            if self.model.image().topics.values().all(|topic| topic.internal) {
-                self.operate()?;
-            }
-            if round < ROUNDS_MAX / 3 {
-                (0..CLIENTS).try_for_each(|_| self.client())?;
-                (0..TRANSACTORS * 2).try_for_each(|_| self.application())?;
-            } else if self.agree() {
-                self.check_logs()?;
-                return match self.model.acknowledged() > before {
-                    true => self.come_to_rest(),
-                    false => Err(format!("nothing is acknowledged after healing: {}", self.standing())),
-                };
-            }
         }
-        Err(format!("hosts do not come to agree: {}", self.standing()))
+        Err(format!("{failure}: {}", self.standing()))
+    }
+
+    fn upgrade(&mut self) -> Result<bool, String> {
+        let level = ClusterLevel::INCARNATIONS;
+        let is_raised = self.model.image().level >= level;
+        if let Some(leader) = self.leader(GROUP).filter(|_| !is_raised) {
+            leader.tell_controller(vec![Command::RaiseLevel { level }]);
+        }
+        Ok(is_raised)
+    }
+
+    fn write_everywhere(&mut self) -> Verdict {
+        let image = self.model.image();
+        let histories = user_groups(&image).into_iter().filter_map(|group| current_history(&image, group));
+        let mut clients: Vec<Client> = histories.map(|history| self.new_client(history)).collect();
+        self.until("a partition takes no writes", |run| {
+            clients.iter_mut().try_for_each(|client| run.produce(client))?;
+            clients.retain(|client| !client.has_written());
+            Ok(clients.is_empty())
+        })
     }
 
     pub(super) fn calm_round(&mut self) -> Verdict {
@@ -66,78 +112,87 @@ impl Run {
         Ok(())
     }
 
-    fn come_to_rest(&mut self) -> Verdict {
-        for _ in 0..ROUNDS_MAX {
-            self.calm_round()?;
-            if self.cores().all(|core| core.raft.borrow().awake() == 0) {
-                return Ok(());
-            }
-        }
-        Err(format!("groups with nothing to do do not rest: {}", self.standing()))
-    }
-
-    /// Where every replica is, for messages of failed runs.
+    /// The state of every replica, for the message of a failed run.
     pub(super) fn standing(&self) -> String {
-        let mut text = String::new();
+        let mut text = format!("{:?}", self.hazards);
         for core in self.cores() {
-            let raft = core.raft.borrow();
-            text += &format!("\n host {}, image {}", core.birth.node, core.image.borrow().version);
-            for group in raft.groups() {
+            let raft = core.replicas.raft.borrow();
+            let versions = (core.image.borrow().version, core.settled.borrow().version);
+            text += &format!("\n host {}, core {}, images {versions:?}", core.birth.node, core.id);
+            for log in core.store.logs() {
+                let (log, damage) = (log.borrow(), core.store.damaged());
+                let (group, descriptor) = (log.group(), log.descriptor());
                 let (status, members, matched) = (raft.status(group), raft.membership(group), raft.matched(group));
-                text += &format!("\n  {group}: {status:?}, {members:?}, known to match {matched:?}");
-                if let Some(log) = core.store.log(group) {
-                    let (log, damage) = (log.borrow(), core.store.damaged());
-                    let damage = damage.iter().find(|(damaged, _)| *damaged == group).map(|(_, damage)| damage);
-                    let (from, remembers) = (log.descriptor().votes_from, log.descriptor().remembers);
-                    text += &format!(", votes from {from} and remembers term {remembers}, damage {damage:?}");
-                }
+                let damage = damage.iter().find(|(damaged, _)| *damaged == group).map(|(_, damage)| damage);
+                text +=
+                    &format!("\n  {group}: {:?}, {status:?}, {members:?}, matched {matched:?}", descriptor.incarnation);
+                text += &format!(", votes from {}, damage {damage:?}", descriptor.votes_from);
+                let refusal = core.replicas.with(group, |partition| (partition.in_sync(), partition.refusal(core)));
+                text += &format!(", in sync and refusal {refusal:?}");
             }
         }
-        let image = self.model.image();
-        text + &format!(
-            "\n wanted: {:?}",
-            image.topics.values().flat_map(|topic| &topic.partitions).collect::<Vec<_>>()
-        )
+        self.model
+            .image()
+            .topics
+            .values()
+            .flat_map(|topic| &topic.partitions)
+            .for_each(|info| text += &format!("\n {info:?}"));
+        text
     }
 
-    fn agree(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let image = self.model.image();
-        let partitions: Vec<_> = image.topics.values().flat_map(|topic| &topic.partitions).collect();
-        let all = self.cores().count() == HOSTS.len()
-            && self.cores().all(|core| core.image.borrow().version == image.version);
-        let has_decided =
-            |core: &SimCore| !core.shards.transactions.all().iter().any(|hosted| hosted.shard.borrow().is_marking());
-        let is_whole = |core: &SimCore| core.store.damaged().is_empty();
-        all && self.cores().all(has_decided)
-            && self.cores().all(is_whole)
-            && partitions.iter().all(|info| {
-                let replicas = self.cores().filter(|core| info.replicas.contains(&core.birth.node.0));
-                let ends: Option<BTreeSet<_>> = replicas
-                    .map(|core| {
-                        let log = core.store.log(info.group)?;
-                        let log = log.borrow();
-                        Some((log.commit_index(), log.last_index()))
-                    })
-                    .collect();
-                let same = ends.is_some_and(|ends| ends.len() == 1 && ends.iter().all(|(commit, last)| commit == last));
-                same && !info.is_reassigning()
-            })
+        let is_settled = |core: &SimCore| {
+            let is_marking = core.shards.transactions.all().iter().any(|hosted| hosted.shard.borrow().is_marking());
+            core.settled.borrow().version == image.version && !is_marking && core.store.damaged().is_empty()
+        };
+        self.machines.iter().all(|machine| machine.live.is_some())
+            && self.cores().all(is_settled)
+            && image.topics.values().flat_map(|topic| &topic.partitions).all(|info| self.is_partition_healthy(info))
     }
 
+    /// All assigned replicas and no others exist, are in sync, and have committed the same log.
+    fn is_partition_healthy(&self, info: &PartitionInfo) -> bool {
+        let (group, assigned) = (info.group, info.replicas.iter().copied().collect::<BTreeSet<i32>>());
+        let Some(leader) = self.leader(group) else { return false };
+        let is_writable = leader.replicas.with(group, |partition| {
+            partition.refusal(&leader).is_none() && assigned == partition.in_sync().into_iter().collect()
+        });
+        let logs: Vec<_> = self.cores().filter_map(|core| Some((core.birth.node.0, core.store.log(group)?))).collect();
+        let indexes = logs.iter().flat_map(|(_, log)| [log.borrow().commit_index(), log.borrow().last_index()]);
+        is_writable == Some(true)
+            && !info.is_reassigning()
+            && info.kept_of.is_empty()
+            && assigned == logs.iter().map(|(node, _)| *node).collect()
+            && logs.iter().all(|(_, log)| log.borrow().descriptor().incarnation == info.recovery.incarnation)
+            && indexes.collect::<BTreeSet<_>>().len() == 1
+    }
+
+    /// Reads every replica from its log start to its end.
     fn check_logs(&mut self) -> Verdict {
         let image = self.model.image();
-        for machine in &mut self.machines {
-            let Some(process) = &mut machine.live else { continue };
-            // Retention may be under way.
-            process.go_on(None);
-            let mine = image.topics.values().filter(|topic| !topic.internal).flat_map(|topic| &topic.partitions);
-            for info in mine.filter(|info| info.replicas.contains(&machine.node.0)) {
-                self.model.shows(machine.node, &process.core.store.log(info.group).unwrap().borrow())?;
-                let found = content(process, info.group);
-                self.seen.snapshots += usize::from(found.began_late);
-                self.model.holds(machine.node, info.group, &found.batches)?;
-                self.model.decided(machine.node, info.group, &found.markers)?;
+        for info in image.topics.values().flat_map(|topic| &topic.partitions) {
+            let (group, mut first) = (info.group, None);
+            for process in self.machines.iter_mut().filter_map(|machine| machine.live.as_mut()) {
+                let core = process.owner(group).clone();
+                let (node, Some(log)) = (core.birth.node, core.store.log(group)) else { continue };
+                let view = View::of(&log.borrow());
+                if !first.get_or_insert_with(|| view.clone()).equals(&view) {
+                    return Err(format!("host {node} ends with {view:?} of {group}, another with {first:?}"));
+                }
+                self.model.seen.add(Count::Snapshots, log.borrow().descriptor().start.index > RaftIndex::ZERO);
+                let (mut next, end) = (log.borrow().log_start_offset(), log.borrow().high_watermark());
+                while next < end {
+                    next = match process.finish(core.read(&log, next, 1 << 20)) {
+                        Ok(Some(after)) => after,
+                        // Retention is still running.
+                        Ok(None) if next < log.borrow().log_start_offset() => log.borrow().log_start_offset(),
+                        failed => return Err(format!("host {node} cannot read {group} at {next}: {failed:?}")),
+                    };
+                }
+                process.report(&mut self.model)?;
             }
+            self.model.concludes(History { group, incarnation: info.recovery.incarnation })?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! How a host comes into the cluster, or comes back without its data: what `cluster/join.rs` does, step by step.
 
 use thalweg_broker::controller::GROUP;
-use thalweg_broker::partition::propose_members;
+use thalweg_broker::replication::ready::propose_members;
 use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
@@ -21,7 +21,7 @@ pub(super) struct Asked {
 
 /// On the leader of the controller's group. Gives the index at which the log takes `node` in, once that holds.
 pub(super) fn take_in(leader: &SimCore, node: NodeId, asked: &mut Option<Asked>) -> Option<RaftIndex> {
-    let mut raft = leader.raft.borrow_mut();
+    let mut raft = leader.replicas.raft.borrow_mut();
     let (status, id) = (raft.status(GROUP)?, raft_id(node));
     if let Some(Asked { by, term, index }) = *asked {
         if by == leader.birth.node && term == status.term {
@@ -41,7 +41,7 @@ pub(super) fn take_in(leader: &SimCore, node: NodeId, asked: &mut Option<Asked>)
 
 /// On the leader of the controller's group. Where a host came back without its data it does not vote: somebody has it do so again.
 pub(super) fn restore_voters(leader: &SimCore) {
-    let mut raft = leader.raft.borrow_mut();
+    let mut raft = leader.replicas.raft.borrow_mut();
     let (Some(status), Some(members)) = (raft.status(GROUP), raft.membership(GROUP)) else { return };
     let keeps_up = |id: &u64| raft.matched(GROUP).iter().any(|(member, index)| member == id && *index >= status.commit);
     let next = members.learners.iter().copied().find(keeps_up).filter(|_| members.voters.len() < FOUNDERS.len());
@@ -59,7 +59,7 @@ fn a_command_may_come_right_behind_a_change_of_members() {
     let leader = run.await_controller();
     assert_eq!(take_in(&leader, NodeId(9), &mut None), None);
     let version = leader.controller.image().version;
-    leader.propose_commands(&[Command::UnregisterBroker { node_id: 9 }]);
+    drop(leader.propose_commands(&[Command::UnregisterBroker { node_id: 9 }]));
     run.calm_rounds(20).unwrap();
     assert!(leader.controller.image().version > version);
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::clock::Clock;
 use super::faults::Fault;
-use super::process::{Birth, Process, SPARE_DIR};
+use super::process::{Birth, Process, SPARE_DIR, shut_down};
 
 /// Of a drive that somebody else fills. Its reserve has room for another file of the write-ahead log.
 const CAPACITY_BYTES: u64 = 12 << 20;
@@ -36,6 +36,9 @@ pub(super) struct Machine {
     pub(super) clock: Clock,
     pub(super) starts: u64,
     pub(super) live: Option<Process>,
+    /// No process starts before this step of the run.
+    pub(super) down_until: usize,
+    cores: usize,
     /// Where the controller's log took it in; zero for a founder, `None` while it belongs to no cluster.
     pub(super) joined_at: Option<RaftIndex>,
     pub(super) directory: Uuid,
@@ -55,6 +58,8 @@ impl Machine {
             clock: Clock::new(began, speed),
             starts: 0,
             live: None,
+            down_until: 0,
+            cores: if random.one_in(2) { 2 } else { 1 },
             joined_at: None,
             directory: Uuid::nil(),
             disk: SimDisk::new(0),
@@ -116,36 +121,50 @@ impl Machine {
         self.disk.faults().dead.is_some()
     }
 
-    /// A replica's log, if it is here and its drive is not dead.
-    pub(super) fn log(&self, group: GroupId) -> Option<LogRef> {
-        let log = self.live.as_ref()?.core.store.log(group)?;
+    /// A replica's log, unless it is known to be damaged or its drive is dead.
+    pub(super) fn intact_log(&self, group: GroupId) -> Option<LogRef> {
+        let store = &self.live.as_ref()?.owner(group).store;
+        let log = store.log(group).filter(|_| !store.is_damaged(group))?;
         let is_lost = log.borrow().descriptor().dir.starts_with(SPARE_DIR) && self.has_lost_drive();
         (!is_lost).then_some(log)
     }
 
-    /// Starts a process on what the disk has. One that belongs to no cluster has to be taken in first.
-    pub(super) fn start(&mut self) {
-        let Some(joined_at) = self.joined_at else { return };
-        self.starts += 1;
-        tracing::info!(node = %self.node, %joined_at, "a process starts");
-        let birth = Birth {
+    fn birth(&self) -> Option<Birth> {
+        Some(Birth {
             node: self.node,
             directory: self.directory,
-            joined_at,
-            incarnation: self.starts,
-            // What `drives::leave_dead_ones` finds.
+            joined_at: self.joined_at?,
+            number: self.starts,
+            cores: self.cores,
             has_spare: !self.has_lost_drive(),
             seed: self.seed,
             fault: self.fault,
-        };
+        })
+    }
+
+    /// Starts a process on the disk, if the host belongs to the cluster.
+    pub(super) fn start(&mut self) {
+        self.try_start().unwrap_or_else(|error| panic!("host {} does not start: {error}", self.node));
+    }
+
+    /// Fails only where another attempt would fail too.
+    pub(super) fn try_start(&mut self) -> Result<(), StorageError> {
+        self.starts += 1;
+        let Some(birth) = self.birth() else { return Ok(()) };
+        tracing::info!(node = %self.node, joined_at = %birth.joined_at, "a process starts");
         match Process::start(birth, &self.disk, self.clock.read()) {
             Ok(process) => self.live = Some(process),
-            // It is tried again.
             Err(error) if error.is_disk_full() || matches!(error, StorageError::SyncFailed { .. }) => {
                 tracing::warn!(node = %self.node, %error, "a process does not start");
             }
-            Err(error) => panic!("host {} does not start: {error}", self.node),
+            Err(error) => return Err(error),
         }
+        Ok(())
+    }
+
+    /// After a crash, leaves the disk as a clean shutdown would. Returns false if the drive failed.
+    pub(super) fn shut_down(&self) -> bool {
+        self.birth().is_some_and(|birth| shut_down(birth, &self.disk).is_ok())
     }
 
     /// The process ends; with a power cut whatever was not on the device may be gone. Gives how many of its writes are still under way.

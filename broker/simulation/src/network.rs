@@ -3,33 +3,53 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use bytes::Bytes;
 use thalweg_broker::peer::Life;
+use thalweg_broker::replication::Request;
+use thalweg_broker::replication::notices::LeaderNotice;
+use thalweg_broker::replication::recovery::Holding;
 use thalweg_model::metadata::Command;
-use thalweg_protocol::{KafkaOffset, NodeId};
+use thalweg_protocol::NodeId;
 use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::coordinators::{MarkerFate, MarkerOrder};
 
-/// What hosts say to each other: what `peer/` carries.
+/// What the broker's `peer` module carries between nodes.
 #[derive(Clone)]
-pub(super) enum Said {
+pub(super) enum Payload {
     Raft(GroupId, Box<PeerMessage>),
     Pulse(Life),
-    /// For the controller.
-    Commands(Vec<Command>),
+    /// A request and its response share an id.
+    Question(u64, Question),
+    Answer(u64, Answer),
+    Notices(Vec<LeaderNotice>),
     Mark(MarkerOrder),
     Marked(MarkerFate),
-    /// Where the logs begin that the sender leads.
-    LogStarts(Vec<(GroupId, KafkaOffset)>),
+}
+
+#[derive(Clone)]
+pub(super) enum Question {
+    Replica(Request),
+    Holding(GroupId),
+    /// For the controller's leader.
+    Commands(Vec<Command>),
+}
+
+#[derive(Clone)]
+pub(super) enum Answer {
+    Bytes(Result<Bytes, String>),
+    Holding(Holding),
+    /// The image version that includes the commands.
+    Applied(u64),
 }
 
 #[derive(Clone)]
 pub(super) struct Envelope {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
-    pub(super) said: Said,
+    pub(super) payload: Payload,
 }
 
 /// From, to.
@@ -112,6 +132,11 @@ impl Network {
         }
         let all: Vec<Way> = ways(hosts).collect();
         self.flaps = all.get(usize::try_from(random.below(2 * all.len() as u64)).unwrap()).copied();
+    }
+
+    /// Cuts every way between these hosts and the others.
+    pub(super) fn isolate(&mut self, hosts: &[NodeId], isolated: &[NodeId]) {
+        self.cut.extend(ways(hosts).filter(|(from, to)| isolated.contains(from) != isolated.contains(to)));
     }
 
     /// Time passes.

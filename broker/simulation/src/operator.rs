@@ -5,19 +5,57 @@ use std::collections::BTreeMap;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_coordinator::transaction::STATE_TOPIC;
-use thalweg_model::metadata::{ClusterImage, Command, Topic};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
+
+use super::disturbances::Hazards;
 
 const TOPICS_MAX: usize = 4;
 /// Of one partition each, and never deleted.
 const INTERNAL: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_TOPIC];
-/// The setting by which a topic's old records may go. Of others nothing ever does.
 const LIMIT: &str = "retention.bytes";
+const POLICY: &str = "cleanup.policy";
 
-/// Whether records of a topic may be deleted.
-pub(super) fn deletes(topic: &Topic) -> bool {
-    topic.configs.contains_key(LIMIT)
+/// How a topic loses records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cleanup {
+    Never,
+    /// By DeleteRecords.
+    OnRequest,
+    /// By size, and by DeleteRecords.
+    Retention,
+    Compaction,
+}
+
+impl Cleanup {
+    pub(super) fn of(topic: &Topic) -> Self {
+        match topic.configs.get(LIMIT).map(String::as_str) {
+            Some("-1") => Self::OnRequest,
+            Some(_) => Self::Retention,
+            None if topic.configs.contains_key(POLICY) => Self::Compaction,
+            None => Self::Never,
+        }
+    }
+
+    fn configs(self, segment_bytes: u64) -> BTreeMap<String, String> {
+        let own = match self {
+            Self::Never => None,
+            Self::OnRequest => Some((LIMIT, "-1")),
+            Self::Retention => Some((LIMIT, "3000")),
+            Self::Compaction => Some((POLICY, "compact")),
+        };
+        let (segment_bytes, forever) = (segment_bytes.to_string(), i64::MAX.to_string());
+        let shared = [
+            ("retention.ms", "-1"),
+            ("segment.ms", &forever),
+            ("internal.segment.bytes", &segment_bytes),
+            ("min.cleanable.dirty.ratio", "0.1"),
+            // A whole run is shorter than the default delay.
+            ("file.delete.delay.ms", "0"),
+        ];
+        shared.into_iter().chain(own).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
 }
 
 #[derive(Default)]
@@ -27,7 +65,14 @@ pub(super) struct Operator {
 
 impl Operator {
     /// What is asked of the controller next.
-    pub(super) fn next(&mut self, image: &ClusterImage, replicas_min: u64, random: &mut SimRandom) -> Option<Command> {
+    pub(super) fn next(&mut self, image: &ClusterImage, hazards: Hazards, random: &mut SimRandom) -> Option<Command> {
+        if image.level < hazards.first_level {
+            return Some(Command::RaiseLevel { level: hazards.first_level });
+        }
+        if image.level < ClusterLevel::INCARNATIONS && random.one_in(30) {
+            return Some(Command::RaiseLevel { level: ClusterLevel::INCARNATIONS });
+        }
+        let replicas_min = if hazards.loses_disks { 3 } else { 1 };
         let nodes: Vec<i32> = image.brokers.keys().copied().collect();
         if nodes.len() < 3 {
             return None;
@@ -37,7 +82,7 @@ impl Operator {
         }
         let count = image.topics.values().filter(|topic| !topic.internal).count();
         if count < 2 || count < TOPICS_MAX && random.one_in(6) {
-            return Some(self.create(replicas(&nodes, replicas_min, random), replicas_min, random));
+            return Some(self.create(image, replicas(&nodes, replicas_min, random), hazards, random));
         }
         let topic = image.topics.values().nth(usize::try_from(random.below(image.topics.len() as u64)).unwrap())?;
         let replicas_min = if topic.internal { 3 } else { replicas_min };
@@ -67,27 +112,29 @@ impl Operator {
             id: Uuid::from_u128(self.made),
             internal: true,
             assignments: vec![replicas],
-            // The share coordinator has deleted what it does not need any more.
-            configs: match name {
-                SHARE_TOPIC => BTreeMap::from([LIMIT, "retention.ms"].map(|limit| (limit.to_owned(), "-1".to_owned()))),
-                _ => BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]),
-            },
+            // The share coordinator deletes its own records.
+            configs: if name == SHARE_TOPIC { Cleanup::OnRequest } else { Cleanup::Compaction }.configs(2000),
         }
     }
 
-    fn create(&mut self, replicas: Vec<i32>, replicas_min: u64, random: &mut SimRandom) -> Command {
+    pub(super) fn create(
+        &mut self,
+        image: &ClusterImage,
+        replicas: Vec<i32>,
+        hazards: Hazards,
+        random: &mut SimRandom,
+    ) -> Command {
         self.made += 1;
-        let mut configs = BTreeMap::from([
-            ("retention.ms".to_owned(), "-1".to_owned()),
-            ("segment.ms".to_owned(), i64::MAX.to_string()),
-            // Direct appends need segments of several blocks.
-            ("internal.segment.bytes".to_owned(), if random.one_in(2) { "1000" } else { "30000" }.to_owned()),
-            // A whole run takes less than the minute after which files go elsewhere.
-            ("file.delete.delay.ms".to_owned(), "0".to_owned()),
-            ("min.insync.replicas".to_owned(), (1 + random.below(replicas_min.min(3))).to_string()),
-        ]);
-        if self.made.is_multiple_of(2) {
-            configs.insert(LIMIT.to_owned(), "3000".to_owned());
+        // Below level 5 a snapshot has no producers, so a log must keep its first records.
+        let cleanups = [Cleanup::Never, Cleanup::Compaction, Cleanup::OnRequest, Cleanup::Retention];
+        let choices = if image.level < ClusterLevel::INCARNATIONS { 2 } else { 4 };
+        // Direct appends need segments of several blocks.
+        let segment_bytes = if random.one_in(2) { 1000 } else { 30_000 };
+        let mut configs = cleanups[usize::try_from(random.below(choices)).unwrap()].configs(segment_bytes);
+        let replicas_min = if hazards.loses_disks { replicas.len() as u64 } else { 1 };
+        configs.insert("min.insync.replicas".to_owned(), (1 + random.below(replicas_min)).to_string());
+        if hazards.loses_majorities && random.one_in(2) {
+            configs.insert("unclean.leader.election.enable".to_owned(), "true".to_owned());
         }
         Command::CreateTopic {
             // A name is used again when its topic is gone.

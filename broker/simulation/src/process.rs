@@ -1,42 +1,40 @@
-//! A process: what a core of the reactor is, over a simulated disk and network. What it decides is the broker's own code; this has its
-//! queues, and hands things from one to the other. What it does as time passes is in `upkeep.rs`.
+//! A process: one or two cores over a simulated disk and network. The broker's own code makes the decisions. This file
+//! has what the reactor gives it: tasks, turns and a clock.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 
+use futures::channel::oneshot;
 use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
-use thalweg_broker::cluster::lacks_room_for;
-use thalweg_broker::cluster::repair::UncommittedTails;
 use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
-use thalweg_broker::partition::{Partition, PartitionRef, act};
+use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
-use thalweg_broker::replicas::{EarlyMessages, admit, restore_of};
+use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
-use thalweg_raft::{GroupReady, Membership, MultiRaft, PeerMessage, RaftConfig, ReadyNumber, raft_id};
-use thalweg_raft_types::{GroupId, HardState, LogEntry, RaftIndex};
+use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
+use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
+use thalweg_reactor::Signal;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
-use thalweg_storage::log::{LogConfig, LogDescriptor, LogPoint};
-use thalweg_storage::store::{RecoveredGroup, Store, StoreConfig};
-use thalweg_storage::types::WalSequence;
+use thalweg_storage::log::{LogDescriptor, LogPoint, LogRef};
+use thalweg_storage::store::{Owners, Store, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 use uuid::Uuid;
 
 use super::clock::Reading;
 use super::coordinators::Shards;
 use super::faults::Fault;
-use super::model::{Model, Verdict};
-use super::network::{Envelope, Network, Said};
-use super::run::FOUNDERS;
+use super::model::{History, Model, Observation, Verdict, View};
+use super::network::{Answer, Envelope, Network, Payload};
 
 /// What a process knows from its start on.
 #[derive(Clone, Copy)]
@@ -44,116 +42,207 @@ pub(super) struct Birth {
     pub(super) node: NodeId,
     pub(super) directory: Uuid,
     pub(super) joined_at: RaftIndex,
-    pub(super) incarnation: u64,
+    /// The number of this process on its machine.
+    pub(super) number: u64,
+    pub(super) cores: usize,
     /// Its second drive works.
     pub(super) has_spare: bool,
     pub(super) seed: u64,
     pub(super) fault: Fault,
 }
 
-/// Of the second drive, which has no write-ahead log.
+/// The first drive, which has the write-ahead logs.
+pub(super) const DATA_DIR: &str = "/data";
 pub(super) const SPARE_DIR: &str = "/spare";
-/// Polls behind which whoever waits for the write-ahead log waits for room.
+
+/// After this many polls, a wait for the write-ahead log is a wait for free space.
 const STUCK_POLLS: u64 = 100_000;
 
 pub(super) struct Process {
     pool: LocalPool,
-    disk: SimDisk,
-    pub(super) core: SimCore,
+    pub(super) cores: Vec<SimCore>,
 }
 
-/// See the module.
+/// The state that a process's cores share.
+pub(super) struct Node {
+    pub(super) birth: Birth,
+    pub(super) config: Arc<Config>,
+    pub(super) disk: SimDisk,
+    pub(super) controller: Controller,
+    pub(super) controller_leader: Cell<Option<NodeId>>,
+    /// The newest image that the cores were given.
+    pub(super) image: RefCell<Arc<ClusterImage>>,
+    pub(super) image_changed: Signal,
+    pub(super) owners: RefCell<Owners>,
+    /// Reconciliation pauses while a replica migrates.
+    pub(super) is_paused: Cell<bool>,
+    pub(super) is_migrating: Cell<bool>,
+    pub(super) liveness: RefCell<Liveness>,
+    pub(super) clock: Cell<Reading>,
+    /// Sleeping tasks, by the tick at which they wake.
+    pub(super) timers: RefCell<BTreeMap<(u32, u64), oneshot::Sender<()>>>,
+    pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    /// Why this process cannot go on.
+    pub(super) failure: RefCell<Option<StorageError>>,
+    /// Why the controller's log could not be loaded.
+    pub(super) load_error: RefCell<Option<String>>,
+    pub(super) observations: RefCell<Vec<Observation>>,
+    outbox: RefCell<Vec<Envelope>>,
+    ids: Cell<u64>,
+    spawner: LocalSpawner,
+}
+
+/// A handle to one core.
 #[derive(Clone)]
-pub(super) struct SimCore(Rc<State>);
+pub(super) struct SimCore(Rc<CoreState>);
+
+pub(super) struct CoreState {
+    node: Rc<Node>,
+    pub(super) id: usize,
+    pub(super) store: Store,
+    pub(super) replicas: ReplicaSet,
+    pub(super) shards: Shards,
+    /// The newest image whose removals are done, and the newest that is wholly reconciled.
+    pub(super) dropped_version: Cell<u64>,
+    pub(super) settled: RefCell<Arc<ClusterImage>>,
+    pub(super) is_reconciling: Cell<bool>,
+    /// Groups whose leader notices must be sent.
+    pub(super) notices: RefCell<BTreeSet<GroupId>>,
+    /// Groups that changed since the model last saw them.
+    touched: RefCell<BTreeSet<GroupId>>,
+}
 
 impl Deref for SimCore {
-    type Target = State;
+    type Target = CoreState;
 
-    fn deref(&self) -> &State {
+    fn deref(&self) -> &CoreState {
         &self.0
     }
 }
 
-/// What it owns.
-pub(super) struct State {
-    pub(super) birth: Birth,
-    pub(super) config: Config,
-    pub(super) raft: RefCell<MultiRaft>,
-    pub(super) store: Store,
-    pub(super) partitions: RefCell<BTreeMap<GroupId, PartitionRef>>,
-    pub(super) controller: Controller,
-    /// The newest image that was carried out.
-    pub(super) image: RefCell<Arc<ClusterImage>>,
-    pub(super) liveness: RefCell<Liveness>,
-    pub(super) early: RefCell<EarlyMessages>,
-    pub(super) clock: Cell<Reading>,
-    /// Groups whose members are looked at, with what was committed at the last look.
-    pub(super) goals: RefCell<BTreeMap<GroupId, RaftIndex>>,
-    /// Snapshots that were offered: until when, of which group, to whom.
-    pub(super) offers: RefCell<Vec<(u32, GroupId, u64)>>,
-    pub(super) tails: RefCell<UncommittedTails>,
-    pub(super) shards: Shards,
-    spawner: LocalSpawner,
-    /// Why this process cannot go on.
-    pub(super) failure: Cell<Option<StorageError>>,
-    pub(super) unpersisted: RefCell<VecDeque<(WalSequence, GroupId, ReadyNumber)>>,
-    said: RefCell<Vec<Envelope>>,
-    pub(super) committed: RefCell<Vec<(GroupId, LogEntry)>>,
-    /// Groups in which something happened since they were last checked.
-    touched: RefCell<BTreeSet<GroupId>>,
+impl Deref for CoreState {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl Node {
+    pub(super) fn say(&self, to: NodeId, payload: Payload) {
+        self.outbox.borrow_mut().push(Envelope { from: self.birth.node, to, payload });
+    }
+
+    pub(super) fn observe(&self, observation: Observation) {
+        self.observations.borrow_mut().push(observation);
+    }
+
+    /// Differs in every process of every host.
+    pub(super) fn next_id(&self) -> u64 {
+        self.ids.set(self.ids.get() + 1);
+        (u64::try_from(self.birth.node.0).unwrap() + 1) << 40 | self.birth.number << 24 | self.ids.get()
+    }
+
+    pub(super) fn spawn_task(&self, task: impl Future<Output = ()> + 'static) {
+        self.spawner.spawn_local(task).unwrap();
+    }
+
+    /// Only drives end a process. It ends before its host next does anything.
+    pub(super) fn survive<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+        let error = match result {
+            Ok(value) => return Some(value),
+            Err(error) => error,
+        };
+        let is_expected = error.is_of_drive() || matches!(error, StorageError::SyncFailed { .. });
+        assert!(is_expected || self.has_failed(), "host {}: {error}", self.birth.node);
+        self.failure.borrow_mut().get_or_insert(error);
+        None
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
+    }
+
+    pub(super) fn life(&self) -> Life {
+        Life { directory: self.birth.directory, incarnation: self.birth.number, cores: self.birth.cores }
+    }
+
+    pub(super) fn log_dirs(&self) -> Vec<PathBuf> {
+        store_config(self.birth, 0).log_dirs
+    }
 }
 
 impl SimCore {
     pub(super) fn partition(&self, group: GroupId) -> Option<PartitionRef> {
-        self.partitions.borrow().get(&group).cloned()
+        self.replicas.get(group)
     }
 
     pub(super) fn serves(&self, group: GroupId) -> bool {
-        self.partition(group).is_some_and(|partition| partition.borrow().serves())
+        self.replicas.serves(group)
+    }
+
+    /// The history of this core's log of the group.
+    pub(super) fn history(&self, group: GroupId) -> Option<History> {
+        self.store.log(group).map(|log| History::of(&log.borrow()))
     }
 
     pub(super) fn touch(&self, group: GroupId) {
         self.touched.borrow_mut().insert(group);
     }
 
-    pub(super) fn say(&self, to: NodeId, said: Said) {
-        self.said.borrow_mut().push(Envelope { from: self.birth.node, to, said });
-    }
-
-    /// Goes on as the disk does.
-    pub(super) fn spawn(&self, future: impl Future<Output = ()> + 'static) {
-        self.spawner.spawn_local(future).unwrap();
-    }
-
-    /// What `fatal` does: the process ends when the host next does something.
-    pub(super) fn fail(&self, error: StorageError) {
-        self.failure.set(Some(error));
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        let failure = self.failure.take();
-        let has_failed = failure.is_some();
-        self.failure.set(failure);
-        has_failed
-    }
-
-    /// Only drives end a process.
-    pub(super) fn survive(&self, done: Result<(), StorageError>) {
-        match done {
-            Ok(()) => {}
-            Err(error) if error.is_of_drive() || matches!(error, StorageError::SyncFailed { .. }) => self.fail(error),
-            Err(error) => panic!("host {}: {error}", self.birth.node),
+    pub(super) fn process_readies(&self) {
+        loop {
+            let readies = self.replicas.raft.borrow_mut().take_ready();
+            if readies.is_empty() {
+                break;
+            }
+            for ready in readies {
+                self.touch(ready.group);
+                ready::act(self, self.with_planted_fault(ready));
+            }
+            if self.birth.fault == Fault::SkippedFsync {
+                ready::note_persisted(self, self.store.wal().last_appended());
+            }
         }
+        self.store.wal().flush();
     }
 
-    /// Where a replica lies: on either drive, while there are two.
-    pub(super) fn place(&self, group: GroupId, name: &str) -> PathBuf {
-        let is_spare = self.birth.has_spare && group.0.is_multiple_of(2);
-        Path::new(if is_spare { SPARE_DIR } else { "/data" }).join(name)
+    fn with_planted_fault(&self, mut ready: GroupReady) -> GroupReady {
+        let is_deposed = self.replicas.leads(ready.group) && ready.role.is_some_and(|role| !role.is_leader());
+        if self.birth.fault == Fault::DeposedAnswers && is_deposed {
+            ready.role = None;
+        }
+        ready
     }
 
-    pub(super) fn life(&self) -> Life {
-        Life { directory: self.birth.directory, incarnation: self.birth.incarnation, cores: 1 }
+    /// Shows the model what clients could see of a replica.
+    fn show(&self, group: GroupId, model: &mut Model) -> Verdict {
+        let node = self.birth.node;
+        if group == GROUP {
+            return model.decides(node, &self.controller.image());
+        }
+        let Some(partition) = self.partition(group) else { return Ok(()) };
+        let (partition, settled) = (partition.borrow(), self.settled.borrow());
+        if settled.partition_of_group(group).is_some_and(|info| info.recovery.incarnation > partition.incarnation()) {
+            return Err(format!("host {node} knows of the recovery of {group}, and runs its earlier incarnation"));
+        }
+        let log = partition.log.borrow();
+        let (history, view, epoch) = (History::of(&log), View::of(&log), partition.leader_epoch());
+        model.shows(node, history, view.clone())?;
+        if partition.leads() {
+            model.calls_in_sync(node, history, Term::from(epoch), &partition.in_sync())?;
+        }
+        if partition.serves() { model.serves(node, history, epoch, &view) } else { Ok(()) }
+    }
+
+    fn open_recovered(&self, log: LogRef) {
+        let (group, hard_state) = (log.borrow().group(), log.borrow().hard_state());
+        match self.birth.fault {
+            Fault::ForgottenProducers => log.borrow_mut().expire_producers(TimestampMs(i64::MAX), 1),
+            Fault::ForgottenVote => self.store.note_commit(group, HardState { vote: 0, ..hard_state }),
+            _ => {}
+        }
+        lifecycle::open(self, log);
     }
 }
 
@@ -161,97 +250,118 @@ impl Process {
     pub(super) fn start(birth: Birth, disk: &SimDisk, clock: Reading) -> Result<Self, StorageError> {
         disk.set_wall_clock(clock.wall);
         let mut pool = LocalPool::new();
-        let (store, recovered) = pool.run_until(Store::open(disk.disk(), store_config(birth.has_spare)))?;
-        let (wal, spawner) = (store.wal().clone(), pool.spawner());
-        spawner.spawn_local(async move { wal.run().await.unwrap() }).unwrap();
-        let core = State {
+        let open = |core| pool.run_until(Store::open(disk.disk(), store_config(birth, core)));
+        let opened: Vec<_> = (0..birth.cores).map(open).collect::<Result<_, _>>()?;
+        let node = Rc::new(Node {
             birth,
-            config: Config { node_id: birth.node, ..CONFIG.clone() },
-            raft: RefCell::new(MultiRaft::new(RaftConfig::new(birth.node, birth.seed))),
-            store,
-            partitions: RefCell::default(),
+            config: Arc::new(Config { node_id: birth.node, ..CONFIG.clone() }),
+            disk: disk.clone(),
             controller: Controller::new(birth.node, KnownLevels::OURS),
+            controller_leader: Cell::default(),
             image: RefCell::default(),
+            image_changed: Signal::default(),
+            owners: RefCell::new(opened[0].0.owners_at_start().clone()),
+            is_paused: Cell::default(),
+            is_migrating: Cell::default(),
             liveness: RefCell::default(),
-            early: RefCell::default(),
             clock: Cell::new(clock),
-            goals: RefCell::default(),
-            offers: RefCell::default(),
-            tails: RefCell::default(),
-            shards: Shards::default(),
-            spawner,
-            failure: Cell::default(),
-            unpersisted: RefCell::default(),
-            said: RefCell::default(),
-            committed: RefCell::default(),
-            touched: RefCell::default(),
-        };
-        let mut process = Self { pool, disk: disk.clone(), core: SimCore(Rc::new(core)) };
-        let core = process.core.clone();
-        process.core.spawn(async move { core.survive(core.store.run_direct_appends().await) });
-        process.open_all(recovered);
+            timers: RefCell::default(),
+            requests: RefCell::default(),
+            failure: RefCell::default(),
+            load_error: RefCell::default(),
+            observations: RefCell::default(),
+            outbox: RefCell::default(),
+            ids: Cell::default(),
+            spawner: pool.spawner(),
+        });
+        let mut process = Self { pool, cores: Vec::new() };
+        for (id, (store, recovered)) in opened.into_iter().enumerate() {
+            let raft = MultiRaft::new(RaftConfig::new(birth.node, birth.seed));
+            let core = SimCore(Rc::new(CoreState {
+                node: Rc::clone(&node),
+                id,
+                store,
+                replicas: ReplicaSet::new(birth.node, raft),
+                shards: Shards::default(),
+                dropped_version: Cell::default(),
+                settled: RefCell::default(),
+                is_reconciling: Cell::default(),
+                notices: RefCell::default(),
+                touched: RefCell::default(),
+            }));
+            recovered.into_iter().for_each(|group| core.open_recovered(group.log));
+            process.cores.push(core);
+        }
+        process.cores.iter().for_each(|core| process.spawn_background(core));
+        process.open_controller()?;
         Ok(process)
     }
 
-    fn open_all(&mut self, recovered: Vec<RecoveredGroup>) {
-        for group in recovered {
-            if self.core.birth.fault == Fault::ForgottenProducers {
-                group.log.borrow_mut().expire_producers(TimestampMs(i64::MAX), 1);
-            }
-            self.core.open(group);
+    fn spawn_background(&self, core: &SimCore) {
+        let (wal, writer) = (core.store.wal().clone(), core.clone());
+        core.spawn(async move { wal.run().await.unwrap() });
+        core.spawn(async move { _ = writer.survive(writer.store.run_direct_appends().await) });
+        core.spawn(core.clone().run_reconciliation(self.cores.clone()));
+        core.spawn(members::run(core.clone()));
+        core.spawn(recovery::run(core.clone()));
+        if !matches!(core.birth.fault, Fault::LeftDamaged | Fault::DiscardedLogs) {
+            core.spawn(repair::run(core.clone()));
         }
-        if self.core.partition(GROUP).is_none() {
+    }
+
+    fn open_controller(&mut self) -> Result<(), StorageError> {
+        let core = self.first().clone();
+        if core.partition(GROUP).is_none() {
             let descriptor = LogDescriptor {
                 topic_id: [1; 16],
                 topic: LOG_TOPIC.into(),
                 partition: PartitionIndex(0),
                 dir: PathBuf::from("/data/controller"),
-                voters: self.core.first_controllers().voters,
-                created: self.core.clock.get().wall,
+                voters: core.first_controllers().voters,
+                created: core.clock.get().wall,
                 start: LogPoint::default(),
                 votes_from: RaftIndex::ZERO,
-                remembers: thalweg_raft_types::Term::ZERO,
+                remembers: Term::ZERO,
+                incarnation: Incarnation::ZERO,
             };
-            self.create(GROUP, descriptor);
+            let log = self.finish(lifecycle::create(&core, GROUP, descriptor))?;
+            lifecycle::open(&core, log);
         }
-        let core = self.core.clone();
-        self.core.spawn(async move {
+        core.spawn(recovery::run_unclean_elections(core.clone()));
+        self.first().spawn(async move {
             let log = core.store.log(GROUP).unwrap();
-            core.controller.load(&log, KafkaOffset::ZERO).await.unwrap();
+            let loaded = core.controller.load(&log, KafkaOffset::ZERO).await;
+            core.load_error.replace(loaded.err().map(|error| error.to_string()));
         });
+        Ok(())
     }
 
-    pub(super) fn create(&mut self, group: GroupId, descriptor: LogDescriptor) {
-        let store = self.core.store.clone();
-        let mut created = pin!(store.create(group, descriptor.clone(), LogConfig::default()));
-        let created = loop {
-            match self.pool.run_until(select(created.as_mut(), pin!(polls(STUCK_POLLS)))) {
-                Either::Left((created, _)) => break created,
-                // The write-ahead log waits for room on the drive: nobody here could do anything else meanwhile.
-                Either::Right(_) => self.make_room(),
-            }
-        };
-        match created {
-            Ok(log) => self.core.open(RecoveredGroup { group, descriptor, hard_state: HardState::default(), log }),
-            Err(error) => self.core.survive(Err(error)),
-        }
+    /// The core with the controller.
+    pub(super) fn first(&self) -> &SimCore {
+        &self.cores[0]
     }
 
-    fn make_room(&self) {
-        self.disk.change_faults(|faults| faults.capacity_bytes = None);
-        let core = self.core.clone();
-        self.core.spawn(async move { core.survive(core.store.checkpoint().await) });
+    pub(super) fn owner(&self, group: GroupId) -> &SimCore {
+        &self.cores[self.first().owners.borrow().of(group, self.cores.len())]
     }
 
-    pub(super) fn set_clock(&self, clock: Reading) {
-        self.disk.set_wall_clock(clock.wall);
-        self.core.clock.set(clock);
-    }
-
+    /// Runs the process until `future` is done, and frees its drive if that waits for space.
     pub(super) fn finish<T>(&mut self, future: impl Future<Output = T>) -> T {
-        self.pool.run_until(future)
+        let mut future = pin!(future);
+        for _ in 0..10 {
+            if let Either::Left((result, _)) = self.pool.run_until(select(future.as_mut(), pin!(polls(STUCK_POLLS)))) {
+                return result;
+            }
+            self.first().disk.change_faults(|faults| faults.capacity_bytes = None);
+            for core in &self.cores {
+                let writer = core.clone();
+                core.spawn(async move { _ = writer.survive(writer.store.checkpoint().await) });
+            }
+        }
+        panic!("host {} waits for its storage for ever", self.first().birth.node);
     }
 
+    /// Runs the tasks and the disk for so many polls, or until nothing is left to do.
     pub(super) fn go_on(&mut self, polls_max: Option<u64>) {
         match polls_max {
             Some(count) => self.pool.run_until(polls(count)),
@@ -259,159 +369,68 @@ impl Process {
         }
     }
 
-    /// The disk goes on by so many polls, or until all is done, and Raft hears what is on the device.
+    /// Like [`Self::go_on`], and then tells Raft what is durable.
     pub(super) fn write(&mut self, polls_max: Option<u64>) {
         self.go_on(polls_max);
-        if self.core.has_failed() {
-            return;
+        for core in self.cores.iter().filter(|core| !core.has_failed()) {
+            ready::note_persisted(core, core.store.wal().durable());
+            let mut evictable = core.store.take_evictable();
+            evictable.sort_unstable();
+            evictable.into_iter().for_each(|(group, up_to)| core.replicas.raft.borrow_mut().evict(group, up_to));
         }
-        let durable = self.core.store.wal().durable();
-        loop {
-            let next = self.core.unpersisted.borrow_mut().pop_front();
-            match next {
-                Some((sequence, group, number)) if sequence <= durable => {
-                    self.core.raft.borrow_mut().persisted(group, number);
-                    self.core.count_copies(group);
-                }
-                Some(later) => break self.core.unpersisted.borrow_mut().push_front(later),
-                None => break,
-            }
-        }
-        let mut evictable = self.core.store.take_evictable();
-        evictable.sort_unstable();
-        evictable.into_iter().for_each(|(group, up_to)| self.core.raft.borrow_mut().evict(group, up_to));
     }
 
-    /// What `Core::take_turn` does; then everything that happened is held against the model.
+    /// Takes each core's turn, sends the messages, and checks everything that happened against the model.
     pub(super) fn turn(&mut self, network: &mut Network, model: &mut Model) -> Verdict {
-        let core = &self.core;
-        loop {
-            let readies = core.raft.borrow_mut().take_ready();
-            if readies.is_empty() {
-                break;
-            }
-            for ready in readies {
-                core.touch(ready.group);
-                act(core, core.twist(ready));
-            }
+        for core in &self.cores {
+            core.process_readies();
+            core.send_notices();
         }
-        core.store.wal().flush();
-        core.said.borrow_mut().drain(..).for_each(|envelope| network.send(envelope));
-        for (group, entry) in core.committed.borrow_mut().drain(..) {
-            model.commits(core.birth.node, group, &entry)?;
-        }
-        let touched = std::mem::take(&mut *core.touched.borrow_mut());
-        touched.into_iter().try_for_each(|group| core.show(group, model))
+        let node = self.first();
+        node.outbox.take().into_iter().for_each(|envelope| network.send(envelope));
+        self.report(model)?;
+        self.cores
+            .iter()
+            .try_for_each(|core| core.touched.take().into_iter().try_for_each(|group| core.show(group, model)))
     }
 
-    pub(super) fn receive(&mut self, from: NodeId, said: Said) -> Verdict {
-        let core = &self.core;
-        match said {
-            Said::Raft(group, message) => {
-                let (mut raft, mut early) = (core.raft.borrow_mut(), core.early.borrow_mut());
-                let admitted = admit(&raft, &mut early, core.birth.joined_at, group, *message);
-                let fits = |message: &PeerMessage| !lacks_room_for(&core.store, group, message);
-                let admitted = admitted.map(|message| message.filter(fits));
-                let stepped = admitted.and_then(|message| message.map_or(Ok(()), |message| raft.step(group, message)));
-                stepped.map_err(|error| format!("{} takes {from} for a fool: {error}", core.birth.node))?;
-                drop(raft);
-                core.count_copies(group);
-            }
-            Said::Pulse(life) => core.hear(from, life),
-            Said::Commands(commands) => core.propose_commands(&commands),
-            Said::Mark(order) => core.write_marker(from, order),
-            Said::Marked(fate) => core.note_marked(fate),
-            Said::LogStarts(starts) => {
-                starts.into_iter().for_each(|(group, start)| core.follow_log_start(group, start))
-            }
+    pub(super) fn report(&self, model: &mut Model) -> Verdict {
+        let node = self.first();
+        if let Some(error) = node.load_error.take().filter(|_| !node.has_failed()) {
+            return Err(format!("host {} cannot load the controller's log: {error}", node.birth.node));
         }
-        Ok(())
+        node.observations.take().into_iter().try_for_each(|observation| model.observes(node.birth.node, observation))
     }
 }
 
-impl SimCore {
-    /// The members that the controller's group began with, as this node was told.
-    fn first_controllers(&self) -> Membership {
-        let (me, joined) = (raft_id(self.birth.node), self.birth.joined_at > RaftIndex::ZERO);
-        let founders = FOUNDERS.iter().map(|node| raft_id(*node));
-        let voters = founders.filter(|id| !joined || *id != me).collect();
-        Membership { voters, learners: if joined { vec![me] } else { Vec::new() }, ..Membership::default() }
-    }
-
-    pub(super) fn open(&self, recovered: RecoveredGroup) {
-        let RecoveredGroup { group, descriptor, mut hard_state, log } = recovered;
-        if self.birth.fault == Fault::ForgottenVote {
-            hard_state.vote = 0;
-        }
-        let (first, votes_from) = match group {
-            GROUP => (self.first_controllers(), self.birth.joined_at),
-            _ => (Membership { voters: descriptor.voters.clone(), ..Membership::default() }, descriptor.votes_from),
-        };
-        let mut restore = restore_of(&log.borrow(), hard_state, first, votes_from).unwrap();
-        if self.birth.fault == Fault::ForgottenLog {
-            restore.votes_from = RaftIndex::ZERO;
-        }
-        self.raft.borrow_mut().open(group, restore).unwrap();
-        let partition = Partition::open(group, log, &self.config);
-        if let Some(members) = self.raft.borrow().membership(group) {
-            partition.borrow_mut().set_members(&members);
-        }
-        self.partitions.borrow_mut().insert(group, partition);
-        let members = self.raft.borrow().membership(group).unwrap();
-        if members.voters == [raft_id(self.birth.node)] && members.voters_outgoing.is_empty() {
-            // One that cannot waits for its clock.
-            let _ = self.raft.borrow_mut().campaign(group);
-        }
-    }
-
-    /// What goes wrong here on purpose.
-    fn twist(&self, mut ready: GroupReady) -> GroupReady {
-        let leads = self.partition(ready.group).is_some_and(|partition| partition.borrow().leads());
-        if self.birth.fault == Fault::DeposedAnswers && leads && ready.role.is_some_and(|role| !role.is_leader()) {
-            ready.role = None;
-        }
-        ready
-    }
-
-    /// What clients could see of a replica now, and what it knows.
-    fn show(&self, group: GroupId, model: &mut Model) -> Verdict {
-        let node = self.birth.node;
-        if group == GROUP {
-            return model.decides(node, &self.controller.image());
-        }
-        let Some(partition) = self.partition(group) else { return Ok(()) };
-        let partition = partition.borrow();
-        if partition.serves() {
-            model.serves(node, group, partition.high_watermark(), partition.leader_epoch())?;
-        }
-        let log = partition.log.borrow();
-        model.shows(node, &log)
-    }
-
-    pub(super) fn log_start(&self, group: GroupId) -> KafkaOffset {
-        self.partition(group).map(|partition| partition.borrow().log_start_offset()).unwrap_or_default()
-    }
-
-    pub(super) fn produced_until(&self, group: GroupId) -> KafkaOffset {
-        self.partition(group).map(|partition| partition.borrow().high_watermark()).unwrap_or_default()
-    }
+/// Leaves the disk of a crashed process as a clean shutdown would.
+pub(super) fn shut_down(birth: Birth, disk: &SimDisk) -> Result<(), StorageError> {
+    (0..birth.cores).try_for_each(|core| {
+        futures::executor::block_on(async {
+            let (store, _) = Store::open(disk.disk(), store_config(birth, core)).await?;
+            let (written, closed) = futures::future::join(store.wal().run(), store.close()).await;
+            written.and(closed)
+        })
+    })
 }
 
-/// Read once: processes start all the time.
+/// Read once, because processes start all the time.
 static CONFIG: LazyLock<Config> = LazyLock::new(|| Config::load(None, &["log.dirs=/data".to_owned()]).unwrap().config);
 
-fn store_config(has_spare: bool) -> StoreConfig {
-    let (mut log_dirs, mut lost_dirs) = (vec![PathBuf::from("/data")], Vec::new());
-    if has_spare { &mut log_dirs } else { &mut lost_dirs }.push(SPARE_DIR.into());
+fn store_config(birth: Birth, core: usize) -> StoreConfig {
+    let (mut log_dirs, mut lost_dirs) = (vec![PathBuf::from(DATA_DIR)], Vec::new());
+    if birth.has_spare { &mut log_dirs } else { &mut lost_dirs }.push(SPARE_DIR.into());
     StoreConfig {
+        core,
+        cores: birth.cores,
         log_dirs,
         lost_dirs,
         wal: WalConfig {
-            file_size_bytes: 512 << 10,
+            file_size_bytes: (512 << 10) / birth.cores as u64,
             files_max: 8,
             writes_in_flight_max: 4,
             block_size_max_bytes: 64 << 10,
-            ..WalConfig::new(PathBuf::from("/data/thalweg/core-0/wal"))
+            ..WalConfig::new(PathBuf::from(format!("{DATA_DIR}/thalweg/core-{core}/wal")))
         },
         direct_min_bytes: Some(1000),
         ..StoreConfig::default()

@@ -1,25 +1,28 @@
-//! One run: everything that can go wrong does, then it stops, and all hosts must come to agree, and to rest.
+//! One run: random steps of work and faults, and then the checks of `healing`.
 
 use std::time::Instant;
 
 use thalweg_broker::controller::GROUP;
+use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
-use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
 use super::committer::Committer;
+use super::disturbances::{Corruption, Hazards};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
 use super::machine::Machine;
-use super::model::{Model, Verdict};
-use super::network::{Envelope, Network, Said};
-use super::operator::{Operator, deletes};
-use super::process::SimCore;
-use super::seen::Seen;
+use super::model::{History, Model, Verdict};
+use super::network::{Envelope, Network, Payload};
+use super::operator::{Cleanup, Operator};
+use super::process::{Process, SimCore};
+use super::reader::offset_at;
+use super::seen::{Count, Seen};
 use super::sharer::Sharer;
 use super::transactor::Transactor;
 
@@ -39,16 +42,16 @@ pub(super) struct Run {
     committer: Committer,
     transactors: Vec<Transactor>,
     sharer: Sharer,
-    operator: Operator,
+    pub(super) operator: Operator,
     pub(super) network: Network,
     pub(super) model: Model,
     pub(super) random: SimRandom,
     fault: Fault,
-    /// Hosts lose their disks, and so every partition has three replicas.
-    pub(super) loses_disks: bool,
+    pub(super) hazards: Hazards,
+    pub(super) corruption: Corruption,
+    pub(super) steps: usize,
     /// Whatever was done waits for nothing.
     pub(super) is_calm: bool,
-    pub(super) seen: Seen,
 }
 
 impl Run {
@@ -71,11 +74,12 @@ impl Run {
             operator: Operator::default(),
             network: Network::default(),
             model: Model::default(),
-            loses_disks: random.one_in(2),
+            hazards: Hazards::choose(&mut random),
+            corruption: Corruption::default(),
+            steps: 0,
             is_calm: false,
             random,
             fault,
-            seen: Seen::default(),
         }
     }
 
@@ -83,38 +87,51 @@ impl Run {
         usize::try_from(self.random.below(end as u64)).unwrap()
     }
 
+    /// One of these, if there is any.
+    pub(super) fn any<T: Clone>(&mut self, choices: &[T]) -> Option<T> {
+        (!choices.is_empty()).then(|| choices[self.below(choices.len())].clone())
+    }
+
     fn step(&mut self) -> Verdict {
+        self.steps += 1;
         let at = self.below(HOSTS.len());
-        // Between two disturbances there must be time for an election, or nothing ever happens but elections.
+        // Disturbances are rare enough to leave time for an election between two.
         match self.random.below(1000) {
-            0..350 if self.random.below(5) < self.machines[at].clock.speed => self.tick(at),
-            0..350 => Ok(()),
-            350..596 => (0..8).try_for_each(|_| self.bad_weather()),
-            596 => self.lose_drive(at),
-            597 => self.fail_sync(at),
-            598..600 => self.fill(at),
-            600..750 => {
-                let polls = self.random.below(40);
+            0..340 if self.random.below(5) < self.machines[at].clock.speed => self.tick(at),
+            0..340 => Ok(()),
+            340..580 => (0..12).try_for_each(|_| self.bad_weather()),
+            580..730 => {
+                let polls = self.random.below(60);
                 self.write(at, Some(polls))
             }
-            750..900 => self.client(),
-            900..980 => self.application(),
-            980..984 => self.operate(),
-            984..987 => self.work(at),
-            987..989 => self.shorten(at),
-            989..990 => self.damage(at),
-            990..991 => self.transfer(at),
-            991..994 => {
+            730..860 => self.client(),
+            860..940 => self.application(),
+            940..952 => self.fetch(at),
+            952..957 => self.operate(),
+            957..962 => self.work(at),
+            962..966 => self.clean_up(at),
+            966..969 => self.delete_records(),
+            969..972 => self.migrate(at),
+            972..977 => self.corrupt(at),
+            977..979 => self.scrub(at),
+            979..982 => self.lose_majority(at),
+            982 => self.lose_drive(at),
+            983 => self.fail_sync(at),
+            984..986 => self.fill(at),
+            986 => self.transfer(at),
+            987..990 => {
                 self.network.heal();
                 Ok(())
             }
-            994..995 => {
+            990 => {
                 self.network.cut(&HOSTS, &mut self.random);
                 Ok(())
             }
-            995..997 => self.crash(at),
-            997..998 => self.wipe(at),
-            998..999 => {
+            991..993 => self.crash(at),
+            993 => self.wipe(at),
+            994 => self.corrupt_node(at),
+            995..998 => self.create_topic_on_wiped_host(),
+            998 => {
                 let polls = [0, 6, 60][self.below(3)];
                 self.machines[at].slow_down(polls);
                 self.machines[at].clock.jump(&mut self.random);
@@ -126,7 +143,7 @@ impl Run {
 
     /// Takes the turn of a host that something was done to, or leaves it for later: that is how batches gather.
     pub(super) fn turn(&mut self, at: usize) -> Verdict {
-        self.end_failed(at);
+        self.end_failed(at)?;
         if !self.is_calm && self.random.one_in(4) {
             return Ok(());
         }
@@ -145,7 +162,8 @@ impl Run {
         if let Some(process) = &mut self.machines[at].live {
             process.tick(clock, self.network.take_ended(node));
             self.note_room(at);
-            self.repair(at);
+        } else if self.steps < self.machines[at].down_until {
+            return Ok(());
         } else if self.machines[at].joined_at.is_none() {
             self.join(at);
         } else if self.random.one_in(8) {
@@ -173,7 +191,32 @@ impl Run {
     }
 
     pub(super) fn cores(&self) -> impl Iterator<Item = &SimCore> {
-        self.machines.iter().filter_map(|machine| machine.live.as_ref()).map(|process| &process.core)
+        self.machines.iter().filter_map(|machine| machine.live.as_ref()).flat_map(|process| &process.cores)
+    }
+
+    /// A core that serves the group, with the highest epoch if there are several.
+    pub(super) fn leader(&self, group: GroupId) -> Option<SimCore> {
+        let epoch = |core: &&SimCore| core.replicas.with(group, |partition| partition.leader_epoch());
+        self.cores().filter(|core| core.serves(group)).max_by_key(epoch).cloned()
+    }
+
+    /// One of a host's replicas, other than the controller's.
+    pub(super) fn any_replica(&mut self, at: usize) -> Option<(SimCore, GroupId)> {
+        let of = |core: &SimCore| {
+            let groups = core.replicas.groups_where(|partition| partition.group != GROUP);
+            groups.into_iter().map(|group| (core.clone(), group)).collect::<Vec<_>>()
+        };
+        let replicas: Vec<_> = self.machines[at].live.as_ref()?.cores.iter().flat_map(of).collect();
+        self.any(&replicas)
+    }
+
+    /// Starts a task on each core of a host.
+    pub(super) fn on_cores<F: Future<Output = ()> + 'static>(&self, at: usize, task: impl Fn(SimCore) -> F) {
+        self.machines[at]
+            .live
+            .iter()
+            .flat_map(|process| &process.cores)
+            .for_each(|core| core.spawn(task(core.clone())));
     }
 
     fn bad_weather(&mut self) -> Verdict {
@@ -184,13 +227,13 @@ impl Run {
     }
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Verdict {
-        let Envelope { from, to, said } = envelope;
+        let Envelope { from, to, payload } = envelope;
         let place = |node| HOSTS.iter().position(|host| *host == node);
         let (Some(sender), Some(at)) = (place(from), place(to)) else { return Ok(()) };
         // An introduction is of the connection that a process made; that ended with it.
-        let is_last_word = matches!(&said, Said::Pulse(life) if life.incarnation != self.machines[sender].starts);
+        let is_last_word = matches!(&payload, Payload::Pulse(life) if life.incarnation != self.machines[sender].starts);
         match &mut self.machines[at].live {
-            Some(process) if !is_last_word => process.receive(from, said)?,
+            Some(process) if !is_last_word => process.receive(from, payload)?,
             _ => return Ok(()),
         }
         self.turn(at)
@@ -200,7 +243,7 @@ impl Run {
         if let Some(process) = &mut self.machines[at].live {
             process.write(polls_max);
         }
-        self.end_failed(at);
+        self.end_failed(at)?;
         match &mut self.machines[at].live {
             // At once: Raft may have added an entry by itself.
             Some(process) => process.turn(&mut self.network, &mut self.model),
@@ -212,96 +255,99 @@ impl Run {
     /// is half full. It ends some polls later.
     pub(super) fn work(&mut self, at: usize) -> Verdict {
         let checkpoint = self.random.one_in(2);
-        if let Some(process) = &self.machines[at].live {
-            let (core, now) = (process.core.clone(), process.core.clock.get().wall);
-            process.core.spawn(async move {
-                let work = if checkpoint { core.store.checkpoint().await } else { core.store.tick(now).await };
-                core.survive(work);
-            });
-        }
+        self.on_cores(at, |core| async move {
+            let work = if checkpoint { core.store.checkpoint().await } else { core.store.tick(core.timestamp()).await };
+            core.survive(work);
+        });
         self.turn(at)
     }
 
-    /// Old records go: by retention, or because somebody has them deleted.
-    fn shorten(&mut self, at: usize) -> Verdict {
-        let (image, by_hand, part) = (self.model.image(), self.random.one_in(2), self.random.below(4));
-        let Some(process) = &self.machines[at].live else { return Ok(()) };
-        let core = &process.core;
-        if !by_hand {
-            let (same, now) = (core.clone(), core.clock.get().wall);
-            core.spawn(async move { same.survive(same.store.check_retention(now).await) });
-            return self.turn(at);
-        }
-        let is_internal = |group: &GroupId| image.groups.get(group).is_some_and(|(topic, _)| &**topic == SHARE_TOPIC);
-        let theirs = core.led().into_iter().filter(|group| core.serves(*group) && may_delete(&image, *group));
-        for group in theirs.filter(|group| !is_internal(group)) {
-            let (start, end) = (core.log_start(group), core.produced_until(group));
-            let wanted = start.plus((end.0 - start.0) * i64::try_from(part).unwrap() / 4);
-            core.store.persist_log_start(group, wanted).unwrap();
-            core.touch(group);
-        }
+    /// Starts retention and compaction.
+    fn clean_up(&mut self, at: usize) -> Verdict {
+        self.on_cores(at, async |core| {
+            core.survive(core.store.tick(core.timestamp()).await);
+            core.survive(core.store.check_retention(core.timestamp()).await);
+            let compacted = core.store.compact(core.timestamp()).await;
+            core.survive(compacted.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) }));
+        });
         self.turn(at)
+    }
+
+    fn delete_records(&mut self) -> Verdict {
+        let mut groups = user_groups(&self.model.image());
+        groups.retain(|group| matches!(self.model.cleanup(*group), Cleanup::OnRequest | Cleanup::Retention));
+        let percent = self.random.below(101).cast_signed();
+        if let Some(group) = self.any(&groups)
+            && let Some(core) = self.leader(group)
+        {
+            core.delete_records(group, offset_at(&core.store.log(group).unwrap(), percent));
+        }
+        Ok(())
+    }
+
+    fn fetch(&mut self, at: usize) -> Verdict {
+        if let Some((core, group)) = self.any_replica(at) {
+            core.fetch(group, self.random.below(100).cast_signed(), 1 << self.below(16));
+        }
+        Ok(())
+    }
+
+    fn migrate(&mut self, at: usize) -> Verdict {
+        let groups = self.machines[at].live.as_ref().map(Process::migratable).unwrap_or_default();
+        if let Some((group, process)) = self.any(&groups).zip(self.machines[at].live.as_ref()) {
+            process.migrate(group);
+        }
+        Ok(())
     }
 
     fn transfer(&mut self, at: usize) -> Verdict {
         let to = 1 + self.random.below(HOSTS.len() as u64);
-        let which = self.below(8);
-        if let Some(process) = &self.machines[at].live {
-            let mut raft = process.core.raft.borrow_mut();
-            let group = raft.groups().nth(which);
-            if let Some(group) = group {
-                // Refused where it does not lead.
-                let _ = raft.transfer_leader(group, to);
-            }
+        let controller = self.machines[at].live.as_ref().map(|process| (process.first().clone(), GROUP));
+        if let Some((core, group)) = if self.random.one_in(6) { controller } else { self.any_replica(at) } {
+            let _not_leading = core.replicas.raft.borrow_mut().transfer_leader(group, to);
         }
         self.turn(at)
     }
 
     pub(super) fn operate(&mut self) -> Verdict {
         let image = self.model.image();
-        if let Some(leader) = self.cores().find(|core| core.serves(GROUP)) {
-            restore_voters(leader);
-        }
-        let replicas_min = if self.loses_disks { 3 } else { 1 };
-        let Some(command) = self.operator.next(&image, replicas_min, &mut self.random) else { return Ok(()) };
-        self.seen.topics += usize::from(matches!(command, thalweg_model::metadata::Command::CreateTopic { .. }));
-        self.seen.reassignments +=
-            usize::from(matches!(command, thalweg_model::metadata::Command::ReassignPartition { .. }));
+        self.leader(GROUP).iter().for_each(restore_voters);
+        let Some(command) = self.operator.next(&image, self.hazards, &mut self.random) else { return Ok(()) };
+        self.model.seen.add(Count::Topics, matches!(command, Command::CreateTopic { .. }));
+        self.model.seen.add(Count::Reassignments, matches!(command, Command::ReassignPartition { .. }));
         let at = self.below(HOSTS.len());
-        if let Some(process) = &self.machines[at].live {
-            process.core.tell_controller(vec![command]);
-        }
+        self.machines[at].live.iter().for_each(|process| process.first().tell_controller(vec![command.clone()]));
         self.turn(at)
     }
 
-    /// A producer turns to whoever serves its partition, or to anybody.
     pub(super) fn client(&mut self) -> Verdict {
-        let Some(client) = self.any_client() else { return Ok(()) };
-        let group = self.clients[client].group;
-        let live: Vec<usize> = (0..HOSTS.len()).filter(|at| self.machines[*at].live.is_some()).collect();
-        let serves = |at: &usize| self.machines[*at].live.as_ref().is_some_and(|process| process.core.serves(group));
-        let serving: Vec<usize> = live.iter().copied().filter(serves).collect();
+        let Some(number) = self.any_client() else { return Ok(()) };
+        let mut client = self.clients.remove(number);
+        let verdict = self.produce(&mut client);
+        self.clients.insert(number, client);
+        verdict
+    }
+
+    /// A producer turns to a host that serves its partition, or sometimes to any.
+    pub(super) fn produce(&mut self, client: &mut Client) -> Verdict {
+        let group = client.history.group;
+        let core = |at: usize| Some((at, self.machines[at].live.as_ref()?.owner(group).clone()));
+        let live: Vec<_> = (0..HOSTS.len()).filter_map(core).collect();
+        let serving: Vec<_> = live.iter().filter(|(_, core)| core.serves(group)).cloned().collect();
         let of = if serving.is_empty() || self.random.one_in(10) { live } else { serving };
-        if of.is_empty() {
-            return Ok(());
-        }
-        let at = of[self.below(of.len())];
-        let host = self.machines[at].live.as_ref().map(|process| &process.core);
-        self.clients[client].step(host, &mut self.random, &mut self.model)?;
-        if let Some(host) = host {
-            host.touch(group);
-        }
+        let Some((at, host)) = self.any(&of) else { return Ok(()) };
+        client.step(Some(&host), &mut self.random, &mut self.model)?;
+        host.touch(group);
         self.turn(at)
     }
 
-    /// Something that needs a coordinator turns to whoever has one.
+    /// One step of a client of the coordinators.
     pub(super) fn application(&mut self) -> Verdict {
-        let live = self.machines.iter().filter_map(|machine| machine.live.as_ref());
-        let cores: Vec<SimCore> = live.map(|process| process.core.clone()).collect();
+        let cores: Vec<SimCore> = self.cores().cloned().collect();
         let coordinator =
             |topic| cores.iter().find(|core| core.internal(topic).is_some_and(|group| core.serves(group)));
         match self.below(TRANSACTORS + 2) {
-            TRANSACTORS => self.committer.step(coordinator(OFFSETS_TOPIC), &mut self.random)?,
+            TRANSACTORS => self.committer.step(coordinator(OFFSETS_TOPIC), &mut self.random, &mut self.model)?,
             number if number > TRANSACTORS => self.sharer.step(coordinator(SHARE_TOPIC), &mut self.random)?,
             number => {
                 let image = self.model.image();
@@ -311,25 +357,27 @@ impl Run {
         (0..HOSTS.len()).try_for_each(|at| self.turn(at))
     }
 
-    /// One whose partition is there. Where it went with its topic, another producer comes for another one.
+    /// A producer whose partition was deleted or recovered is replaced.
     fn any_client(&mut self) -> Option<usize> {
-        let image = self.model.image();
-        let topics = image.topics.values().filter(|topic| !topic.internal);
-        let groups: Vec<GroupId> = topics.flat_map(|topic| &topic.partitions).map(|it| it.group).collect();
-        if groups.is_empty() {
-            return None;
-        }
-        let at = self.below(CLIENTS);
-        if self.clients.get(at).is_none_or(|client| !groups.contains(&client.group)) {
-            let group = groups[self.below(groups.len())];
-            let client = Client::new(group, self.next_producer, !may_delete(&image, group), self.fault);
-            self.next_producer += 1;
+        let (image, at) = (self.model.image(), self.below(CLIENTS));
+        if self
+            .clients
+            .get(at)
+            .is_none_or(|client| current_history(&image, client.history.group) != Some(client.history))
+        {
+            let group = self.any(&user_groups(&image))?;
+            let client = self.new_client(current_history(&image, group)?);
             match self.clients.get_mut(at) {
-                Some(gone) => self.seen.refusals += std::mem::replace(gone, client).refused,
+                Some(gone) => *gone = client,
                 None => self.clients.push(client),
             }
         }
         Some(at.min(self.clients.len() - 1))
+    }
+
+    pub(super) fn new_client(&mut self, history: History) -> Client {
+        self.next_producer += 1;
+        Client::new(history, self.next_producer, self.fault)
     }
 
     /// A core that leads the controller's group, once there is one.
@@ -337,10 +385,8 @@ impl Run {
         self.is_calm = true;
         loop {
             self.calm_round().unwrap();
-            let mut cores =
-                self.machines.iter().filter_map(|machine| machine.live.as_ref()).map(|process| &process.core);
-            if let Some(core) = cores.find(|core| core.serves(GROUP)) {
-                return core.clone();
+            if let Some(core) = self.leader(GROUP) {
+                return core;
             }
         }
     }
@@ -348,8 +394,8 @@ impl Run {
     /// The first host as it was just elected by the controller's group: nothing of its term is committed yet.
     pub(super) fn elect_first(&mut self) -> SimCore {
         self.is_calm = true;
-        let core = self.machines[0].live.as_ref().unwrap().core.clone();
-        core.raft.borrow_mut().campaign(GROUP).unwrap();
+        let core = self.machines[0].live.as_ref().unwrap().first().clone();
+        core.replicas.raft.borrow_mut().campaign(GROUP).unwrap();
         while !core.partition(GROUP).unwrap().borrow().leads() {
             (0..FOUNDERS.len()).for_each(|at| self.write(at, None).unwrap());
             // One at a time: it must not get further than its election.
@@ -365,8 +411,19 @@ impl Run {
     }
 }
 
-fn may_delete(image: &ClusterImage, group: GroupId) -> bool {
-    image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)).is_some_and(|topic| deletes(topic))
+/// The partitions of all topics that are not internal.
+pub(super) fn user_groups(image: &ClusterImage) -> Vec<GroupId> {
+    image
+        .topics
+        .values()
+        .filter(|topic| !topic.internal)
+        .flat_map(|topic| &topic.partitions)
+        .map(|info| info.group)
+        .collect()
+}
+
+pub(super) fn current_history(image: &ClusterImage, group: GroupId) -> Option<History> {
+    image.partition_of_group(group).map(|info| History { group, incarnation: info.recovery.incarnation })
 }
 
 /// One whole run, and what it saw.
@@ -376,8 +433,6 @@ pub(super) fn run(seed: u64, fault: Fault) -> Result<Seen, String> {
         run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
-    let (acknowledged, transactions) = (run.model.acknowledged(), run.model.ended_wide());
-    let (fetches, share_reads) = (run.committer.fetched, run.sharer.reads);
-    run.seen.refusals += run.clients.iter().map(|client| client.refused).sum::<usize>();
-    Ok(Seen { acknowledged, transactions, fetches, share_reads, ..run.seen })
+    run.model.seen.add(Count::ShareReads, run.sharer.reads);
+    Ok(run.model.seen)
 }

@@ -58,7 +58,7 @@ fn many_runs_keep_every_promise() {
                 break;
             }
             match std::panic::catch_unwind(|| run(seed, fault)).unwrap_or_else(|_| Err("see above".to_owned())) {
-                Ok(seen) => (runs, all) = (runs + 1, all.and(seen)),
+                Ok(seen) => (runs, all) = (runs + 1, all.and(&seen)),
                 Err(what) => {
                     eprintln!("seed {seed} failed: {what}");
                     failures.lock().unwrap().push(again(seed, fault));
@@ -71,13 +71,13 @@ fn many_runs_keep_every_promise() {
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         let done = threads.into_iter().map(|thread| thread.join().unwrap());
-        done.fold((0, Seen::default()), |(runs, all), (more, seen)| (runs + more, all.and(seen)))
+        done.fold((0, Seen::default()), |(runs, all), (more, seen)| (runs + more, all.and(&seen)))
     });
     println!("{runs} runs in {:?}: {all:?}", began.elapsed());
     let failures = failures.into_inner().unwrap();
     assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
     if seeds.is_none() || runs >= 100 {
-        all.must_have_seen_much(runs);
+        all.assert_coverage(runs);
     }
 }
 

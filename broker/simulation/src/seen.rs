@@ -1,78 +1,104 @@
-//! How often the rarer things happened: runs without them prove little.
+//! Counts the rare events. Runs without them prove little.
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(super) struct Seen {
-    pub(super) acknowledged: usize,
-    pub(super) crashes: usize,
-    /// Writes that were still under way when the next process began.
-    pub(super) late_writes: usize,
-    /// Processes that crashed after direct appends.
-    pub(super) direct_crashes: usize,
-    /// Processes that ended as a sync failed.
-    pub(super) failed_syncs: usize,
-    /// Records that were refused as a drive was full, and drives on which retention made room.
-    pub(super) refusals: usize,
-    pub(super) rooms_made: usize,
-    /// Hosts that gave all away that others could lead, as their drives were full.
-    pub(super) reliefs: usize,
-    pub(super) dead_drives: usize,
-    /// Replicas that were made again on another drive.
-    pub(super) remade: usize,
-    pub(super) wipes: usize,
-    /// Replicas that began anew, as their files were damaged.
-    pub(super) damages: usize,
-    pub(super) topics: usize,
-    pub(super) reassignments: usize,
-    /// Replicas that began behind what was deleted.
-    pub(super) snapshots: usize,
-    /// Transactions over several partitions, and committed offsets that were asked for.
-    pub(super) transactions: usize,
-    pub(super) fetches: usize,
-    /// How often it was asked what a share group is done with.
-    pub(super) share_reads: usize,
+use std::collections::BTreeMap;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Count {
+    Acknowledged,
+    Crashes,
+    /// Writes that were still in flight when the next process started.
+    LateWrites,
+    /// Crashes after direct appends.
+    DirectCrashes,
+    FailedSyncs,
+    /// Batches that a full or damaged replica rejected.
+    Refusals,
+    /// Full drives on which retention made room.
+    RoomsMade,
+    /// Hosts with a full drive that transferred all their leaders.
+    Reliefs,
+    DeadDrives,
+    Wipes,
+    TopicsOnWipedHosts,
+    CorruptBatches,
+    CorruptIndexes,
+    /// Corrupt bytes in a checkpoint, a write-ahead log or the controller's log.
+    CorruptNodeFiles,
+    Recoveries,
+    Migrations,
+    Topics,
+    Reassignments,
+    Deletions,
+    /// Replicas that started from a snapshot.
+    Snapshots,
+    Reads,
+    /// Reads that skipped compacted records.
+    CompactedReads,
+    /// Transactions over several partitions.
+    Transactions,
+    OffsetFetches,
+    StagedOffsetFetches,
+    ShareReads,
 }
 
+/// The least number of each event in 100 runs.
+const RATES_MIN: [(Count, usize); 26] = [
+    (Count::Acknowledged, 2000),
+    (Count::Crashes, 200),
+    (Count::LateWrites, 25),
+    (Count::DirectCrashes, 100),
+    (Count::FailedSyncs, 25),
+    (Count::Refusals, 100),
+    (Count::RoomsMade, 1),
+    (Count::Reliefs, 10),
+    (Count::DeadDrives, 10),
+    (Count::Wipes, 5),
+    (Count::TopicsOnWipedHosts, 1),
+    (Count::CorruptBatches, 30),
+    (Count::CorruptIndexes, 30),
+    (Count::CorruptNodeFiles, 2),
+    (Count::Recoveries, 20),
+    (Count::Migrations, 100),
+    (Count::Topics, 200),
+    (Count::Reassignments, 100),
+    (Count::Deletions, 30),
+    (Count::Snapshots, 10),
+    (Count::Reads, 1000),
+    (Count::CompactedReads, 30),
+    (Count::Transactions, 100),
+    (Count::OffsetFetches, 500),
+    (Count::StagedOffsetFetches, 100),
+    (Count::ShareReads, 100),
+];
+
+/// A rate is enforced once it amounts to this many events.
+const EXPECTED_MIN: usize = 5;
+
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(super) struct Seen(BTreeMap<Count, usize>);
+
 impl Seen {
-    pub(super) fn and(self, one: Self) -> Self {
-        Self {
-            acknowledged: self.acknowledged + one.acknowledged,
-            crashes: self.crashes + one.crashes,
-            late_writes: self.late_writes + one.late_writes,
-            direct_crashes: self.direct_crashes + one.direct_crashes,
-            failed_syncs: self.failed_syncs + one.failed_syncs,
-            refusals: self.refusals + one.refusals,
-            rooms_made: self.rooms_made + one.rooms_made,
-            reliefs: self.reliefs + one.reliefs,
-            dead_drives: self.dead_drives + one.dead_drives,
-            remade: self.remade + one.remade,
-            wipes: self.wipes + one.wipes,
-            damages: self.damages + one.damages,
-            topics: self.topics + one.topics,
-            reassignments: self.reassignments + one.reassignments,
-            snapshots: self.snapshots + one.snapshots,
-            transactions: self.transactions + one.transactions,
-            fetches: self.fetches + one.fetches,
-            share_reads: self.share_reads + one.share_reads,
-        }
+    pub(super) fn add(&mut self, what: Count, count: impl Into<usize>) {
+        *self.0.entry(what).or_default() += count.into();
     }
 
-    /// A simulation in which nothing happens finds nothing.
-    pub(super) fn must_have_seen_much(&self, runs: usize) {
-        assert!(self.acknowledged > 20 * runs && self.crashes > 2 * runs && self.topics > 2 * runs, "{self:?}");
-        assert!(
-            self.transactions > runs && self.fetches > 5 * runs && self.reassignments > runs && self.share_reads > runs,
-            "{self:?}"
-        );
-        // Of what is rarer there may be nothing in a few runs.
-        if runs >= 100 {
-            assert!(self.wipes > runs / 20 && self.damages > runs / 10 && self.snapshots > 0, "{self:?}");
-            assert!(self.late_writes > runs / 4 && self.failed_syncs > runs / 4, "{self:?}");
-            assert!(self.direct_crashes > runs, "{self:?}");
-            assert!(self.refusals > runs && self.reliefs > runs / 10, "{self:?}");
-            assert!(self.dead_drives > runs / 10 && self.remade > runs / 10, "{self:?}");
-        }
-        if runs >= 1000 {
-            assert!(self.rooms_made > runs / 200, "{self:?}");
+    pub(super) fn note(&mut self, what: Count) {
+        self.add(what, true);
+    }
+
+    pub(super) fn get(&self, what: Count) -> usize {
+        self.0.get(&what).copied().unwrap_or_default()
+    }
+
+    pub(super) fn and(mut self, other: &Self) -> Self {
+        other.0.iter().for_each(|(what, count)| self.add(*what, *count));
+        self
+    }
+
+    pub(super) fn assert_coverage(&self, runs: usize) {
+        for (what, rate) in RATES_MIN {
+            let expected = rate * runs / 100;
+            assert!(expected < EXPECTED_MIN || self.get(what) >= expected, "too few {what:?} in {runs} runs: {self:?}");
         }
     }
 }

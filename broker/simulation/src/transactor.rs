@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use futures::channel::oneshot::Receiver;
 use thalweg_broker::partition::{Produced, Sent};
+use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::{Producer, Response, STATE_TOPIC, TopicPartition, TransactionVersion};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::StrBytes;
@@ -15,6 +16,7 @@ use thalweg_storage::io::sim::SimRandom;
 use super::clock::BEGIN;
 use super::model::{Model, Transaction, Verdict};
 use super::process::SimCore;
+use super::staged::StagedOffsets;
 
 const TIMEOUT_MS: i32 = 900_000;
 const VERSION: TransactionVersion = TransactionVersion::V2;
@@ -26,6 +28,7 @@ pub(super) struct Transactor {
     stage: Stage,
     waits: Option<Receiver<Response>>,
     parts: Vec<Part>,
+    offsets: StagedOffsets,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +50,14 @@ struct Part {
 impl Transactor {
     pub(super) fn new(number: usize) -> Self {
         let id = format!("transactor-{number}");
-        Self { id, producer: None, stage: Stage::Begin, waits: None, parts: Vec::new() }
+        Self {
+            offsets: StagedOffsets::new(&id),
+            id,
+            producer: None,
+            stage: Stage::Begin,
+            waits: None,
+            parts: Vec::new(),
+        }
     }
 
     pub(super) fn step(
@@ -57,6 +67,7 @@ impl Transactor {
         random: &mut SimRandom,
         model: &mut Model,
     ) -> Verdict {
+        self.offsets.verify(cores, random, model)?;
         if let Some(mut answer) = self.waits.take() {
             match answer.try_recv() {
                 Ok(Some(response)) => self.hear(response, model),
@@ -79,7 +90,7 @@ impl Transactor {
     }
 
     fn choose(&mut self, image: &ClusterImage, random: &mut SimRandom) {
-        let all = image.topics.values().filter(|topic| !topic.internal && !super::operator::deletes(topic));
+        let all = image.topics.values().filter(|topic| !topic.internal);
         let all = all.flat_map(|topic| topic.partitions.iter().zip(0..).map(move |(info, index)| (topic, info, index)));
         for (topic, info, index) in all.filter(|_| random.one_in(2)) {
             let topic = StrBytes::from_string(topic.name.to_string());
@@ -90,7 +101,9 @@ impl Transactor {
 
     fn ask(&self, core: &SimCore) -> Option<Receiver<Response>> {
         let group = core.internal(STATE_TOPIC)?;
-        let partitions: Vec<TopicPartition> = self.parts.iter().map(|part| part.partition.clone()).collect();
+        let offsets = TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index: 0 };
+        let partitions: Vec<TopicPartition> =
+            self.parts.iter().map(|part| part.partition.clone()).chain([offsets]).collect();
         let (id, producer, stage) = (self.id.clone(), self.producer, self.stage);
         core.ask(&core.shards.transactions, group, move |shard, token, now| match (producer, stage) {
             (None, _) => shard.init_producer_id(&id, TIMEOUT_MS, None, token, now),
@@ -110,6 +123,9 @@ impl Transactor {
                 if let (Some(producer), Stage::End { commit }) = (self.producer, self.stage) {
                     let written = self.parts.iter().filter_map(|part| Some((part.group, part.written?)));
                     model.ended(Transaction { producer: producer.id, commit, written: written.collect() });
+                    if commit {
+                        self.offsets.note_committed();
+                    }
                 }
                 return self.begin(Some(next));
             }
@@ -131,6 +147,7 @@ impl Transactor {
     fn begin(&mut self, producer: Option<Producer>) {
         (self.producer, self.stage) = (producer, Stage::Begin);
         self.parts.clear();
+        self.offsets.begin();
     }
 
     /// One batch into each partition; then it ends the transaction.
@@ -166,8 +183,13 @@ impl Transactor {
                 }
             }
         }
-        if !commit || self.parts.iter().all(|part| part.written.is_some()) {
-            self.stage = Stage::End { commit: commit && !random.one_in(3) };
+        let is_staged = self.offsets.stage(cores, producer, random);
+        if !commit || is_staged && self.parts.iter().all(|part| part.written.is_some()) {
+            commit &= !random.one_in(3);
+            if commit {
+                self.offsets.note_committing();
+            }
+            self.stage = Stage::End { commit };
         }
         Ok(())
     }
@@ -175,6 +197,6 @@ impl Transactor {
 
 fn batch(producer: Producer) -> Bytes {
     let mut builder = BatchBuilder::new().with_producer(producer.id, producer.epoch, 0).transactional();
-    builder.push(BEGIN, None, Some(b"part"), &[]).unwrap();
+    builder.push(BEGIN, Some(b"part"), Some(b"part"), &[]).unwrap();
     builder.build().unwrap().freeze()
 }

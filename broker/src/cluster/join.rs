@@ -16,7 +16,7 @@ use super::question::{Joining, Question, Reply};
 use crate::audit::Entry;
 use crate::controller::GROUP;
 use crate::cores::Core;
-use crate::partition::propose_members;
+use crate::replication::ready::propose_members;
 
 impl Core {
     /// Handles a join request on the first core, or forwards it to the controller's leader.

@@ -1,7 +1,4 @@
-//! Leader notices: a partition's leader reports each change directly to every node.
-//!
-//! Notices are neither durable nor ordered. Each carries an epoch, and the highest wins. A returning node receives
-//! notices for all partitions.
+//! Sends and receives [leader notices](crate::replication::notices). A returning node gets one for each partition.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,16 +8,14 @@ use std::time::Instant;
 use thalweg_model::limits::{
     LEADER_NEWS_INTERVAL, LEADER_NOTICES_MAX, LEADERS_KNOWN_INTERVAL, LEADERS_KNOWN_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::{ClusterImage, Leader, Topic};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_model::metadata::{PartitionInfo, Topic};
+use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all};
 
-use super::question::{LeaderNotice, Question, Reply};
+use super::question::{Question, Reply};
 use crate::cores::Core;
-
-/// The leader id in a notice from a leader that lost its quorum and resigned.
-const NOBODY: i32 = -1;
+use crate::replication::notices::LeaderNotice;
 
 /// One core's unsent notices, by destination node.
 #[derive(Default)]
@@ -71,12 +66,25 @@ impl Core {
         }
     }
 
-    /// Waits briefly until this node knows the leaders of the selected topics.
-    pub(crate) async fn await_known_leaders(&self, wanted: impl Fn(&Topic) -> bool) {
+    /// Waits briefly until this node knows the leaders of all partitions.
+    pub(crate) async fn await_known_leaders(&self) {
+        self.await_partitions(|_| true, |info| info.leadership.leader().node.is_some()).await;
+    }
+
+    /// Waits briefly until the selected topics have leaders, with all live replicas in sync.
+    pub(crate) async fn await_in_sync(&self, wanted: impl Fn(&Topic) -> bool) {
+        let is_ready = |info: &PartitionInfo| {
+            let in_sync = info.leadership.in_sync(&info.replicas);
+            let is_awaited = |node: &i32| !in_sync.contains(node) && self.is_up(NodeId(*node));
+            info.leadership.leader().node.is_some() && !info.replicas.iter().any(is_awaited)
+        };
+        self.await_partitions(wanted, is_ready).await;
+    }
+
+    async fn await_partitions(&self, wanted: impl Fn(&Topic) -> bool, is_ready: impl Fn(&PartitionInfo) -> bool) {
         let known = || {
             let image = self.image();
-            let topics = image.topics.values().filter(|topic| wanted(topic));
-            topics.flat_map(|topic| &topic.partitions).all(|info| info.leadership.leader().node.is_some())
+            image.topics.values().filter(|topic| wanted(topic)).flat_map(|topic| &topic.partitions).all(&is_ready)
         };
         let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
         while !known() && Instant::now() < until && !self.shared.is_stopping() {
@@ -107,7 +115,7 @@ impl Core {
     }
 
     async fn tell_leaders(self: Rc<Self>, node: NodeId, groups: Vec<GroupId>) {
-        let notices: Vec<LeaderNotice> = groups.iter().filter_map(|group| self.notice(*group)).collect();
+        let notices: Vec<LeaderNotice> = groups.iter().filter_map(|group| LeaderNotice::of(&self, *group)).collect();
         if notices.is_empty() {
             return;
         }
@@ -126,49 +134,13 @@ impl Core {
         }
     }
 
-    fn notice(&self, group: GroupId) -> Option<LeaderNotice> {
-        let partition = self.partition(group)?;
-        let partition = partition.borrow();
-        if let Some(epoch) = partition.resigned() {
-            return Some(LeaderNotice {
-                group: group.0,
-                leader: NOBODY,
-                epoch: epoch.0,
-                in_sync: Vec::new(),
-                log_start: 0,
-            });
-        }
-        partition.leads().then(|| LeaderNotice {
-            group: group.0,
-            leader: self.shared.config.node_id.0,
-            epoch: partition.leader_epoch().0,
-            in_sync: partition.in_sync(),
-            log_start: partition.log_start_offset().0,
-        })
-    }
-
-    /// Applies a peer's notices. Returns the groups that are missing from this node's image.
+    /// Applies a peer's notices. Returns the groups whose notices this node's image cannot take yet.
     pub(crate) fn learn_leaders(self: &Rc<Self>, notices: &[LeaderNotice]) -> Vec<u64> {
-        let image = self.image();
-        for notice in notices.iter().filter(|notice| notice.log_start > 0) {
-            let (group, log_start) = (notice.group(), KafkaOffset(notice.log_start));
-            self.tell(self.owner(group), move |core| core.follow_log_start(group, log_start));
+        for notice in notices.iter().filter(|notice| notice.concerns_replica()) {
+            let notice = notice.clone();
+            self.tell(self.owner(notice.group()), move |core| notice.update_replica(&core));
         }
-        notices.iter().filter(|notice| !learn(&image, notice)).map(|notice| notice.group).collect()
+        let image = self.image();
+        notices.iter().filter(|notice| !notice.update_view(&image)).map(|notice| notice.group).collect()
     }
-}
-
-fn learn(image: &ClusterImage, notice: &LeaderNotice) -> bool {
-    let Some(info) = image.partition_of_group(notice.group()) else { return false };
-    if notice.leader == NOBODY {
-        let known = info.leadership.leader();
-        known.node.filter(|_| known.epoch.0 == notice.epoch).map(|node| info.leadership.lose(node));
-        return true;
-    }
-    let told = Leader { node: Some(NodeId(notice.leader)), epoch: LeaderEpoch(notice.epoch) };
-    info.leadership.learn(told);
-    if info.leadership.leader() == told {
-        info.leadership.set_in_sync(&notice.in_sync);
-    }
-    true
 }

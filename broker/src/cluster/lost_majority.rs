@@ -28,6 +28,7 @@ use super::identity::ClusterIdentity;
 use super::question::{Question, Reply};
 use crate::controller::{Controller, GROUP, changes_in};
 use crate::cores::Core;
+use crate::replication::recovery::forced;
 
 /// The interval between checks for a metadata leader.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -283,11 +284,11 @@ impl Core {
     pub(super) async fn go_on_with_metadata(self: &Rc<Self>) {
         let (generation, me) = (self.shared.generations.own(), self.shared.config.node_id);
         let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
-        if let Some(gone) = self.lead_alone(GROUP, Term::ZERO).await {
+        if let Some(gone) = forced::lead_alone(self, GROUP, Term::ZERO).await {
             let voted = [members.voters, members.voters_outgoing].concat().into_iter().filter_map(node_id);
             let voted: BTreeSet<i32> = voted.filter(|node| *node != me).map(|node| node.0).collect();
             // Both entries go into one write, so a log has both or neither.
-            self.remove_members(GROUP, gone);
+            forced::remove_members(self, GROUP, gone);
             let command = Command::GoOnAlone { generation, voted: voted.into_iter().collect() };
             let proposed = Rc::clone(self).propose_commands(vec![command]);
             match thalweg_reactor::within(ELECTION_TIME_MAX, proposed).await {

@@ -5,10 +5,9 @@
 //! - `join` handles join requests.
 //! - `balance` spreads replicas and leaders over the nodes, and places new partitions.
 //! - `elections` transfers leadership on request and to preferred replicas.
-//! - `last_resort` recovers a partition that lost its majority, and `lost_majority` recovers the metadata. Other nodes
+//! - `last_resort` reports the partitions that lost their majority, and `lost_majority` recovers the metadata. Other nodes
 //!   detect that through `generation` and rejoin through `outlived`.
 //! - `maintenance` moves leadership off nodes that must not lead.
-//! - `members` moves a group's membership towards its partition's assignment.
 //! - `voters` changes the controller's voters, and `levels` raises the cluster level.
 //! - `question` defines the requests between nodes. `transactions` has those between coordinators and leaders.
 //! - `leaders` announces partition leaders to all nodes, and `seen` derives the clients' view.
@@ -25,11 +24,9 @@ mod leaders;
 pub(crate) mod levels;
 mod lost_majority;
 mod maintenance;
-pub mod members;
 mod outlived;
 mod owed_votes;
 pub mod question;
-pub mod repair;
 mod room;
 mod seen;
 pub mod share;
@@ -41,7 +38,6 @@ pub use elections::Election;
 pub use generation::Generations;
 pub use identity::{ClusterIdentity, Founder};
 pub(crate) use leaders::LeaderNews;
-pub use room::lacks_room_for;
 pub(crate) use seen::Seen;
 pub use voters::{Placing, Standing};
 

@@ -19,6 +19,7 @@ use crate::controller::{Controller, GROUP};
 use crate::cores::Core;
 use crate::errors::fatal;
 use crate::preflight;
+use crate::replication::lifecycle;
 
 impl Core {
     /// Records a peer's metadata generation. Runs on the first core.
@@ -53,7 +54,7 @@ impl Core {
             "the cluster's metadata was recovered without this node: discarding the local copy and rejoining"
         );
         let Some(identity) = self.shared.identity() else { return };
-        self.close_group(GROUP);
+        lifecycle::close(self, GROUP);
         // Persist this now: after a restart, the node might reach only peers that also missed the recovery.
         self.record(ClusterIdentity { outlived_by: heard, ..identity }).await;
         controller.give_up().await;

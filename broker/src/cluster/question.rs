@@ -11,14 +11,12 @@ use thalweg_model::metadata::{Command, Generation, Outcome, Rejection};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
 use super::balance::{NodeLoad, Space};
 use super::elections::Election;
 use super::forming::Hello;
 use super::identity::ClusterIdentity;
-use super::last_resort::End;
 use super::lost_majority::MetadataHere;
 use super::share::{ShareQuestion, ShareReply};
 use super::transactions::{Marking, Vouching};
@@ -27,6 +25,8 @@ use crate::controller::{ControllerError, QuorumState};
 use crate::cores::Core;
 use crate::metrics::{Backlog, Position};
 use crate::peer::{AskError, PeerRequest, PeerResponse};
+use crate::replication::notices::LeaderNotice;
+use crate::replication::recovery::LogEnd;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -85,7 +85,7 @@ pub enum Reply {
     Codes(Vec<i16>),
     Share(ShareReply),
     /// In request order; null for a group without a local replica.
-    Ends(Vec<Option<End>>),
+    Ends(Vec<Option<LogEnd>>),
     Metadata(MetadataHere),
     Backlogs(Vec<(Position, Backlog)>),
     /// The request succeeded.
@@ -109,24 +109,6 @@ impl Joining {
     pub(super) fn of(hello: &Hello, generation: Generation) -> Self {
         let Hello { node_id, directory_id, address, .. } = hello.clone();
         Self { node_id, directory_id, address, generation }
-    }
-}
-
-/// A leader's report on its partition.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct LeaderNotice {
-    pub group: u64,
-    pub leader: i32,
-    pub epoch: i32,
-    pub in_sync: Vec<i32>,
-    /// The log start offset.
-    #[serde(default)]
-    pub log_start: i64,
-}
-
-impl LeaderNotice {
-    pub fn group(&self) -> GroupId {
-        GroupId(self.group)
     }
 }
 
@@ -244,7 +226,7 @@ impl Core {
                 let placed = self.on(CoreId::FIRST, move |core| async move { core.place(placing).await }).await;
                 Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
             }
-            Question::Ends(groups) => Reply::Ends(self.ends_here(groups).await),
+            Question::Ends(groups) => self.log_ends(groups).await,
             Question::Backlogs(positions) => Reply::Backlogs(self.backlogs_here(positions).await),
             Question::Metadata => {
                 let asked = self.on(CoreId::FIRST, |core| async move { core.metadata_here().await }).await;

@@ -4,11 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_model::metadata::{ClusterLevel, Command};
-use thalweg_raft::{PeerMessage, PeerMessageKind};
-use thalweg_raft_types::{EntryKind, GroupId};
-use thalweg_storage::store::Store;
 
-use crate::controller::GROUP;
 use crate::cores::Core;
 
 /// The interval between comparisons of the local disk state with the image.
@@ -33,14 +29,4 @@ impl Core {
             }
         }
     }
-}
-
-/// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
-/// is reserved for metadata and deletions, and appends to a damaged log would pile up in memory.
-pub fn lacks_room_for(store: &Store, group: GroupId, message: &PeerMessage) -> bool {
-    let brings_records = |message: &PeerMessage| message.entries.iter().any(|it| it.kind == EntryKind::Batch);
-    message.kind == PeerMessageKind::Append
-        && group != GROUP
-        && brings_records(message)
-        && (store.is_disk_full() || store.log(group).is_some_and(|log| log.borrow().is_unwritable()))
 }

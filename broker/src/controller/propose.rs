@@ -99,6 +99,8 @@ impl Core {
         commands: Vec<Command>,
     ) -> Result<(Vec<Applied>, u64), ControllerError> {
         let controller = self.controller.as_ref().ok_or(ControllerError::NotController)?;
+        let absences = controller.image.borrow().absences(&commands, |node| self.is_up(node));
+        absences.iter().try_for_each(|absence| self.propose_command(absence).map(drop))?;
         let mut waiting = Vec::with_capacity(commands.len());
         for command in &commands {
             waiting.push(self.propose_command(command)?);

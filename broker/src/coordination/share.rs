@@ -19,10 +19,10 @@ use super::shards::Kind;
 use crate::cores::{Core, SHARE_PARTITION_BYTES};
 use crate::errors;
 use crate::handlers::share::session::Member;
-use crate::handlers::topics::k21_delete_records;
 use crate::handlers::{coordinators, share};
 use crate::net::ConnectionName;
 use crate::partition::EpochCheck;
+use crate::replication::log_start::delete_records;
 use crate::shards::share_partitions::{Hosted, joined};
 use crate::shards::{Coordinators, Hosted as HostedShard};
 
@@ -44,7 +44,7 @@ impl Kind for ShareStateShard {
     fn run(core: &Rc<Core>, hosted: &Rc<HostedShard<Self>>, Errand::DeleteBefore(offset): Errand) {
         let (core, group) = (Rc::clone(core), hosted.group);
         let deleted = async move {
-            if let Err(code) = k21_delete_records::delete(core, group, offset.0).await {
+            if let Err(code) = delete_records(&core, group, Some(offset)).await {
                 tracing::warn!(%code, %offset, %group, "cannot prune a partition of {STATE_TOPIC}");
             }
         };

@@ -72,7 +72,7 @@ impl Core {
             view: MetadataView::new(config),
             clients: Clients::new(id, &shared),
             budgets: Budgets::new(config, shared.cores),
-            replicas: Replicas::new(MultiRaft::new(settings::raft_config(config, id.0)), &store),
+            replicas: Replicas::new(config.node_id, MultiRaft::new(settings::raft_config(config, id.0)), &store),
             coordination: Coordination::default(),
             leadership: LeadershipWork::default(),
             peers: Peers::new(id, Arc::clone(&shared)),
@@ -120,7 +120,7 @@ impl Core {
     }
 
     pub fn partition(&self, group: GroupId) -> Option<PartitionRef> {
-        self.replicas.partitions.borrow().get(&group).cloned()
+        self.replicas.get(group)
     }
 
     /// Looks up a partition for a client's request.
@@ -141,9 +141,7 @@ impl Core {
 
     /// Runs `act` on a partition of this core, if it is here.
     pub fn with_partition<R>(&self, group: GroupId, act: impl FnOnce(&mut Partition) -> R) -> Option<R> {
-        let partition = self.partition(group)?;
-        let result = act(&mut partition.borrow_mut());
-        Some(result)
+        self.replicas.with(group, act)
     }
 
     /// A unique id for a fetch that waits on another core.

@@ -9,6 +9,7 @@ use thalweg_model::limits::HOUSEKEEPING_INTERVAL;
 use thalweg_model::state_memory::StateMemory;
 
 use super::Core;
+use crate::replication;
 
 /// The minimum interval between warnings about exhausted state memory.
 const REFUSALS_TOLD_INTERVAL: Duration = Duration::from_secs(60);
@@ -49,18 +50,19 @@ impl Core {
             let unread_max = if self.budgets.fetches.is_short() { frame_max.min(idle_max) } else { idle_max };
             self.clients.connections.reap(Instant::now(), idle_max, frame_max, unread_max);
             self.peers.reap(Instant::now());
-            self.drop_idle_shipments();
             if self.id == CoreId::FIRST {
                 self.shared.quotas.forget_idle(self.shared.quotas.now());
             }
-            self.try_for_room();
+            if replication::reconcile::is_pending(&self) {
+                self.view.adopted.raise();
+            }
             self.count_state();
             if self.id == CoreId::FIRST {
                 refusals.tell(&self.shared.state_memory, Instant::now());
             }
             self.tell_groups_the_date();
             self.stock_producer_ids();
-            self.refresh_all_in_sync();
+            replication::tick(&self);
             // The controller's leader caches the result for later requests.
             let _ = self.look_at_quorum();
             self.recorder.forget_deleted(&self.image());

@@ -23,6 +23,7 @@ use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
 use crate::metrics::Recorder;
 use crate::preflight::explain_ring_error;
+use crate::replication::{self, lifecycle};
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, peer, settings};
 
@@ -128,7 +129,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
     // once, not at the next await.
-    core.open_groups(recovered);
+    recovered.into_iter().for_each(|group| lifecycle::open(&core, group.log));
     core.run_mesh(receivers);
     core.run_background();
     if let Some((doors, guest)) = first {
@@ -189,26 +190,21 @@ impl Core {
         if self.id == CoreId::FIRST {
             self.in_background(Rc::clone(self).run_room());
             self.in_background(Rc::clone(self).run_owed_votes());
-            self.in_background(Rc::clone(self).run_unclean_elections());
+            self.in_background(replication::recovery::run_unclean_elections(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_balancer());
             self.in_background(crate::replicas::migration::run_migrations(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_metadata_watch());
         }
-        self.in_background(Rc::clone(self).run_member_changes());
+        self.in_background(replication::members::run(Rc::clone(self)));
+        self.in_background(replication::repair::run(Rc::clone(self)));
+        self.in_background(replication::recovery::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_peer_events());
         self.in_background(Rc::clone(self).run_samples());
         self.in_background(Rc::clone(self).run_housekeeping());
-        self.in_background(Rc::clone(self).run_repairs());
-    }
-
-    fn open_groups(&self, recovered: Vec<RecoveredGroup>) {
-        for group in recovered {
-            self.open_group(group);
-        }
     }
 
     /// Creates the controller's Raft group if the node has none. Runs on the first core.
-    pub(crate) async fn open_controller(&self) {
+    pub(crate) async fn open_controller(self: &Rc<Self>) {
         let Some(cluster) = self.shared.identity() else { return };
         if self.partition(GROUP).is_none() {
             let index = PartitionIndex(0);
@@ -222,9 +218,12 @@ impl Core {
                 start: LogPoint::default(),
                 votes_from: thalweg_raft_types::RaftIndex::ZERO,
                 remembers: thalweg_raft_types::Term::ZERO,
+                incarnation: Default::default(),
             };
-            if let Err(error) = self.create_group(GROUP, descriptor).await {
-                fatal(&format!("no disk space for the controller's log: {error}"));
+            match lifecycle::create(self, GROUP, descriptor).await {
+                Ok(log) => lifecycle::open(self, log),
+                Err(_) if self.shared.is_stopping() => {}
+                Err(error) => fatal(&format!("no disk space for the controller's log: {error}")),
             }
         }
     }
@@ -264,7 +263,7 @@ impl Core {
         }
         self.shared.status.set("waiting for the partitions' leaders");
         // The first client should not see leaderless partitions.
-        self.await_known_leaders(|_| true).await;
+        self.await_known_leaders().await;
         // Dynamic settings from previous runs must apply to the first client.
         self.renew_tls().await;
         self.renew_provider_keys().await;

@@ -125,9 +125,10 @@ impl Partition {
         Produced::Rejected(rejection)
     }
 
-    /// The reason why this leader currently rejects writes with acks=all, if it does.
-    pub(crate) fn refusal(&self, core: &impl Host) -> Option<String> {
-        self.leads().then(|| self.check_writable(core, ALL))?.err().map(|rejection| rejection.message)
+    /// The reason why this leader currently rejects writes with acks=all or lets them time out, if it does.
+    pub fn refusal(&self, core: &impl Host) -> Option<String> {
+        let rejection = self.leads().then(|| self.check_writable(core, ALL))?.err();
+        rejection.map(|rejection| rejection.message).or_else(|| self.replication.timeout_reason().map(str::to_owned))
     }
 
     /// Checks the preconditions of an append.
@@ -138,7 +139,7 @@ impl Partition {
         if !self.leads() {
             return Err(rejection(ErrorCode::NotLeaderOrFollower, "this replica does not lead the partition"));
         }
-        let in_sync = self.in_sync().len();
+        let in_sync = self.replication.available;
         if acks == ALL && self.config.min_insync_replicas > in_sync {
             let message = format!("{in_sync} replica(s) in sync cannot satisfy min.insync.replicas");
             return Err(rejection(ErrorCode::NotEnoughReplicas, &message));

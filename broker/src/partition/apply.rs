@@ -1,13 +1,14 @@
 //! Applies Raft's role changes and commits to a partition.
 
 use thalweg_model::metadata::Leader;
-use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft::{RoleChange, node_id};
-use thalweg_raft_types::{LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{LogEntry, Term};
 use thalweg_storage::types::WalSequence;
 
-use super::{Ack, Followers, Partition, Role};
+use super::in_sync::Replication;
+use super::{Ack, Partition, Role};
 
 impl Partition {
     /// Applies a change of this replica's role or of the group's leader.
@@ -15,8 +16,9 @@ impl Partition {
     /// Returns true if this replica stepped down and no successor is known.
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
-            self.followers = Followers::default();
-            self.replicated = RaftIndex::default();
+            self.replication = Replication::of(self.replicas.len());
+            // An unclean election may reuse the offsets that the earlier leader deleted.
+            self.announced_start = KafkaOffset::ZERO;
         }
         self.verifications.forget();
         let led_in = self.leads().then(|| self.leader_epoch());
@@ -80,8 +82,8 @@ impl Partition {
             return None;
         }
         match ack.index {
-            Some(index) if self.asks_for_more_than_majority() && index > self.replicated => {
-                let too_few = self.in_sync().len() < self.config.min_insync_replicas;
+            Some(index) if self.asks_for_more_than_majority() && index > self.replication.replicated => {
+                let too_few = self.replication.available < self.config.min_insync_replicas;
                 too_few.then_some(Err(ErrorCode::NotEnoughReplicasAfterAppend))
             }
             _ => Some(Ok(())),

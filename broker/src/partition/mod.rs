@@ -1,7 +1,8 @@
 //! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles), `read`
-//! (fetch and offset queries) and `transaction` (markers and verification).
+//! (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start` and `transaction` (markers and
+//! verification).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.
@@ -10,8 +11,9 @@ mod append;
 mod apply;
 mod followers;
 mod host;
+mod in_sync;
+mod log_start;
 mod read;
-mod ready;
 pub mod replay;
 mod stamp;
 mod transaction;
@@ -24,21 +26,19 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 pub use append::{AppendError, Appended, Checked, Produced, Sent};
-use followers::Followers;
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;
 pub use read::EpochCheck;
-pub use ready::{Driver, act, propose_members};
 pub(crate) use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_model::config::{Config, TopicConfig};
 use thalweg_model::metadata::{Leader, Leadership, Topic};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
 use thalweg_raft::Membership;
-use thalweg_raft_types::{GroupId, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_reactor::Signal;
 use thalweg_storage::log::{DirectAppends, LogRef};
 use thalweg_storage::types::WalSequence;
@@ -58,8 +58,10 @@ pub struct Partition {
     leadership: Arc<Leadership>,
     /// Node ids, the preferred leader first.
     replicas: Vec<i32>,
-    /// The number of replicas that a reassignment is still adding.
-    adding: usize,
+    /// The number of replicas that should be in sync.
+    replicas_expected: usize,
+    /// A recovery of this partition is unfinished.
+    is_recovering: bool,
     /// The minimum number of replicas that hold a committed entry.
     majority: usize,
     role: Role,
@@ -67,11 +69,9 @@ pub struct Partition {
     leader: Leader,
     /// The epoch in which this replica last led, until a successor is known.
     resigned: Option<LeaderEpoch>,
-    followers: Followers,
-    /// The leader's log start offset.
-    log_start_wanted: KafkaOffset,
-    /// The last entry that `min.insync.replicas` replicas hold.
-    replicated: RaftIndex,
+    replication: in_sync::Replication,
+    /// See [`Self::note_announced_log_start`].
+    announced_start: KafkaOffset,
     /// Writes that wait for the high watermark, in append order.
     acks: VecDeque<Ack>,
     /// Writes that wait only for local durability (acks=1), in append order.
@@ -125,14 +125,14 @@ impl Partition {
             node,
             leadership: Arc::default(),
             replicas: vec![node.0],
-            adding: 0,
+            replicas_expected: 1,
+            is_recovering: false,
             majority: 1,
             role: Role::Follower,
             leader: Leader { node: None, epoch: LeaderEpoch::NONE },
             resigned: None,
-            followers: Followers::default(),
-            log_start_wanted: KafkaOffset::ZERO,
-            replicated: RaftIndex::default(),
+            replication: in_sync::Replication::default(),
+            announced_start: KafkaOffset::ZERO,
             acks: VecDeque::new(),
             written_acks: VecDeque::new(),
             watchers: Vec::new(),
@@ -145,7 +145,9 @@ impl Partition {
 
     /// Applies the topic's settings and replica assignment from the image.
     pub fn attach(&mut self, topic: &Arc<Topic>, config: &Config) {
-        let Some(info) = topic.partitions.iter().find(|info| info.group == self.group) else { return };
+        let Some(info) = topic.partition(PartitionIndex(self.index())).filter(|info| info.group == self.group) else {
+            return;
+        };
         self.config = config.topic_config(&topic.configs);
         // Kafka's `Partition.effectiveMinIsr`.
         self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
@@ -153,7 +155,8 @@ impl Partition {
         self.log.borrow_mut().set_config(settings::log_config(&self.config));
         self.leadership = Arc::clone(&info.leadership);
         self.replicas.clone_from(&info.replicas);
-        self.adding = info.adding.len();
+        self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
+        self.is_recovering = !info.kept_of.is_empty() || self.incarnation() != info.recovery.incarnation;
         self.publish_leader();
     }
 
@@ -162,12 +165,25 @@ impl Partition {
         matches!(self.role, Role::Leader(_))
     }
 
+    /// The term in which this replica leads.
+    pub(crate) fn term(&self) -> Option<Term> {
+        match self.role {
+            Role::Elected(term) | Role::Leader(term) => Some(term),
+            Role::Follower => None,
+        }
+    }
+
     /// The epoch in which this replica leads; -1 if it does not.
     pub fn leader_epoch(&self) -> LeaderEpoch {
-        match self.role {
-            Role::Elected(term) | Role::Leader(term) => term.leader_epoch(),
-            Role::Follower => LeaderEpoch::NONE,
-        }
+        self.term().map_or(LeaderEpoch::NONE, Term::leader_epoch)
+    }
+
+    pub fn incarnation(&self) -> Incarnation {
+        self.log.borrow().descriptor().incarnation
+    }
+
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.is_recovering
     }
 
     /// The leader, as known to this replica.
@@ -178,33 +194,6 @@ impl Partition {
     /// Whether this replica is the elected leader, even if it does not serve reads yet.
     pub fn leads(&self) -> bool {
         self.role != Role::Follower
-    }
-
-    /// The in-sync replicas at the leader's last check.
-    pub fn in_sync(&self) -> Vec<i32> {
-        self.leadership.in_sync(&self.replicas)
-    }
-
-    /// Recomputes the in-sync replicas. Returns true if they changed.
-    pub(crate) fn look_at_followers(
-        &mut self,
-        matched: &[(u64, RaftIndex)],
-        moment: Moment<impl Fn(NodeId) -> bool>,
-    ) -> bool {
-        let before = self.in_sync();
-        let end = self.log.borrow().last_index();
-        let in_sync = self.followers.look(self.node, matched, end, moment);
-        self.leadership.set_in_sync(&in_sync);
-        let now = self.in_sync();
-        if now.len() < before.len() {
-            self.answer_acks();
-        }
-        before != now
-    }
-
-    /// Whether a majority is not enough for acks=all.
-    pub fn asks_for_more_than_majority(&self) -> bool {
-        self.config.min_insync_replicas > self.majority
     }
 
     /// Applies the Raft group's current voters.
@@ -228,12 +217,6 @@ impl Partition {
         self.log.borrow_mut().allow_direct_appends(allowed);
     }
 
-    /// Records the members' match indexes. Needed only if [`Self::asks_for_more_than_majority`].
-    pub fn note_matched(&mut self, matched: &[(u64, RaftIndex)]) {
-        self.replicated = followers::held_by(self.config.min_insync_replicas, matched).max(self.replicated);
-        self.answer_acks();
-    }
-
     /// Whether this leader throttles replication to lagging followers.
     pub(crate) fn is_leader_throttled(&self) -> bool {
         self.config.leader_throttled.has(self.index(), self.node.0)
@@ -248,11 +231,6 @@ impl Partition {
         self.log.borrow().descriptor().partition.0
     }
 
-    /// Whether fewer replicas are in sync than assigned. Replicas that are being added do not count, as in Kafka.
-    pub(crate) fn is_under_replicated(&self) -> bool {
-        self.replicas.len() > 1 && self.in_sync().len() + self.adding < self.replicas.len()
-    }
-
     /// Replicas by node id, the preferred leader first.
     pub fn replicas(&self) -> &[i32] {
         &self.replicas
@@ -264,7 +242,7 @@ impl Partition {
         self.note_work(bytes);
     }
 
-    fn note_work(&mut self, bytes: usize) {
+    pub(crate) fn note_work(&mut self, bytes: usize) {
         /// The fixed CPU cost of a batch or a read, as the equivalent number of bytes.
         const OVERHEAD_BYTES: u64 = 16 << 10;
         self.work += bytes as u64 + OVERHEAD_BYTES;
@@ -316,18 +294,6 @@ impl Partition {
         for signal in self.watchers.drain(..).filter_map(|watcher| watcher.upgrade()) {
             signal.raise();
         }
-    }
-
-    /// Records the leader's log start offset.
-    pub fn want_log_start(&mut self, log_start: KafkaOffset) {
-        self.log_start_wanted = self.log_start_wanted.max(log_start);
-    }
-
-    /// The log start offset that a follower should advance to, once its high watermark has reached it.
-    pub fn log_start_to_follow(&self) -> Option<KafkaOffset> {
-        let wanted = self.log_start_wanted;
-        let has_it = !self.leads() && wanted > self.log_start_offset() && wanted <= self.high_watermark();
-        has_it.then_some(wanted)
     }
 
     /// Replaces the log after a snapshot was installed.

@@ -35,6 +35,8 @@ pub(crate) fn append(first: u64, data: &[Bytes]) -> PeerMessage {
         reject: false,
         reject_hint: RaftIndex(0),
         transfer: false,
+        damaged: false,
+        incarnation: Default::default(),
         entries: entries.collect(),
         snapshot: None,
     }

@@ -46,7 +46,7 @@ impl Core {
             PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {
                 self.answer_request(&request).await
             }
-            PeerRequest::Piece(piece) => self.answer_piece(asker.node, piece).await,
+            PeerRequest::Replica(request) => self.answer_for_replica(asker.node, request).await,
             PeerRequest::Kafka(request) => internal::answer(self, request).await,
         }
     }

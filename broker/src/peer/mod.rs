@@ -57,7 +57,7 @@ pub use self::incoming::Asker;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
-pub use self::request::{CONTENTS, PIECE_MAX_BYTES, PeerRequest, PeerResponse, PieceRequest};
+pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
 use self::said::Said;
 pub use self::secret::NodeSecrets;
 pub use self::traffic::Traffic;

@@ -1,15 +1,15 @@
 //! The encoding of peer requests and responses.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Incarnation};
 
 use super::frame::FrameError;
+use crate::replication::Request;
+use crate::replication::repair::RangeRequest;
+use crate::replication::shipments::PieceRequest;
 
 /// A file's name in a request: relative to a replica's directory.
 const FILE_NAME_MAX_BYTES: usize = 255;
-
-/// The pseudo file name of a shipment's manifest.
-pub const CONTENTS: &str = "contents";
 
 /// The fixed fields of a request for a piece.
 const PIECE_HEAD_BYTES: usize = 8 + 8 + 8 + 4;
@@ -29,21 +29,8 @@ pub enum PeerRequest {
     Question(Bytes),
     /// A complete Kafka request: a Produce with records that the sending node generated.
     Kafka(Bytes),
-    /// Get a piece of a shipment's file.
-    Piece(PieceRequest),
-}
-
-/// A byte range of a shipment's file.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PieceRequest {
-    pub group: GroupId,
-    /// The id of a shipment that the receiver prepared.
-    pub shipment: u64,
-    /// A file name without a directory, or [`CONTENTS`] for the manifest.
-    pub file: String,
-    pub position: u64,
-    /// At most [`PIECE_MAX_BYTES`].
-    pub length: u32,
+    /// Get a piece of a shipment's file, of at most [`PIECE_MAX_BYTES`], or a range of a log.
+    Replica(Request),
 }
 
 /// A peer's response.
@@ -69,7 +56,8 @@ impl PeerRequest {
             Self::Join(text) => (2, text),
             Self::Question(text) => (3, text),
             Self::Kafka(request) => (4, request),
-            Self::Piece(piece) => (5, piece.encode()),
+            Self::Replica(Request::Piece(piece)) => (5, encode_piece(&piece)),
+            Self::Replica(Request::Range(range)) => (6, encode_range(&range)),
         };
         tagged(tag, text)
     }
@@ -80,36 +68,44 @@ impl PeerRequest {
             2 => Self::Join(body),
             3 => Self::Question(body),
             4 => Self::Kafka(body),
-            5 => Self::Piece(PieceRequest::decode(body)?),
+            5 => Self::Replica(Request::Piece(decode_piece(body)?)),
+            6 => Self::Replica(Request::Range(decode_range(body)?)),
             _ => return Err(FrameError::Body("unknown request kind")),
         })
     }
 }
 
-impl PieceRequest {
-    fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(PIECE_HEAD_BYTES + self.file.len());
-        out.put_u64_le(self.group.0);
-        out.put_u64_le(self.shipment);
-        out.put_u64_le(self.position);
-        out.put_u32_le(self.length);
-        out.put_slice(self.file.as_bytes());
-        out.freeze()
-    }
+fn encode_piece(piece: &PieceRequest) -> Bytes {
+    let mut out = BytesMut::with_capacity(PIECE_HEAD_BYTES + piece.file.len());
+    out.put_u64_le(piece.group.0);
+    out.put_u64_le(piece.shipment);
+    out.put_u64_le(piece.position);
+    out.put_u32_le(piece.length);
+    out.put_slice(piece.file.as_bytes());
+    out.freeze()
+}
 
-    fn decode(mut body: Bytes) -> Result<Self, FrameError> {
-        if body.len() <= PIECE_HEAD_BYTES || body.len() > PIECE_HEAD_BYTES + FILE_NAME_MAX_BYTES {
-            return Err(FrameError::Body("the file name in a piece request is missing or too long"));
-        }
-        let (group, shipment) = (GroupId(body.get_u64_le()), body.get_u64_le());
-        let (position, length) = (body.get_u64_le(), body.get_u32_le());
-        if length > PIECE_MAX_BYTES {
-            return Err(FrameError::Body("the requested piece is too large"));
-        }
-        let file = std::str::from_utf8(&body).ok().filter(|name| is_plain(name));
-        let file = file.ok_or(FrameError::Body("invalid file name in a piece request"))?.to_owned();
-        Ok(Self { group, shipment, file, position, length })
+fn decode_piece(mut body: Bytes) -> Result<PieceRequest, FrameError> {
+    if body.len() <= PIECE_HEAD_BYTES || body.len() > PIECE_HEAD_BYTES + FILE_NAME_MAX_BYTES {
+        return Err(FrameError::Body("the file name in a piece request is missing or too long"));
     }
+    let (group, shipment) = (GroupId(body.get_u64_le()), body.get_u64_le());
+    let (position, length) = (body.get_u64_le(), body.get_u32_le());
+    if length > PIECE_MAX_BYTES {
+        return Err(FrameError::Body("the requested piece is too large"));
+    }
+    let file = std::str::from_utf8(&body).ok().filter(|name| is_plain(name));
+    let file = file.ok_or(FrameError::Body("invalid file name in a piece request"))?.to_owned();
+    Ok(PieceRequest { group, shipment, file, position, length })
+}
+
+fn encode_range(request: &RangeRequest) -> Bytes {
+    [&request.group.0.to_le_bytes(), &request.incarnation.0.to_le_bytes(), request.range.as_ref()].concat().into()
+}
+
+fn decode_range(mut body: Bytes) -> Result<RangeRequest, FrameError> {
+    let mut number = || body.try_get_u64_le().map_err(|_| FrameError::Body("a range request is truncated"));
+    Ok(RangeRequest { group: GroupId(number()?), incarnation: Incarnation(number()?), range: body })
 }
 
 /// Whether the name cannot escape its directory.
@@ -151,13 +147,13 @@ mod tests {
     use super::*;
 
     fn piece(file: &str, length: u32) -> PeerRequest {
-        PeerRequest::Piece(PieceRequest {
+        PeerRequest::Replica(Request::Piece(PieceRequest {
             group: GroupId(7),
             shipment: 9,
             file: file.to_owned(),
             position: 4096,
             length,
-        })
+        }))
     }
 
     #[test]
@@ -168,6 +164,11 @@ mod tests {
             PeerRequest::Join(text.clone()),
             PeerRequest::Question(text.clone()),
             PeerRequest::Kafka(Bytes::new()),
+            PeerRequest::Replica(Request::Range(RangeRequest {
+                group: GroupId(7),
+                incarnation: Incarnation(3),
+                range: text.clone(),
+            })),
             piece("00000000000000000000.log", PIECE_MAX_BYTES),
         ];
         for request in requests {
@@ -185,7 +186,7 @@ mod tests {
         }
         let long = piece(&"a".repeat(FILE_NAME_MAX_BYTES + 1), 1);
         assert!(PeerRequest::decode(long.encode().concat().into()).is_err());
-        for bad in [&b""[..], b"\x00", b"\x06abc", b"\x05short"] {
+        for bad in [&b""[..], b"\x00", b"\x06short", b"\x07abc", b"\x05short"] {
             assert!(PeerRequest::decode(Bytes::from_static(bad)).is_err());
         }
         assert!(PeerResponse::decode(Bytes::from_static(b"\x09")).is_err());

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt as _, stream};
 use thalweg_model::limits::ELECTIONS_AT_ONCE_MAX;
 use thalweg_protocol::NodeId;
-use thalweg_raft::{node_id, raft_id};
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
+use crate::replication::in_sync;
 
 /// The time limit for all transfers. The remaining groups elect their leaders after this node has stopped.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -51,32 +51,15 @@ impl Core {
     }
 
     /// The groups that this core leads, each with its successor.
-    fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
-        let partitions = self.replicas.partitions.borrow();
-        let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
-        led.filter_map(|group| Some((group, self.successor(group)?))).collect()
+    fn led_with_others(self: &Rc<Self>) -> Vec<(GroupId, NodeId)> {
+        let led = self.replicas.groups_where(|partition| partition.leads());
+        led.into_iter().filter_map(|group| Some((group, in_sync::successor(self, group)?))).collect()
     }
 
-    pub(super) async fn hand_over_group(self: &Rc<Self>, group: GroupId, to: NodeId) {
-        if let Err(error) = self.replicas.raft.borrow_mut().transfer_leader(group, raft_id(to)) {
-            tracing::debug!(%group, %error, "cannot transfer leadership");
-            return;
+    async fn hand_over_group(self: &Rc<Self>, group: GroupId, to: NodeId) {
+        if in_sync::transfer(self, group, to) {
+            // The next round retries a failed transfer.
+            let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, self.await_leader(group, to)).await;
         }
-        self.replicas.turn.raise();
-        // The next round retries a failed transfer.
-        let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, self.await_leader(group, to)).await;
-    }
-
-    /// The live voter with the longest log, excluding this node. Prefers voters that have all committed entries and are
-    /// eligible to lead.
-    pub(super) fn successor(&self, group: GroupId) -> Option<NodeId> {
-        let raft = self.replicas.raft.borrow();
-        let (voters, committed) = (raft.membership(group)?.voters, raft.status(group)?.commit);
-        let (me, image) = (self.shared.config.node_id, self.image());
-        let others = raft.matched(group).into_iter().filter(|(id, _)| voters.contains(id));
-        let others = others.filter_map(|(id, matched)| Some((node_id(id)?, matched)));
-        let others = others.filter(|(node, _)| *node != me && self.is_up(*node));
-        let rank = |(node, matched): &(NodeId, RaftIndex)| (*matched >= committed && image.may_lead(*node), *matched);
-        others.max_by_key(rank).map(|(node, _)| node)
     }
 }

@@ -1,13 +1,31 @@
-//! A core as the host of its partitions.
+//! A core as the host of its partitions and of their replication.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_model::config::Config;
+use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, PIECE_ANSWER_TIME_MAX};
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::state_memory::Kind;
-use thalweg_raft::ProposeError;
+use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
+use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Store;
+use uuid::Uuid;
 
+use crate::cluster::question::{Question, Reply};
+use crate::controller::GROUP;
 use crate::cores::{Core, PRODUCER_BYTES};
+use crate::drives;
 use crate::partition::Host;
+use crate::peer::{PeerRequest, PeerResponse};
+use crate::replication::recovery::Holding;
+use crate::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 
 impl Host for Core {
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
@@ -28,5 +46,173 @@ impl Host for Core {
 
     fn has_room_for_producer(&self) -> bool {
         self.shared.state_memory.check(Kind::Producers, PRODUCER_BYTES).is_ok()
+    }
+}
+
+impl ReplicaHost for Rc<Core> {
+    fn replicas(&self) -> &ReplicaSet {
+        &self.replicas
+    }
+
+    fn settings(&self) -> Arc<Config> {
+        self.config()
+    }
+
+    fn metadata(&self) -> Arc<ClusterImage> {
+        self.image()
+    }
+
+    fn directory_id(&self) -> Uuid {
+        self.shared.directory_id
+    }
+
+    fn owns(&self, group: GroupId) -> bool {
+        self.owner(group) == self.id
+    }
+
+    fn place(&self, topic: &str, partition: PartitionIndex) -> PathBuf {
+        self.shared.place(topic, partition)
+    }
+
+    fn first_members(&self, group: GroupId, descriptor: &LogDescriptor) -> (Membership, RaftIndex) {
+        let me = self.shared.config.node_id;
+        // A node that joined may have held an earlier replica of the controller's log, like a replica added to a
+        // partition.
+        let ((voters, learners), votes_from) = match (group == GROUP).then(|| self.shared.identity()).flatten() {
+            Some(cluster) => (cluster.first_members(me), self.shared.generations.votes_from(me)),
+            None => ((descriptor.voters.clone(), Vec::new()), descriptor.votes_from),
+        };
+        (Membership { voters, learners, ..Membership::default() }, votes_from)
+    }
+
+    fn instant(&self) -> Instant {
+        Instant::now()
+    }
+
+    fn timestamp(&self) -> TimestampMs {
+        self.now()
+    }
+
+    fn unique_id(&self) -> u64 {
+        Uuid::new_v4().as_u64_pair().1
+    }
+
+    async fn sleep(&self, time: Duration) {
+        thalweg_reactor::sleep(time).await;
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        thalweg_reactor::spawn(task).detach();
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.shared.is_stopping()
+    }
+
+    fn take_turn_now(&self) {
+        self.take_turn();
+    }
+
+    fn is_node_up(&self, node: NodeId) -> bool {
+        self.peers.is_up(node)
+    }
+
+    fn is_node_down(&self, node: NodeId) -> bool {
+        self.peers.is_down(node)
+    }
+
+    fn send(&self, group: GroupId, message: PeerMessage) {
+        self.peers.send(group, message);
+    }
+
+    async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
+        match self.ask_owner(node, request.group(), PeerRequest::Replica(request), PIECE_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Answer(bytes)) => Ok(bytes),
+            Ok(PeerResponse::Refused(why)) => Err(Unanswered::Refused(why)),
+            Ok(PeerResponse::Busy) => Err(Unanswered::Busy),
+            Err(error) => Err(Unanswered::Failed(error.to_string())),
+        }
+    }
+
+    async fn ask_holding(&self, node: NodeId, group: GroupId) -> Holding {
+        let reply = if node == self.shared.config.node_id {
+            Ok(self.log_ends(vec![group.0]).await)
+        } else {
+            self.ask_question(node, Question::Ends(vec![group.0]), PEER_ANSWER_TIME_MAX).await
+        };
+        match reply {
+            Ok(Reply::Ends(ends)) => {
+                ends.first().map_or(Holding::Unknown, |end| end.map_or(Holding::Nothing, Holding::Log))
+            }
+            _ => Holding::Unknown,
+        }
+    }
+
+    async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {
+        let outcomes = self.change_all(commands).await.map_err(|error| error.to_string())?;
+        outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|rejection| rejection.to_string()))
+    }
+
+    async fn throttle(&self, transfer: Transfer, group: GroupId, bytes: usize) {
+        match transfer {
+            Transfer::Sending => self.pace_giving(group, bytes).await,
+            Transfer::Receiving => self.pace_taking(group, bytes).await,
+        }
+    }
+
+    fn fail_storage(&self, error: StorageError) {
+        // A stopping core closes its WAL while tasks still wait for it.
+        if !self.shared.is_stopping() {
+            self.storage_failed(&error);
+        }
+    }
+
+    async fn probe_drive(&self, dir: PathBuf) {
+        let shared = Arc::clone(&self.shared);
+        thalweg_reactor::unblock(move || drives::restart_without(&shared.config, &dir)).await;
+    }
+
+    fn offer_controller_snapshot(&self, follower: u64) {
+        let core = Rc::clone(self);
+        self.spawn(async move { core.offer_metadata(follower).await });
+    }
+
+    fn install_controller_snapshot(&self, snapshot: &GroupSnapshot) -> KafkaOffset {
+        self.adopt_metadata(snapshot)
+    }
+
+    fn notify(&self, group: GroupId, event: Event<'_>) {
+        match event {
+            Event::RoleChanged(role) => follow_role(self, group, role),
+            Event::Applied { committed, began_to_serve } => {
+                if began_to_serve {
+                    self.host_transactions_of(group);
+                }
+                if let Some(controller) = self.controller.as_ref().filter(|_| group == GROUP) {
+                    controller.apply(committed);
+                }
+            }
+            Event::NoticeChanged => self.leader_changed(group),
+            Event::Configured => self.reconfigure_shards(group),
+            Event::Closed => {
+                self.drop_shards(group);
+                self.peers.forget_group(group);
+            }
+        }
+    }
+}
+
+fn follow_role(core: &Rc<Core>, group: GroupId, role: &RoleChange) {
+    core.recorder.note_role(role);
+    if role.is_leader() {
+        core.leadership.relief.raise();
+    }
+    if group == GROUP {
+        core.leadership.balancer.wake.raise();
+    }
+    match core.controller.as_ref().filter(|_| group == GROUP) {
+        _ if role.is_leader() => {}
+        Some(controller) => controller.leadership_lost(),
+        None => core.drop_shards(group),
     }
 }

@@ -1,11 +1,4 @@
-//! Replicas migrate from a busy core to an idle one of the same node (docs/adr/0027). The first core decides, one
-//! replica at a time.
-//!
-//! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other
-//! node is elected; the cluster's balancer spreads the leaders. [`Migrator`] is the protocol, and this file drives
-//! it.
-//!
-//! **Invariant:** no core reconciles during a migration: it would take the replica for missing, and create it.
+//! Drives [migrations](crate::replication::migration) over the mesh. The first core decides, one replica at a time.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,22 +9,13 @@ use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Budget, Permit, Signal, sleep, within};
+use thalweg_reactor::{Budget, Permit, Signal, sleep};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{Owners, ParkedLog};
 
-pub use self::migrator::{Action, Event, Migrator};
-pub use self::plan::{CoreLoad, Migration};
 use crate::cores::{Core, Stopping};
-
-mod migrator;
-mod plan;
-#[cfg(test)]
-mod tests;
-
-/// The time limit for a sole replica to commit its accepted batches, and again to regain leadership.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+use crate::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
 
 /// The pause before the list of owners is committed again on a full drive.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -178,32 +162,20 @@ where
 
 // On each core.
 impl Core {
-    fn take_load(&self) -> CoreLoad {
+    fn take_load(self: &Rc<Self>) -> CoreLoad {
         let now = (Instant::now(), cpu_time());
         let (began, cpu_before) = self.replicas.migrations.measured.replace(now);
         let busy_percent = ((now.1 - cpu_before).div_duration_f64(now.0 - began) * 100.0) as u64;
         let partitions = self.replicas.partitions.borrow();
         let mut movable: Vec<_> = partitions.iter().map(|(group, it)| (*group, it.borrow_mut().take_work())).collect();
         let work = movable.iter().map(|(_, work)| work).sum();
-        movable.retain(|(group, share)| plan::may_relieve(*share, work) && self.may_migrate(*group));
+        movable.retain(|(group, share)| may_relieve(*share, work) && self.may_migrate(*group));
         CoreLoad { busy_percent, work, movable }
     }
 
-    /// Excludes partitions with coordinator or share state, and Raft groups that are already short of a replica.
-    fn may_migrate(&self, group: GroupId) -> bool {
-        let image = self.image();
-        let topic = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic));
-        let (Some(topic), Some(info), Some(partition)) =
-            (topic, image.partition_of_group(group), self.partition(group))
-        else {
-            return false;
-        };
-        let is_settled = info.adding.is_empty() && info.removing.is_empty();
-        let is_in_sync = info.leadership.in_sync(&info.replicas).len() == info.replicas.len();
-        let leads_others = partition.borrow().leads() && info.replicas.len() > 1;
-        let has_leader = self.replicas.raft.borrow().status(group).is_some_and(|status| status.leader.is_some());
-        let has_state = topic.internal || self.coordination.shares.all().iter().any(|share| share.group == group);
-        is_settled && is_in_sync && has_leader && !leads_others && !has_state && self.store.may_park(group)
+    /// Share-partitions keep their state on their core.
+    fn may_migrate(self: &Rc<Self>, group: GroupId) -> bool {
+        !self.coordination.shares.all().iter().any(|share| share.group == group) && migration::may_migrate(self, group)
     }
 
     /// Pauses reconciliation, and Produce requests for the group. Returns this core's settled image version, or `None`
@@ -218,36 +190,13 @@ impl Core {
     }
 
     async fn park_replica(self: Rc<Self>, group: GroupId) -> Option<ParkedLog> {
-        let partition = self.partition(group)?;
-        let owes_answers = || partition.borrow().leads() && partition.borrow().has_uncommitted();
-        if owes_answers() {
-            let committed = partition.borrow_mut().await_all();
-            within(WAIT_MAX, committed).await;
-        }
-        if owes_answers() || !self.may_migrate(group) || self.shared.is_stopping() {
-            return None;
-        }
-        self.close_group(group);
-        self.or_fail(self.store.park(group).await)
+        self.or_fail(migration::park(&self, group, || self.may_migrate(group)).await)
     }
 
     async fn resume_replica(self: Rc<Self>, group: GroupId) {
-        let Some(image) = self.replicas.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image)) else {
-            return;
-        };
-        if self.partition(group).is_some() || self.shared.is_stopping() {
-            return;
-        }
-        let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
-        let (Some(info), Some(recovered)) = (image.partition_of_group(group), self.store.resume(group)) else { return };
-        let is_sole = info.replicas.len() == 1;
-        self.open_group(recovered);
-        self.with_partition(group, |partition| {
-            partition.assume_leader(info.leadership.leader());
-            partition.attach(topic, &self.config());
-        });
-        if is_sole {
-            within(WAIT_MAX, self.await_leaders(vec![group])).await;
+        let image = self.replicas.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image));
+        if let Some(image) = image {
+            migration::resume(&self, &image, group).await;
         }
     }
 

@@ -1,69 +1,51 @@
-//! A core's replicas and their work in flight.
+//! A core's replicas, with the state that only the reactor's host needs.
 
-use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::ops::Deref;
 
-use thalweg_raft::{MultiRaft, ReadyNumber};
-use thalweg_raft_types::{GroupId, GroupMap};
+use thalweg_protocol::NodeId;
+use thalweg_raft::MultiRaft;
 use thalweg_reactor::Signal;
 use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
-use super::deliveries::Deliveries;
-use super::members::MemberWork;
 use super::migration::Migrations;
-use super::recovery::HeldAppends;
-use super::replication::EarlyMessages;
-use super::shipments::Shipments;
-use super::without_room::WithoutRoom;
-use crate::partition::{PartitionRef, Stamp};
+use super::throttle::HeldAppends;
+use crate::partition::Stamp;
+use crate::replication::ReplicaSet;
 
 /// Owned by one core.
 pub(crate) struct Replicas {
-    pub(crate) raft: RefCell<MultiRaft>,
-    pub(crate) partitions: RefCell<GroupMap<PartitionRef>>,
-    /// Raised when a Raft group has work for the next turn.
-    pub(crate) turn: Signal,
-    /// Readies whose entries are in the WAL but not durable yet, in WAL order.
-    pub(crate) unpersisted: RefCell<VecDeque<(WalSequence, GroupId, ReadyNumber)>>,
+    set: ReplicaSet,
     /// The writes of Produce requests that are not durable yet, in WAL order.
     pub(crate) timed_writes: RefCell<VecDeque<(WalSequence, Stamp)>>,
     /// Raised after a write of the WAL.
     pub(crate) written: Signal,
-    /// Raised when a group's role or commit index changes.
-    pub(crate) progress: Signal,
-    /// Raft messages for groups that this core has not created yet.
-    pub(crate) early: RefCell<EarlyMessages>,
-    /// Groups whose members differ from the image.
-    pub(crate) member_work: MemberWork,
-    /// Replicas whose creation waits for disk space.
-    pub(crate) without_room: RefCell<BTreeSet<WithoutRoom>>,
-    /// Segments on their way to other nodes.
-    pub(crate) shipments: Shipments,
-    /// Segments on their way to this core.
-    pub(crate) deliveries: Deliveries,
     /// Appends that throttled followers have deferred.
     pub(crate) held_appends: HeldAppends,
+    /// This core is renewing the registration of a node that was marked absent.
+    pub(super) is_registering: Cell<bool>,
     pub(crate) migrations: Migrations,
 }
 
 impl Replicas {
-    pub(crate) fn new(raft: MultiRaft, store: &Store) -> Self {
+    pub(crate) fn new(node: NodeId, raft: MultiRaft, store: &Store) -> Self {
         Self {
-            raft: RefCell::new(raft),
-            partitions: RefCell::default(),
-            turn: Signal::default(),
-            unpersisted: RefCell::default(),
+            set: ReplicaSet::new(node, raft),
             timed_writes: RefCell::default(),
             written: Signal::default(),
-            progress: Signal::default(),
-            early: RefCell::default(),
-            member_work: MemberWork::default(),
-            without_room: RefCell::default(),
-            shipments: Shipments::default(),
-            deliveries: Deliveries::default(),
             held_appends: HeldAppends::default(),
+            is_registering: Cell::new(false),
             migrations: Migrations::new(store.owners_at_start().clone()),
         }
+    }
+}
+
+impl Deref for Replicas {
+    type Target = ReplicaSet;
+
+    fn deref(&self) -> &ReplicaSet {
+        &self.set
     }
 }

@@ -1,15 +1,13 @@
 //! A turn processes the pending work of all of a core's Raft groups together, so that they share one WAL write.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 
-use thalweg_raft::{GroupSnapshot, MultiRaft, PeerMessage, ReadyNumber, RoleChange};
-use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
-use thalweg_storage::store::Store;
+use thalweg_raft_types::GroupId;
 use thalweg_storage::types::WalSequence;
 
 use crate::cores::Core;
-use crate::partition::{Completion, Driver, PartitionRef, act};
+use crate::partition::Completion;
+use crate::replication::ready;
 
 impl Core {
     /// Proposes a stamped batch to a group, and requests a turn.
@@ -43,7 +41,7 @@ impl Core {
                 break;
             }
             for ready in readies {
-                act(self, ready);
+                ready::act(self, ready);
             }
         }
         self.store.wal().flush();
@@ -61,20 +59,10 @@ impl Core {
 
     /// Reports durable Readies to their groups, in order. A Ready of the current turn may already be durable, because a
     /// batch's write starts when it is proposed.
-    fn note_persisted(&self) {
+    fn note_persisted(self: &Rc<Self>) {
         let durable = self.store.wal().durable();
         self.complete_timed_writes(durable);
-        loop {
-            let next = match self.replicas.unpersisted.borrow().front() {
-                Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
-                _ => break,
-            };
-            self.replicas.unpersisted.borrow_mut().pop_front();
-            self.replicas.raft.borrow_mut().persisted(next.0, next.1);
-            // The leader's own copy may be the last one that acks=all waits for.
-            self.note_matched(next.0);
-            self.with_partition(next.0, |partition| partition.note_written(durable));
-        }
+        ready::note_persisted(self, durable);
     }
 
     /// Records when the entries appended so far become durable.
@@ -122,73 +110,5 @@ impl Core {
                 self.replicas.turn.raise();
             }
         }
-    }
-}
-
-impl Driver for Rc<Core> {
-    fn raft(&self) -> &RefCell<MultiRaft> {
-        &self.replicas.raft
-    }
-
-    fn store(&self) -> &Store {
-        &self.store
-    }
-
-    fn replica(&self, group: GroupId) -> Option<PartitionRef> {
-        self.partition(group)
-    }
-
-    fn send(&self, group: GroupId, message: PeerMessage) {
-        if message.snapshot.is_some() {
-            self.await_snapshot(group, message.to);
-        }
-        self.peers.send(group, message);
-    }
-
-    fn install_snapshot(&self, group: GroupId, snapshot: &GroupSnapshot) {
-        Core::install_snapshot(self, group, snapshot);
-    }
-
-    fn resigned(&self, group: GroupId) {
-        if group != crate::controller::GROUP {
-            self.leader_changed(group);
-        }
-    }
-
-    fn role_changed(&self, group: GroupId, role: &RoleChange) {
-        self.recorder.note_role(role);
-        self.follow_role(group, role);
-        self.replicas.progress.raise();
-    }
-
-    fn await_persisted(&self, sequence: WalSequence, group: GroupId, number: ReadyNumber) {
-        self.replicas.unpersisted.borrow_mut().push_back((sequence, group, number));
-    }
-
-    fn applied(&self, group: GroupId, committed: &[LogEntry], began_to_serve: bool) {
-        self.replicas.progress.raise();
-        self.advance_log_start(group);
-        if began_to_serve {
-            self.host_transactions_of(group);
-        }
-        if self.partition(group).is_some()
-            && let Some(controller) = self.controller.as_ref().filter(|_| group == crate::controller::GROUP)
-        {
-            controller.apply(committed);
-        }
-    }
-
-    fn members_changed(&self, group: GroupId) {
-        self.note_members(group);
-        self.refresh_in_sync(group);
-        self.replicas.progress.raise();
-    }
-
-    fn read_for_follower(&self, group: GroupId, low: RaftIndex, high: RaftIndex) {
-        Core::read_for_follower(self, group, low, high);
-    }
-
-    fn offer_snapshot(&self, group: GroupId, follower: u64) {
-        Core::offer_snapshot(self, group, follower);
     }
 }

@@ -7,7 +7,7 @@ use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 
 use super::{Applying, Group, Unpersisted};
 use crate::convert;
-use crate::membership::{Membership, MembershipChange};
+use crate::membership::{Membership, MembershipChange, SoleVoter};
 use crate::message::{PeerMessage, PeerMessageKind};
 use crate::queue::pop_front_if;
 use crate::ready::{GroupReady, GroupSnapshot, ReadyNumber};
@@ -25,6 +25,7 @@ impl Group {
         if self.node.has_ready() {
             self.take_library_ready(&mut out);
         }
+        out.messages.iter_mut().for_each(|message| message.incarnation = self.incarnation);
         out.membership = mem::take(&mut self.membership_changes);
         (out.read_entries, out.snapshot_wanted) = self.node.mut_store().take_requests();
         out
@@ -149,8 +150,15 @@ impl Group {
     /// Skips a change that is invalid in the current configuration. Every member has the same configuration at this
     /// index, and skips it too.
     pub(super) fn apply_membership(&mut self, entry: &LogEntry) {
-        let Ok(change) = MembershipChange::decode(&entry.data) else { return };
-        let Ok(members) = self.node.apply_conf_change(&change.library()) else { return };
+        if let Some(SoleVoter(id)) = SoleVoter::decode(&entry.data) {
+            self.make_sole_voter(id);
+        } else {
+            let Ok(change) = MembershipChange::decode(&entry.data) else { return };
+            if self.node.apply_conf_change(&change.library()).is_err() {
+                return;
+            }
+        }
+        let members = self.node.raft.prs().conf().to_conf_state();
         self.membership_index = entry.index.0;
         self.node.mut_store().drop_snapshot();
         self.membership_changes.push((entry.index, Membership::from_library(&members)));

@@ -39,6 +39,7 @@ impl Group {
         check_changes(&restore.changes, applied).map_err(bad)?;
         let changes = std::mem::take(&mut restore.changes);
         let (votes_from, lost_log_term, unreadable) = (restore.votes_from.0, restore.remembers.0, restore.unreadable);
+        let incarnation = restore.incarnation;
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)
             .map_err(|error| RaftError::Library { group: id, reason: error.to_string() })?;
@@ -46,6 +47,7 @@ impl Group {
         let term_and_vote = (Term(node.raft.term), node.raft.vote);
         let mut group = Self {
             id,
+            incarnation,
             node,
             unpersisted: Default::default(),
             applying: Default::default(),

@@ -163,19 +163,9 @@ impl Group {
     pub(super) fn new_message(&self, kind: PeerMessageKind, to: u64) -> PeerMessage {
         let raft = &self.node.raft;
         PeerMessage {
-            kind,
-            from: raft.id,
-            to,
-            term: Term(raft.term),
-            log_term: Term::ZERO,
-            index: RaftIndex::ZERO,
+            incarnation: self.incarnation,
             commit: RaftIndex(raft.raft_log.committed),
-            commit_term: Term::ZERO,
-            reject: false,
-            reject_hint: RaftIndex::ZERO,
-            transfer: false,
-            entries: Vec::new(),
-            snapshot: None,
+            ..PeerMessage::new(kind, raft.id, to, Term(raft.term))
         }
     }
 

@@ -16,6 +16,15 @@ impl Group {
         if log.applied < log.committed || !self.log_is_persisted() {
             return None;
         }
+        let others = self.make_sole_voter(me);
+        (self.votes_from, self.lost_log_term) = (0, 0);
+        let raft = &mut self.node.raft;
+        raft.become_follower(raft.term.max(beyond.0) + 1, raft::INVALID_ID);
+        Some(others)
+    }
+
+    /// Makes `voter` the only member of the configuration. Returns the removed members, voters first.
+    pub(super) fn make_sole_voter(&mut self, voter: u64) -> Vec<u64> {
         let current = Membership::from_library(&self.node.raft.prs().conf().to_conf_state());
         if !current.voters_outgoing.is_empty() {
             // Leave the joint configuration, which can no longer reach its quorums.
@@ -23,19 +32,16 @@ impl Group {
         }
         let all = [current.voters, current.voters_outgoing, current.learners, current.learners_next];
         let mut others: Vec<u64> = Vec::new();
-        for id in all.into_iter().flatten().filter(|id| *id != me) {
+        for id in all.into_iter().flatten().filter(|id| *id != voter) {
             if !others.contains(&id) {
                 others.push(id);
             }
         }
-        self.apply_change_locally(vec![MemberChange { id: me, to: Member::Voter }]);
+        self.apply_change_locally(vec![MemberChange { id: voter, to: Member::Voter }]);
         for id in &others {
             self.apply_change_locally(vec![MemberChange { id: *id, to: Member::Remove }]);
         }
-        (self.votes_from, self.lost_log_term) = (0, 0);
-        let raft = &mut self.node.raft;
-        raft.become_follower(raft.term.max(beyond.0) + 1, raft::INVALID_ID);
-        Some(others)
+        others
     }
 
     fn apply_change_locally(&mut self, changes: Vec<MemberChange>) {

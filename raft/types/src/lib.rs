@@ -1,6 +1,6 @@
 //! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
-use thalweg_protocol::LeaderEpoch;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
 /// Declares a newtype over a `u64` counter.
 #[macro_export]
@@ -63,6 +63,12 @@ number! {
     Term
 }
 
+number! {
+    /// One history of a group. A recovery that may lose committed entries starts a higher incarnation, and replicas of
+    /// different incarnations ignore each other. Zero until the first recovery.
+    Incarnation
+}
+
 impl Term {
     /// The Kafka leader epoch of this term. Epochs start at 0, and Raft's first elected term is 1. Term 0 has no leader
     /// and maps to -1, Kafka's "no epoch".
@@ -93,6 +99,21 @@ pub enum EntryKind {
     Noop = 1,
     /// A membership change (`ConfChangeV2`, encoded by the `raft/` crate).
     Membership = 2,
+    /// An advance of the partition's log start offset. A checkpoint uses the number 3 for another purpose.
+    LogStart = 4,
+}
+
+impl EntryKind {
+    /// The kind with this number on the wire and on the drive.
+    pub const fn from_byte(byte: u8) -> Option<Self> {
+        match byte {
+            0 => Some(Self::Batch),
+            1 => Some(Self::Noop),
+            2 => Some(Self::Membership),
+            4 => Some(Self::LogStart),
+            _ => None,
+        }
+    }
 }
 
 /// One entry of one group's Raft log.
@@ -103,6 +124,22 @@ pub struct LogEntry {
     pub kind: EntryKind,
     /// The batch or the membership change; empty for a no-op.
     pub data: bytes::Bytes,
+}
+
+impl LogEntry {
+    /// The data of an entry that moves the log start to `offset`.
+    pub fn log_start_data(offset: KafkaOffset) -> bytes::Bytes {
+        bytes::Bytes::copy_from_slice(&offset.0.to_le_bytes())
+    }
+
+    /// The offset in a well-formed entry of kind [`EntryKind::LogStart`].
+    pub fn log_start(&self) -> Option<KafkaOffset> {
+        if self.kind != EntryKind::LogStart {
+            return None;
+        }
+        let offset = i64::from_le_bytes(self.data.as_ref().try_into().ok()?);
+        (offset >= 0).then_some(KafkaOffset(offset))
+    }
 }
 
 /// Raft's durable state besides its entries. The commit index is a hint: nothing waits for it to be durable.

@@ -141,6 +141,7 @@ fn indexed_log() -> (Store, LogRef) {
         start: LogPoint::default(),
         votes_from: RaftIndex::ZERO,
         remembers: Term::ZERO,
+        incarnation: Default::default(),
     };
     block_on(async {
         let (store, _) = Store::open(SimDisk::new(1).disk(), config).await.unwrap();

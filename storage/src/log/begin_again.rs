@@ -5,7 +5,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::segment::Files;
-use super::{LogDescriptor, LogPoint, PartitionLog};
+use super::transactions::Transactions;
+use super::{LogDescriptor, LogPoint, PartitionLog, ProducerState};
 use crate::types::{HardState, RaftIndex, Term};
 
 impl PartitionLog {
@@ -16,6 +17,20 @@ impl PartitionLog {
         let start = self.compacted;
         (start.index > RaftIndex::ZERO && !self.has_records_before_entries())
             .then(|| (start, self.members_at(start.index)))
+    }
+
+    /// The producers and open transactions that a replica needs if its log starts at `start`.
+    pub fn producers_at(&self, start: LogPoint) -> ProducerState {
+        self.committed_producers().before(start.next_offset)
+    }
+
+    /// Gives an empty log the producers of the records before its start.
+    pub(crate) fn inherit(&mut self, producers: ProducerState) {
+        let open = producers.open_transactions();
+        self.flushed_producers = producers.newest_before(self.flushed.next_offset, &open);
+        self.flushed_transactions = Transactions::begun(&open);
+        self.transactions = self.flushed_transactions.clone();
+        self.producers = producers;
     }
 
     /// Whether compaction left records before Raft's first entry.

@@ -33,6 +33,8 @@ impl PartitionLog {
             }
             if entry.is_batch() {
                 self.flushable_bytes += entry.entry.data.len();
+            } else if let Some(offset) = entry.entry.log_start() {
+                self.commit_log_start(offset);
             }
         }
         if self.flushable_bytes >= self.shared.limits.flush_bytes {
@@ -40,6 +42,26 @@ impl PartitionLog {
         }
         self.assert_order();
         self.high_watermark
+    }
+
+    fn commit_log_start(&mut self, offset: KafkaOffset) {
+        let offset = offset.min(self.high_watermark);
+        self.replicated_start = self.replicated_start.max(offset);
+        self.log_start = self.log_start.max(offset);
+        self.disk_state.incomplete = true;
+        if self.has_garbage() {
+            self.shared.want_retention(self.group);
+        }
+    }
+
+    /// The log start that a leader must propose, because retention or an earlier release moved it on this replica only.
+    pub fn unreplicated_log_start(&self) -> Option<KafkaOffset> {
+        Some(self.log_start.max(self.expired_end)).filter(|start| *start > self.replicated_start)
+    }
+
+    /// The highest log start that this replica has taken from committed entries since it was opened.
+    pub fn replicated_log_start(&self) -> KafkaOffset {
+        self.replicated_start
     }
 
     /// DeleteRecords: nothing before `offset` can be read any more. False if that is so already.

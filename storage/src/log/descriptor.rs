@@ -7,12 +7,14 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
 
 use crate::codec::{CodecError, Reader, WriteExt as _};
-use crate::types::{RaftIndex, Term};
+use crate::types::{Incarnation, RaftIndex, Term};
 
-/// A replica that came later says so in version 2, one that began anew in version 3; all others are written as they always were.
+/// Each version adds one field. A descriptor is written in the lowest version that holds its non-zero fields, so older
+/// releases can read it until the cluster uses what they lack.
 const VERSION: u16 = 1;
-const VERSION_OF_LATECOMERS: u16 = 2;
-const VERSION_OF_BEGUN_ANEW: u16 = 3;
+const WITH_VOTES_FROM: u16 = 2;
+const WITH_LOST_LOG_TERM: u16 = 3;
+const WITH_INCARNATION: u16 = 4;
 
 /// Identity and place of one partition replica. Format: `docs/formats/checkpoint.md`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +34,8 @@ pub struct LogDescriptor {
     pub votes_from: RaftIndex,
     /// The term of that entry, where this very replica had it and began anew: it can tell whose log goes as far. Else zero.
     pub remembers: Term,
+    /// The history of the partition that this log belongs to.
+    pub incarnation: Incarnation,
 }
 
 /// The end of a prefix of the log: its last entry, and the offset of the first record behind it.
@@ -45,13 +49,9 @@ pub struct LogPoint {
 impl LogDescriptor {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
-        let came_later = self.votes_from > RaftIndex::ZERO;
-        let began_anew = self.remembers > Term::ZERO;
-        out.put_u16_le(match (came_later, began_anew) {
-            (_, true) => VERSION_OF_BEGUN_ANEW,
-            (true, false) => VERSION_OF_LATECOMERS,
-            (false, false) => VERSION,
-        });
+        let optional = [self.votes_from.0, self.remembers.0, self.incarnation.0];
+        let count = optional.iter().rposition(|value| *value != 0).map_or(0, |last| last + 1);
+        out.put_u16_le(VERSION + count as u16);
         out.put_slice(&self.topic_id);
         out.put_prefixed(self.topic.as_bytes());
         out.put_i32_le(self.partition.0);
@@ -62,12 +62,7 @@ impl LogDescriptor {
         }
         out.put_i64_le(self.created.0);
         self.start.encode(&mut out);
-        if came_later || began_anew {
-            out.put_u64_le(self.votes_from.0);
-        }
-        if began_anew {
-            out.put_u64_le(self.remembers.0);
-        }
+        optional.into_iter().take(count).for_each(|value| out.put_u64_le(value));
         out.freeze()
     }
 
@@ -76,8 +71,8 @@ impl LogDescriptor {
     pub fn decode(bytes: Bytes) -> Result<Self, CodecError> {
         let mut reader = Reader::new(bytes);
         let found = reader.u16("descriptor version")?;
-        if !matches!(found, VERSION..=VERSION_OF_BEGUN_ANEW) {
-            return Err(CodecError::BadVersion { found, known: VERSION_OF_BEGUN_ANEW });
+        if !matches!(found, VERSION..=WITH_INCARNATION) {
+            return Err(CodecError::BadVersion { found, known: WITH_INCARNATION });
         }
         let topic_id = reader.array("topic id")?;
         let topic = reader.string("topic")?;
@@ -87,10 +82,12 @@ impl LogDescriptor {
         let voters = (0..count).map(|_| reader.u64("voter")).collect::<Result<_, _>>()?;
         let created = TimestampMs(reader.i64("creation time")?);
         let start = LogPoint::decode(&mut reader)?;
-        let votes_from = RaftIndex(if found == VERSION { 0 } else { reader.u64("admission")? });
-        let remembers = Term(if found == VERSION_OF_BEGUN_ANEW { reader.u64("remembered term")? } else { 0 });
+        let mut optional = |version, what| if found >= version { reader.u64(what) } else { Ok(0) };
+        let votes_from = RaftIndex(optional(WITH_VOTES_FROM, "admission")?);
+        let remembers = Term(optional(WITH_LOST_LOG_TERM, "term of the lost log")?);
+        let incarnation = Incarnation(optional(WITH_INCARNATION, "incarnation")?);
         reader.end()?;
-        Ok(Self { topic_id, topic, partition, dir, voters, created, start, votes_from, remembers })
+        Ok(Self { topic_id, topic, partition, dir, voters, created, start, votes_from, remembers, incarnation })
     }
 }
 
@@ -127,6 +124,7 @@ mod tests {
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
             remembers: Term::ZERO,
+            incarnation: Default::default(),
         }
     }
 
@@ -139,6 +137,9 @@ mod tests {
         assert_eq!(LogDescriptor::decode(bytes).unwrap(), latecomer);
         let anew = LogDescriptor { remembers: Term(5), ..latecomer };
         assert_eq!(LogDescriptor::decode(anew.encode()).unwrap(), anew);
+        let recovered = LogDescriptor { incarnation: Incarnation(9), ..descriptor() };
+        assert_eq!(recovered.encode().first(), Some(&4));
+        assert_eq!(LogDescriptor::decode(recovered.encode()).unwrap(), recovered);
     }
 
     #[test]

@@ -26,6 +26,7 @@ mod descriptor;
 mod direct;
 mod disk_state;
 mod flush;
+mod incarnation;
 mod index;
 mod members;
 mod offset_map;
@@ -99,6 +100,10 @@ pub struct PartitionLog {
     pub(crate) shared: Rc<CoreShared>,
     pub(crate) hard_state: HardState,
     pub(crate) log_start: KafkaOffset,
+    /// The highest log start in the entries that were committed since this log was opened.
+    replicated_start: KafkaOffset,
+    /// The end of the segments that retention found expired, and that wait for the leader to move the log start.
+    expired_end: KafkaOffset,
     /// The last entry that was removed or replaced by a snapshot. Raft can still query its term.
     pub(crate) compacted: LogPoint,
     /// The last entry that is in segments (or, if Raft-only, in `offset_map`).
@@ -151,6 +156,8 @@ impl PartitionLog {
             shared,
             hard_state: HardState::default(),
             log_start: start.next_offset,
+            replicated_start: KafkaOffset::ZERO,
+            expired_end: KafkaOffset::ZERO,
             compacted: start,
             flushed: start,
             commit: start.index,
@@ -188,6 +195,9 @@ impl PartitionLog {
     }
 
     pub fn set_config(&mut self, config: LogConfig) {
+        if config != *self.config {
+            self.expired_end = KafkaOffset::ZERO;
+        }
         self.config = Rc::new(config);
     }
 

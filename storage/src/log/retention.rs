@@ -1,17 +1,23 @@
-//! Deletes whole segments by age, by size, and below the log start offset. Only committed entries are deleted.
+//! Deletes whole segments below the log start offset, and finds those that have expired by age or size.
 //!
-//! The store makes the new log start durable in the write-ahead log before it deletes any file. A crash between the two
+//! The leader replicates the log start that its expired segments imply. A replica moves its own start without that
+//! entry in two cases: on a full drive, where it cannot accept entries, and in a cluster whose level lacks the entry.
+//!
+//! The store makes the log start durable in the write-ahead log before it deletes any file. A crash between the two
 //! steps leaves only unreferenced files.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
-use super::flush::write_committed;
+use super::flush::{roll, write_committed};
 use super::segment::Files;
 use super::{LogPoint, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
 use crate::types::Term;
 
-/// Applies the topic's retention. Returns the new log start, if it moved, for the caller to record.
+/// The limit on log start entries before the flushed index. They stay in memory and in every checkpoint.
+const LOG_START_ENTRIES_MAX: usize = 1024;
+
+/// Applies the topic's retention. Returns the log start if segments were dropped, for the caller to record.
 ///
 /// # Errors
 /// When flushing committed entries fails for a reason other than a full disk. The active segment's age depends on them.
@@ -24,8 +30,17 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
         Err(error) if !error.is_disk_full() => return Err(error),
         _ => {}
     }
+    if log.borrow().must_seal_for_log_start_entries() {
+        roll(log).await?;
+    }
     let mut log = log.borrow_mut();
-    let count = log.deletable_segments(now);
+    log.limit_log_start_entries();
+    let (expired, below_start) =
+        (log.expired_segments(now), log.count_deletable(0, |segment| log.is_below_start(segment)));
+    let decides_alone = !log.shared.replicates_log_starts.get() || log.shared.is_disk_full();
+    log.expired_end =
+        log.segments.iter().take(expired).next_back().map_or(KafkaOffset::ZERO, |last| last.content.next_offset);
+    let count = if decides_alone { expired.max(below_start) } else { below_start };
     if count == 0 {
         return Ok(None);
     }
@@ -36,26 +51,49 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
     let new_start = log.segments.front().map_or(log.flushed.next_offset, |segment| segment.base_offset);
     log.log_start = before.max(new_start);
     log.assert_order();
-    Ok((log.log_start > before).then_some(log.log_start))
+    Ok(Some(log.log_start))
 }
 
 impl PartitionLog {
-    /// The number of oldest segments that can be deleted (`UnifiedLog.deleteOldSegments`).
-    fn deletable_segments(&self, now: TimestampMs) -> usize {
-        let by_policy = if self.config.delete_enabled {
-            let old = self.count_deletable(0, |segment| self.is_expired(segment, now));
-            let mut excess = self.excess_bytes(old);
-            self.count_deletable(old, |segment| {
-                // Compaction can leave empty segments. They are deleted only while the log exceeds its limit.
-                let fits = excess > 0 && segment.content.size_bytes <= excess;
-                excess = excess.saturating_sub(segment.content.size_bytes);
-                fits
-            })
-        } else {
-            0
-        };
-        let below_start = self.segments.iter().take_while(|segment| self.is_below_start(segment)).count();
-        by_policy.max(below_start)
+    /// The number of oldest segments that have expired (`UnifiedLog.deleteOldSegments`).
+    fn expired_segments(&self, now: TimestampMs) -> usize {
+        if !self.config.delete_enabled {
+            return 0;
+        }
+        let old = self.count_deletable(0, |segment| self.is_expired(segment, now));
+        let mut excess = self.excess_bytes(old);
+        self.count_deletable(old, |segment| {
+            // Compaction can leave empty segments. They are deleted only while the log exceeds its limit.
+            let fits = excess > 0 && segment.content.size_bytes <= excess;
+            excess = excess.saturating_sub(segment.content.size_bytes);
+            fits
+        })
+    }
+
+    /// Whether a retention check would free segments or log start entries.
+    pub(super) fn has_garbage(&self) -> bool {
+        let is_deleted = |first: &Segment| self.is_below_start(first);
+        self.segments.front().is_some_and(is_deleted) || self.has_too_many_log_start_entries()
+    }
+
+    fn has_too_many_log_start_entries(&self) -> bool {
+        let starts = self.offset_map.entries().filter(|held| held.entry.log_start().is_some());
+        starts.count() > LOG_START_ENTRIES_MAX && !self.is_being_shipped()
+    }
+
+    fn must_seal_for_log_start_entries(&self) -> bool {
+        let is_active = self.segments.back().is_some_and(|last| last.active.is_some());
+        is_active && self.has_too_many_log_start_entries() && self.may_seal() && !self.shared.is_disk_full()
+    }
+
+    /// Drops the Raft entries of all sealed segments. A replica that lacks them gets the segments as a shipment.
+    fn limit_log_start_entries(&mut self) {
+        if self.has_too_many_log_start_entries() {
+            let active = self.segments.back().filter(|last| last.active.is_some());
+            let end = active.map(|active| (active.base_index.previous(), active.base_offset));
+            let (index, next_offset) = end.unwrap_or((self.flushed.index, self.flushed.next_offset));
+            self.forget_entries_before(index, next_offset);
+        }
     }
 
     /// Counts the first `already` segments plus the following run that satisfies `may_go`. The active segment counts
@@ -82,15 +120,15 @@ impl PartitionLog {
     }
 
     fn is_below_start(&self, segment: &Segment) -> bool {
-        segment.active.is_none() && segment.content.next_offset <= self.log_start
+        segment.content.next_offset <= self.log_start
     }
 
     /// Drops the segments entirely below the log start, during recovery. This includes the checkpoint's active segment,
     /// which may have been sealed and deleted after the checkpoint.
     pub(super) fn drop_segments_below_start(&mut self) {
         let is_gone = |segment: &&Segment| {
-            let next_offset = segment.content.next_offset;
-            self.is_below_start(segment) || next_offset > segment.base_offset && next_offset <= self.log_start
+            let has_records = segment.content.next_offset > segment.base_offset;
+            self.is_below_start(segment) && (segment.active.is_none() || has_records)
         };
         let count = self.segments.iter().take_while(is_gone).count();
         self.drop_segments(count);

@@ -81,6 +81,9 @@ pub(crate) struct CoreShared {
     /// Something for the background: a log to flush, memory to give back, files to delete.
     pub(crate) work: Signal,
     flush_wanted: RefCell<BTreeSet<GroupId>>,
+    retention_wanted: RefCell<BTreeSet<GroupId>>,
+    /// Log starts move through Raft entries, so retention only reports what has expired.
+    pub(crate) replicates_log_starts: Cell<bool>,
     /// Logs in the order in which their caches were filled, the longest ago first. May name logs that are gone.
     cached: RefCell<VecDeque<GroupId>>,
     evictable: RefCell<Vec<(GroupId, RaftIndex)>>,
@@ -124,6 +127,8 @@ impl CoreShared {
             upkeep: RefCell::default(),
             work: Signal::default(),
             flush_wanted: RefCell::default(),
+            retention_wanted: RefCell::default(),
+            replicates_log_starts: Cell::new(false),
             cached: RefCell::default(),
             evictable: RefCell::default(),
             now: Cell::new(disk.wall_clock()),
@@ -169,6 +174,15 @@ impl CoreShared {
         if self.flush_wanted.borrow_mut().insert(group) {
             self.work.give();
         }
+    }
+
+    /// Asks for a retention check of this log at the next tick.
+    pub(super) fn want_retention(&self, group: GroupId) {
+        self.retention_wanted.borrow_mut().insert(group);
+    }
+
+    pub(crate) fn take_retention_wanted(&self) -> BTreeSet<GroupId> {
+        self.retention_wanted.take()
     }
 
     pub(crate) fn take_flush_wanted(&self) -> BTreeSet<GroupId> {

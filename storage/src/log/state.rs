@@ -424,10 +424,7 @@ fn decode_entry(reader: &mut Reader) -> Result<LogEntry, CodecError> {
 }
 
 fn decode_kind(kind: u8) -> Result<EntryKind, CodecError> {
-    [EntryKind::Batch, EntryKind::Noop, EntryKind::Membership]
-        .into_iter()
-        .find(|known| *known as u8 == kind)
-        .ok_or(CodecError::BadValue { what: "entry kind", found: u64::from(kind) })
+    EntryKind::from_byte(kind).ok_or(CodecError::BadValue { what: "entry kind", found: u64::from(kind) })
 }
 
 fn decode_raft_only(reader: &mut Reader) -> Result<RaftOnly, CodecError> {

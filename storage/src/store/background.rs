@@ -113,6 +113,7 @@ impl Store {
             inner.retention_due.set(after(now, inner.config.retention_check_interval_ms));
             self.check_retention(now).await?;
         }
+        self.check_retention_where_wanted(now).await?;
         inner.deleter.sweep(inner, now).await
     }
 }

@@ -12,6 +12,10 @@ impl Store {
     pub fn damaged(&self) -> Vec<(GroupId, StorageError)> {
         self.inner.shared.damages.all()
     }
+
+    pub fn is_damaged(&self, group: GroupId) -> bool {
+        self.inner.shared.damages.has(group)
+    }
 }
 
 impl Inner {

@@ -208,6 +208,13 @@ impl Replay {
             }
             WalRecord::Entry { group, entry } => self.append(group, entry, None),
             WalRecord::Reference { group, reference } => self.append(group, reference.placeholder(), Some(reference)),
+            WalRecord::Incarnation { group, incarnation, entry } => match self.logs.get_mut(&group) {
+                // A checkpoint that has the incarnation also has its first entry.
+                Some(log) if log.descriptor.incarnation < incarnation => {
+                    log.begin_incarnation(incarnation, entry).map_err(|error| error.to_string())
+                }
+                _ => Ok(()),
+            },
             WalRecord::HardState { group, state } => {
                 if let Some(log) = self.logs.get_mut(&group) {
                     log.replay_hard_state(state);
@@ -392,6 +399,7 @@ mod tests {
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
             remembers: Term::ZERO,
+            incarnation: Default::default(),
         };
         replay.apply(WalRecord::Create { group: GROUP, descriptor: descriptor.encode() });
         (1..).zip(terms).for_each(|(index, term)| replay.apply(entry(index, term)));

@@ -22,7 +22,21 @@ impl Store {
     /// # Errors
     /// As [`Store::run`].
     pub async fn check_retention(&self, now: TimestampMs) -> Result<(), StorageError> {
-        let mut logs = self.logs();
+        self.check_retention_among(self.logs(), now).await
+    }
+
+    /// Lets the log start move only through Raft entries. All nodes must know that kind of entry.
+    pub fn replicate_log_starts(&self) {
+        self.inner.shared.replicates_log_starts.set(true);
+    }
+
+    /// Deletes the segments that committed entries have left below their log's start.
+    pub(super) async fn check_retention_where_wanted(&self, now: TimestampMs) -> Result<(), StorageError> {
+        let wanted = self.inner.shared.take_retention_wanted();
+        self.check_retention_among(wanted.into_iter().filter_map(|group| self.log(group)).collect(), now).await
+    }
+
+    async fn check_retention_among(&self, mut logs: Vec<LogRef>, now: TimestampMs) -> Result<(), StorageError> {
         self.check_retention_of_all(&logs, now).await?;
         logs.retain(|log| {
             let log = log.borrow();

@@ -62,6 +62,17 @@ impl Store {
         self.inner.scrubber.read_bytes.get()
     }
 
+    /// Verifies all segments of a log at once, without a pace. Findings appear in [`Self::damaged`].
+    pub async fn scrub_log(&self, group: GroupId) {
+        let Some(log) = self.log(group) else { return };
+        let bases: Vec<KafkaOffset> = log.borrow().segment_sizes().map(|(base, _)| base).collect();
+        for base in bases {
+            if let Err(error) = scrub(&log, base, None).await {
+                log.borrow().note_damage(&error);
+            }
+        }
+    }
+
     /// Reads a little each second, until the store is closed.
     pub(super) async fn run_scrub(&self) {
         let mut ticks = 0_u64;

@@ -68,6 +68,7 @@ pub(super) fn descriptor(group: u64) -> LogDescriptor {
         start: LogPoint::default(),
         votes_from: RaftIndex::ZERO,
         remembers: Term::ZERO,
+        incarnation: Default::default(),
     }
 }
 

@@ -8,7 +8,7 @@ use thalweg_protocol::KafkaOffset;
 
 use super::BatchReference;
 use crate::codec::{CodecError, WriteExt as _};
-use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
+use crate::types::{EntryKind, GroupId, HardState, Incarnation, LogEntry, RaftIndex, Term};
 
 /// A change to one group. A group's records take effect in the order of their sequences.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,6 +33,8 @@ pub enum WalRecord {
     Members { group: GroupId, from: RaftIndex, members: Bytes },
     /// A shipment replaced the log. `state` is a version and the log's state, in the checkpoint's encoding.
     Installed { group: GroupId, state: Bytes },
+    /// This replica starts an incarnation of its group: `entry` is appended, and is committed with all entries before it.
+    Incarnation { group: GroupId, incarnation: Incarnation, entry: LogEntry },
 }
 
 /// The reason why a complete record cannot be decoded.
@@ -60,6 +62,7 @@ const MEMBERS: u8 = 7;
 const INSTALLED: u8 = 8;
 const CLEARED: u8 = 9;
 const REFERENCE: u8 = 10;
+const INCARNATION: u8 = 11;
 
 impl WalRecord {
     pub fn group(&self) -> GroupId {
@@ -73,6 +76,7 @@ impl WalRecord {
             | Self::LogStart { group, .. }
             | Self::Snapshot { group, .. }
             | Self::Members { group, .. }
+            | Self::Incarnation { group, .. }
             | Self::Installed { group, .. } => *group,
         }
     }
@@ -95,10 +99,12 @@ impl WalRecord {
             }
             Self::Entry { group, entry } => {
                 put_head(&mut head, ENTRY, *group);
-                head.put_u64_le(entry.index.0);
-                head.put_u64_le(entry.term.0);
-                head.put_u8(entry.kind as u8);
-                entry.data.clone()
+                put_entry(&mut head, entry)
+            }
+            Self::Incarnation { group, incarnation, entry } => {
+                put_head(&mut head, INCARNATION, *group);
+                head.put_u64_le(incarnation.0);
+                put_entry(&mut head, entry)
             }
             Self::Reference { group, reference } => {
                 put_head(&mut head, REFERENCE, *group);
@@ -154,6 +160,10 @@ impl WalRecord {
             REMOVE => Self::Remove { group },
             CLEARED => Self::Cleared { group },
             ENTRY => Self::Entry { group, entry: decode_entry(&mut fields)? },
+            INCARNATION => {
+                let incarnation = Incarnation(fields.u64()?);
+                Self::Incarnation { group, incarnation, entry: decode_entry(&mut fields)? }
+            }
             REFERENCE => {
                 let (index, term) = (RaftIndex(fields.u64()?), Term(fields.u64()?));
                 Self::Reference { group, reference: BatchReference::decode(index, term, fields.take_rest())? }
@@ -183,14 +193,18 @@ fn put_head(head: &mut BytesMut, kind: u8, group: GroupId) {
     head.put_u64_le(group.0);
 }
 
+/// Returns the entry's data, which follows the fixed fields.
+fn put_entry(head: &mut BytesMut, entry: &LogEntry) -> Bytes {
+    head.put_u64_le(entry.index.0);
+    head.put_u64_le(entry.term.0);
+    head.put_u8(entry.kind as u8);
+    entry.data.clone()
+}
+
 fn decode_entry(fields: &mut Fields) -> Result<LogEntry, RecordError> {
     let (index, term) = (RaftIndex(fields.u64()?), Term(fields.u64()?));
-    let kind = match fields.u8()? {
-        0 => EntryKind::Batch,
-        1 => EntryKind::Noop,
-        2 => EntryKind::Membership,
-        unknown => return Err(RecordError::UnknownEntryKind(unknown)),
-    };
+    let kind = fields.u8()?;
+    let kind = EntryKind::from_byte(kind).ok_or(RecordError::UnknownEntryKind(kind))?;
     Ok(LogEntry { index, term, kind, data: fields.take_rest() })
 }
 

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::NodeState;
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use uuid::Uuid;
 
-use super::{Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Rejection, Seat, Topic};
+use super::{
+    Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Recovery, Rejection, Seat, Topic,
+};
 
 /// The directory id of a lost replica.
 const LOST: Uuid = Uuid::max();
@@ -19,10 +21,21 @@ impl ClusterImage {
         self.version += 1;
         match command {
             Command::RegisterBroker { node_id, endpoints, rack, rpc, directory_id } => {
+                self.rehome_unfounded(node_id, directory_id);
                 let known = self.brokers.get(&node_id);
                 let known = known.map(|known| (known.state, known.is_full, known.is_owed_vote));
                 let (state, is_full, is_owed_vote) = known.unwrap_or_default();
-                let broker = Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote };
+                let broker = Broker {
+                    node_id,
+                    endpoints,
+                    rack,
+                    rpc,
+                    directory_id,
+                    state,
+                    is_full,
+                    is_owed_vote,
+                    absent_after: None,
+                };
                 self.brokers.insert(node_id, Arc::new(broker));
                 Ok(Outcome::Done)
             }
@@ -30,6 +43,10 @@ impl ClusterImage {
             Command::SetNodeFull { node_id, is_full } => self.change_broker(node_id, |broker| broker.is_full = is_full),
             Command::OweVote { node_id, is_owed } => {
                 self.change_broker(node_id, |broker| broker.is_owed_vote = is_owed)
+            }
+            Command::MarkAbsent { node_id } => {
+                let last = GroupId(self.next_group);
+                self.change_broker(node_id, |broker| broker.absent_after = broker.absent_after.or(Some(last)))
             }
             Command::LoseCores { node_id, directory_id, cores, lost, migrated } => {
                 let migrated: BTreeMap<u64, usize> = migrated.into_iter().collect();
@@ -54,7 +71,11 @@ impl ClusterImage {
             {
                 Ok(Outcome::Done)
             }
-            Command::ReassignPartition { id, partition, replicas, .. } => self.reassign(id, partition, replicas),
+            Command::ReassignPartition { id, partition, replicas, assigned } => {
+                // An operator's target replaces the replicas from before a recovery. An automatic move does not.
+                let ends_recovery = self.level < ClusterLevel::INCARNATIONS || assigned.is_none() && replicas.is_some();
+                self.reassign(id, partition, replicas, ends_recovery)
+            }
             Command::AdmitReplica { id, partition, node_id, directory_id, index } => {
                 self.change_seat(id, partition, node_id, |seat| {
                     if seat.home == directory_id && seat.votes_from.is_none() {
@@ -66,6 +87,14 @@ impl ClusterImage {
                 self.change_seat(id, partition, node_id, |seat| {
                     if seat.home != directory_id {
                         *seat = Seat::latecomer(directory_id);
+                    }
+                })
+            }
+            Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term } => {
+                let (version, is_same_directory) = (self.version, self.directory_of(node_id) == directory_id);
+                self.change_partition(id, partition, |info| {
+                    if info.assigned == assigned && is_same_directory {
+                        info.recover(node_id, directory_id, Term(term), version);
                     }
                 })
             }
@@ -147,17 +176,30 @@ impl ClusterImage {
         if before == directory_id {
             return Ok(Outcome::Done);
         }
-        let is_there = |info: &PartitionInfo| info.seat(node_id).is_some_and(|seat| seat.is_home(before));
-        let there = self.topics.values().filter(|topic| topic.partitions.iter().any(is_there));
-        let mut changed: Vec<Topic> = there.map(|topic| Topic::clone(topic)).collect();
-        for info in changed.iter_mut().flat_map(|topic| &mut topic.partitions).filter(|info| is_there(info)) {
-            let home = if is_lost(info.group) { LOST } else { directory_id };
-            if let Some(seat) = info.seat_mut(node_id) {
+        self.rehome(node_id, |group, seat| {
+            seat.is_home(before).then(|| if is_lost(group) { LOST } else { directory_id })
+        });
+        Ok(Outcome::Done)
+    }
+
+    /// Moves the replicas that an absent node never created to the directory with which it registers.
+    fn rehome_unfounded(&mut self, node_id: i32, directory_id: Uuid) {
+        if let Some(last) = self.brokers.get(&node_id).and_then(|broker| broker.absent_after) {
+            self.rehome(node_id, |group, seat| (group > last && seat.home != directory_id).then_some(directory_id));
+        }
+    }
+
+    /// Changes the directory of those of a node's seats for which `home` returns one.
+    fn rehome(&mut self, node_id: i32, home: impl Fn(GroupId, &Seat) -> Option<Uuid>) {
+        let home_of = |info: &PartitionInfo| home(info.group, info.seat(node_id)?);
+        let affected = self.topics.values().filter(|topic| topic.partitions.iter().any(|info| home_of(info).is_some()));
+        let mut changed: Vec<Topic> = affected.map(|topic| Topic::clone(topic)).collect();
+        for info in changed.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            if let (Some(home), Some(seat)) = (home_of(info), info.seat_mut(node_id)) {
                 seat.home = home;
             }
         }
         self.topics.extend(changed.into_iter().map(|topic| (Arc::clone(&topic.name), Arc::new(topic))));
-        Ok(Outcome::Done)
     }
 
     fn set_state(&mut self, node_id: i32, state: NodeState) -> Result<Outcome, Rejection> {
@@ -249,6 +291,7 @@ impl ClusterImage {
             founders: replicas.clone(),
             replicas,
             assigned: self.version,
+            recovery: Recovery::default(),
             leadership: Arc::new(Leadership::default()),
         }
     }
@@ -262,7 +305,13 @@ impl ClusterImage {
         Some(self.topic_by_id(id)?.partition(PartitionIndex(partition))?.assigned)
     }
 
-    fn reassign(&mut self, id: Uuid, partition: i32, replicas: Option<Vec<i32>>) -> Result<Outcome, Rejection> {
+    fn reassign(
+        &mut self,
+        id: Uuid,
+        partition: i32,
+        replicas: Option<Vec<i32>>,
+        ends_recovery: bool,
+    ) -> Result<Outcome, Rejection> {
         let found = self.topic_by_id(id).and_then(|topic| topic.partition(PartitionIndex(partition)));
         let is_reassigning = found.ok_or(Rejection::UnknownTopic)?.is_reassigning();
         let target = replicas.unwrap_or_default();
@@ -275,6 +324,9 @@ impl ClusterImage {
         let version = self.version;
         let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
         self.change_partition(id, partition, |info| {
+            if ends_recovery {
+                info.kept_of.clear();
+            }
             if target.is_empty() {
                 info.call_off(version);
             } else {
@@ -428,6 +480,22 @@ mod tests {
                 assert_eq!(info(&image).may_open(0, new), Some(RaftIndex(9)));
             }
         }
+    }
+
+    #[test]
+    fn a_node_that_was_down_at_the_creation_founds_the_partition_from_any_directory() {
+        let (mut image, wiped) = (image(3, ClusterLevel::INCARNATIONS), Uuid::from_u128(2));
+        image.apply(Command::MarkAbsent { node_id: 1 }).unwrap();
+        create(&mut image, vec![vec![0, 1, 2]]).unwrap();
+        image.apply(Command::MarkAbsent { node_id: 1 }).unwrap();
+        image.apply(Command::MarkAbsent { node_id: 2 }).unwrap();
+        assert_eq!([0, 1, 2].map(|node| image.was_absent_for(NodeId(node), GroupId(1))), [false, true, false]);
+        register(&mut image, 1, wiped);
+        register(&mut image, 2, wiped);
+        let info = image.partition_of_group(GroupId(1)).unwrap();
+        assert_eq!(info.may_open(1, wiped), Some(RaftIndex::ZERO));
+        assert_eq!(info.may_open(2, wiped), None, "its earlier directory may have voted");
+        assert!(!image.was_absent_for(NodeId(1), GroupId(1)));
     }
 
     #[test]

@@ -79,7 +79,23 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         migrated: Vec<(u64, usize)>,
     },
-    /// Keeps only this replica after the partition lost its majority. Ignored if the target changed after `assigned`.
+    /// Starts an incarnation of a partition that lost its majority, from the replica on this node and directory. Ignored
+    /// if the target changed after `assigned`. Requires cluster level 5.
+    RecoverPartition {
+        id: Uuid,
+        partition: i32,
+        node_id: i32,
+        directory_id: Uuid,
+        assigned: u64,
+        /// The highest term that any reachable node knows.
+        term: u64,
+    },
+    /// Records that a node was down when partitions were about to be created. It creates no replicas of them until it
+    /// has registered again. Requires cluster level 5.
+    MarkAbsent {
+        node_id: i32,
+    },
+    /// Like `RecoverPartition`, but without an incarnation, for clusters at level 4.
     KeepReplica {
         id: Uuid,
         partition: i32,
@@ -220,7 +236,7 @@ pub enum Rejection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{Change, ClusterImage, changes};
+    use crate::metadata::ClusterImage;
 
     const ID: Uuid = Uuid::from_u128(1);
 
@@ -251,16 +267,5 @@ mod tests {
             assert_eq!(image.apply(other), Ok(Outcome::Done));
             assert!(command.when_repeated(image.apply(command.clone())).is_err(), "{command:?}");
         }
-    }
-
-    #[test]
-    fn a_creation_repeated_after_a_deletion_replaces_the_replicas() {
-        let mut before = ClusterImage::default();
-        assert_eq!(before.apply(create(ID)), Ok(Outcome::Done));
-        let mut image = before.clone();
-        assert_eq!(image.apply(Command::DeleteTopic { id: ID }), Ok(Outcome::Done));
-        assert_eq!(image.apply(create(ID)), Ok(Outcome::Done));
-        let found = changes(&before, &image, |_| true, |group| before.groups.contains_key(&group));
-        assert!(matches!(found.as_slice(), [Change::Gone(_), Change::Wanted(..)]));
     }
 }

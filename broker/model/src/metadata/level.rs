@@ -27,6 +27,13 @@ impl ClusterLevel {
     /// - the state of records that await their dead letter, and dead-letter writes between nodes;
     /// - static members in streams groups.
     pub const FULL_NODES: Self = Self(4);
+    /// Adds the formats of ADR 0033:
+    /// - the commands `recover_partition` and `mark_absent`, and their state in snapshots;
+    /// - incarnations in Raft messages, log descriptors and the write-ahead log;
+    /// - log start entries, and producers in Raft snapshots;
+    /// - the repair of damaged ranges, and the flag by which a follower reports damage;
+    /// - version 4 of the checkpoint.
+    pub const INCARNATIONS: Self = Self(5);
 }
 
 impl Default for ClusterLevel {
@@ -50,7 +57,7 @@ pub struct KnownLevels {
 
 impl KnownLevels {
     /// The levels of this release.
-    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::FULL_NODES };
+    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::INCARNATIONS };
 
     pub fn contains(self, level: ClusterLevel) -> bool {
         (self.oldest..=self.newest).contains(&level)

@@ -4,7 +4,6 @@
 //! consecutive images share their unchanged parts.
 
 mod apply;
-mod changes;
 mod command;
 mod credentials;
 pub mod features;
@@ -15,16 +14,15 @@ mod partition;
 mod records;
 mod security;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use changes::{Change, changes};
 pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use generation::{Fork, Generation};
 use imbl::{HashMap, OrdMap};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
-pub use partition::{PartitionInfo, Seat};
+pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_protocol::admin::NodeState;
@@ -89,6 +87,9 @@ pub struct Broker {
     pub is_full: bool,
     /// The node was a controller voter before it lost its data, and must become one again.
     pub is_owed_vote: bool,
+    /// The node was down when the groups after this one were created, and has not registered since. It has never had a
+    /// replica of them, so it may found them from any directory.
+    pub absent_after: Option<GroupId>,
 }
 
 impl ClusterImage {
@@ -122,6 +123,22 @@ impl ClusterImage {
     pub fn is_lost(&self, info: &PartitionInfo, node: NodeId) -> bool {
         let now = self.brokers.get(&node.0).map(|broker| broker.directory_id);
         now.is_some_and(|now| info.seat(node.0).is_some_and(|seat| !seat.is_home(now)))
+    }
+
+    /// Whether a node must register again before it creates a replica of this group.
+    pub fn was_absent_for(&self, node: NodeId, group: GroupId) -> bool {
+        self.brokers.get(&node.0).and_then(|broker| broker.absent_after).is_some_and(|last| group > last)
+    }
+
+    /// The commands that must precede `commands`: one for each node that is down and would found a partition.
+    pub fn absences(&self, commands: &[Command], is_up: impl Fn(NodeId) -> bool) -> Vec<Command> {
+        let assignments = commands.iter().filter_map(|command| match command {
+            Command::CreateTopic { assignments, .. } | Command::AddPartitions { assignments, .. } => Some(assignments),
+            _ => None,
+        });
+        let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);
+        let down: BTreeSet<i32> = founders.copied().filter(|node| !is_up(NodeId(*node))).collect();
+        down.into_iter().map(|node_id| Command::MarkAbsent { node_id }).collect()
     }
 
     /// Whether a node may receive leadership: it is not in maintenance, decommissioning or full.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::Leadership;
@@ -21,14 +21,31 @@ pub struct PartitionInfo {
     pub removing: Vec<i32>,
     /// The replicas before the reassignment began, which a cancellation restores. Empty without a reassignment.
     pub settled: Vec<i32>,
-    /// The replicas before a recovery discarded all but one, which are to be rebuilt. Empty otherwise.
+    /// The replicas before a recovery discarded all but one. Empty once the partition has as many replicas again.
     pub kept_of: Vec<i32>,
     /// The replicas that the group began with.
     pub founders: Vec<i32>,
     /// The image's version in which the target was set.
     pub assigned: u64,
+    pub recovery: Recovery,
+    /// The leader in the current incarnation.
     pub leadership: Arc<Leadership>,
 }
+
+/// A partition's latest recovery from a lost majority. The default stands for none.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Recovery {
+    /// The image version of the recovery, which no other recovery shares.
+    pub incarnation: Incarnation,
+    /// The lowest term of the incarnation.
+    pub term: Term,
+}
+
+/// The terms that a recovery skips. Clients follow the highest leader epoch that they have seen, and the lost replicas
+/// may have held elections that no reachable node knows of.
+const TERMS_SKIPPED: u64 = 10_000;
+/// Above this term a recovery skips nothing, because leader epochs have 31 bits.
+const SKIPPING_TERM_MAX: u64 = 1 << 30;
 
 /// A replica's directory id and the point from which it may vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,17 +105,58 @@ impl PartitionInfo {
         self.seat(node).filter(|seat| seat.home == directory)?.votes_from
     }
 
-    /// Discards all replicas but one.
+    /// Whether a recovery left fewer complete replicas than the partition had.
+    pub fn lacks_replicas(&self) -> bool {
+        self.replicas.len() - self.adding.len() < self.kept_of.len()
+    }
+
+    /// The nodes that may hold a replica. After a recovery, those of the earlier incarnation keep theirs until they are
+    /// assigned again, in case the kept replica fails too.
+    pub fn holders(&self) -> Vec<i32> {
+        let former = self.kept_of.iter().filter(|node| !self.replicas.contains(node));
+        self.replicas.iter().chain(former).copied().collect()
+    }
+
+    /// Whether the current incarnation starts from the replica on this node and directory.
+    pub fn is_recovered_from(&self, node: i32, directory: Uuid) -> bool {
+        self.recovery.incarnation > Incarnation::ZERO && self.may_open(node, directory) == Some(RaftIndex::ZERO)
+    }
+
+    /// Starts an incarnation whose only replica is on `node`.
+    pub(super) fn recover(&mut self, node: i32, home: Uuid, known_term: Term, version: u64) {
+        let term = self.recovery.term.max(known_term).0;
+        let term = Term(term + if term < SKIPPING_TERM_MAX { TERMS_SKIPPED } else { 1 });
+        self.recovery = Recovery { incarnation: Incarnation(version), term };
+        self.leadership = Arc::default();
+        let unrestored = std::mem::take(&mut self.kept_of);
+        self.reduce_to(node, Seat::founder(home), version);
+        if !unrestored.is_empty() {
+            self.kept_of = unrestored;
+        }
+    }
+
+    /// Discards all replicas but one, without starting an incarnation.
     pub(super) fn keep_only(&mut self, node: i32, version: u64) {
-        let Some(seat) = self.seat(node).copied() else { return };
+        if let Some(seat) = self.seat(node).copied() {
+            self.reduce_to(node, seat, version);
+        }
+    }
+
+    fn reduce_to(&mut self, node: i32, seat: Seat, version: u64) {
         self.kept_of = if self.is_reassigning() { self.settled.clone() } else { self.replicas.clone() };
         (self.replicas, self.seats, self.assigned) = (vec![node], vec![seat], version);
         (self.adding, self.removing, self.settled) = (Vec::new(), Vec::new(), Vec::new());
     }
 
+    /// Ends a recovery once all replicas are rebuilt.
+    fn end_recovery_if_restored(&mut self) {
+        if !self.is_reassigning() && !self.lacks_replicas() {
+            self.kept_of.clear();
+        }
+    }
+
     /// Sets the target. All other replicas, complete or not, are removed when it is reached (KIP-455).
     pub(super) fn reassign(&mut self, target: Vec<i32>, version: u64, home: impl Fn(i32) -> Uuid) {
-        self.kept_of.clear();
         if !self.is_reassigning() {
             self.settled.clone_from(&self.replicas);
         }
@@ -112,6 +170,7 @@ impl PartitionInfo {
         if !self.is_reassigning() {
             self.settled.clear();
         }
+        self.end_recovery_if_restored();
     }
 
     /// Cancels the reassignment by making the original replicas the target.
@@ -126,6 +185,7 @@ impl PartitionInfo {
             let target = self.target();
             self.seats = target.iter().filter_map(|node| self.seat(*node).copied()).collect();
             (self.replicas, self.adding, self.removing, self.settled) = (target, Vec::new(), Vec::new(), Vec::new());
+            self.end_recovery_if_restored();
         }
     }
 }
@@ -133,8 +193,19 @@ impl PartitionInfo {
 impl PartialEq for PartitionInfo {
     /// Ignores leadership, which the controller does not decide.
     fn eq(&self, other: &Self) -> bool {
-        let Self { group, replicas, seats, adding, removing, settled, kept_of, founders, assigned, leadership: _ } =
-            self;
+        let Self {
+            group,
+            replicas,
+            seats,
+            adding,
+            removing,
+            settled,
+            kept_of,
+            founders,
+            assigned,
+            recovery,
+            leadership: _,
+        } = self;
         *group == other.group
             && *replicas == other.replicas
             && *seats == other.seats
@@ -144,6 +215,7 @@ impl PartialEq for PartitionInfo {
             && *kept_of == other.kept_of
             && *founders == other.founders
             && *assigned == other.assigned
+            && *recovery == other.recovery
     }
 }
 
@@ -166,6 +238,7 @@ mod tests {
             kept_of: Vec::new(),
             founders: replicas.to_vec(),
             assigned: 1,
+            recovery: Recovery::default(),
             leadership: Arc::default(),
         }
     }
@@ -198,7 +271,24 @@ mod tests {
         info.keep_only(2, 10);
         assert_eq!(info.replication_factor(), 3);
         info.reassign(vec![2, 5], 11, home);
-        assert_eq!(info.replication_factor(), 2);
+        info.finish(11);
+        assert_eq!((info.replication_factor(), info.lacks_replicas()), (3, true));
+        info.reassign(vec![2, 5, 1], 12, home);
+        assert!(info.lacks_replicas(), "the third is incomplete");
+        info.finish(12);
+        assert!(info.kept_of.is_empty());
+    }
+
+    #[test]
+    fn a_second_recovery_keeps_the_replicas_to_restore_and_skips_more_terms() {
+        let mut info = partition(&[1, 2, 3]);
+        info.recover(2, home(2), Term(7), 10);
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(10), term: Term(10_007) });
+        assert_eq!(info.holders(), [2, 1, 3]);
+        info.recover(3, home(3), Term(7), 11);
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(11), term: Term(20_007) });
+        assert_eq!(info.holders(), [3, 1, 2]);
+        assert!(info.is_recovered_from(3, home(3)) && !info.is_recovered_from(2, home(2)));
     }
 
     #[test]

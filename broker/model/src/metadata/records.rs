@@ -8,11 +8,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::NodeState;
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fork, Generation, PartitionInfo, Seat, SecurityChange, Topic,
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fork, Generation, PartitionInfo, Recovery, Seat, SecurityChange,
+    Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -49,6 +50,8 @@ pub enum ImageRecord {
         is_full: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_owed_vote: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        absent_after: Option<u64>,
     },
     Topic {
         name: String,
@@ -91,6 +94,16 @@ pub struct PartitionRecord {
     kept_of: Vec<i32>,
     founders: Vec<i32>,
     assigned: u64,
+    /// Absent until the first recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    recovery: Option<RecoveryRecord>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RecoveryRecord {
+    incarnation: u64,
+    term: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -140,9 +153,20 @@ impl ClusterImage {
             forks: forks.clone(),
         };
         let brokers = brokers.values().map(|broker| {
-            let Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote } =
+            let Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after } =
                 Broker::clone(broker);
-            ImageRecord::Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote }
+            let absent_after = absent_after.map(|group| group.0);
+            ImageRecord::Broker {
+                node_id,
+                endpoints,
+                rack,
+                rpc,
+                directory_id,
+                state,
+                is_full,
+                is_owed_vote,
+                absent_after,
+            }
         });
         let topics = topics.values().map(|topic| {
             let Topic { id, name, internal, partitions, configs } = topic.as_ref();
@@ -187,8 +211,20 @@ impl ClusterImage {
                 (self.level, self.features) = (level, features);
                 (self.generation, self.forks) = (generation, forks);
             }
-            ImageRecord::Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote } => {
-                let broker = Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote };
+            ImageRecord::Broker {
+                node_id,
+                endpoints,
+                rack,
+                rpc,
+                directory_id,
+                state,
+                is_full,
+                is_owed_vote,
+                absent_after,
+            } => {
+                let absent_after = absent_after.map(GroupId);
+                let broker =
+                    Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after };
                 self.brokers.insert(node_id, Arc::new(broker));
             }
             ImageRecord::Topic { name, id, internal, configs, partitions } => {
@@ -222,7 +258,9 @@ impl ClusterImage {
         let kept = |topic: &Arc<Topic>| {
             let mut topic = Topic::clone(topic);
             for info in &mut topic.partitions {
-                if let Some(known) = known.partition_of_group(info.group) {
+                if let Some(known) =
+                    known.partition_of_group(info.group).filter(|known| known.recovery == info.recovery)
+                {
                     info.leadership = Arc::clone(&known.leadership);
                 }
             }
@@ -249,6 +287,7 @@ impl PartitionRecord {
             kept_of,
             founders,
             assigned,
+            recovery,
             leadership: _,
         } = info;
         Self {
@@ -260,6 +299,8 @@ impl PartitionRecord {
             kept_of: kept_of.clone(),
             founders: founders.clone(),
             assigned: *assigned,
+            recovery: (*recovery != Recovery::default())
+                .then_some(RecoveryRecord { incarnation: recovery.incarnation.0, term: recovery.term.0 }),
         }
     }
 
@@ -275,6 +316,10 @@ impl PartitionRecord {
             kept_of: self.kept_of,
             founders: self.founders,
             assigned: self.assigned,
+            recovery: self.recovery.map_or_else(Recovery::default, |RecoveryRecord { incarnation, term }| Recovery {
+                incarnation: Incarnation(incarnation),
+                term: Term(term),
+            }),
             leadership: Arc::default(),
         }
     }

@@ -276,7 +276,8 @@ impl Core {
             adding: info.adding.clone(),
             is_moving: info.is_reassigning(),
             is_stuck: self.leader_of(info).node.is_none(),
-            replicas_rest: self.leadership.balancer.rests(info.group, Kind::Replicas),
+            // A recovered partition returns to its former nodes first.
+            replicas_rest: !info.kept_of.is_empty() || self.leadership.balancer.rests(info.group, Kind::Replicas),
             leader_rests: self.leadership.balancer.rests(info.group, Kind::Leader),
             size_bytes,
             work,

@@ -1,7 +1,6 @@
 //! Thalweg's admin API, used by the `thalweg` command. See `thalweg_protocol::admin`.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::ready;
@@ -20,6 +19,7 @@ use crate::dispatch::{Answer, Context};
 use crate::handlers::changes::await_level;
 use crate::handlers::topics::creation::Refused;
 use crate::metrics::{Query, scrape};
+use crate::replication::recovery::{Refusal, recover};
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -91,6 +91,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
                 is_owed_vote: broker.is_owed_vote,
                 damaged: if broker.node_id == me { damaged } else { 0 },
                 dead_drives: if broker.node_id == me { dead_drives } else { 0 },
+                lacking_replicas: if broker.node_id == me { lacking_replicas(&image) } else { Vec::new() },
                 build: (broker.node_id == me).then(|| Build {
                     version: thalweg_version::VERSION.to_owned(),
                     commit: thalweg_version::COMMIT.to_owned(),
@@ -126,10 +127,10 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             if core.leader_of(info).node.is_some() {
                 return Err(Refused::new(ErrorCode::ElectionNotNeeded, "the partition already has a leader"));
             }
-            match core.keep(info.group, node, Instant::now() + ELECTIONS_TIME_MAX).await {
-                ErrorCode::None => Ok(AdminReply::Done),
-                code => Err(Refused::new(code, "the replica did not become leader; check its node's log")),
-            }
+            recover(core, info.group, Some(node), ELECTIONS_TIME_MAX)
+                .await
+                .map(|()| AdminReply::Done)
+                .map_err(Refused::from)
         }
         AdminRequest::Metadata => {
             let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is shutting down");
@@ -149,5 +150,24 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             let nobody = || Refused::new(ErrorCode::NotController, "the controller has no leader; try again");
             core.ask_balancer(request).await.ok_or_else(nobody)
         }
+    }
+}
+
+/// The partitions that a recovery left with fewer replicas than they had.
+fn lacking_replicas(image: &ClusterImage) -> Vec<String> {
+    let all = image.topics.values().flat_map(|topic| topic.partitions.iter().zip(0..).map(move |at| (topic, at)));
+    all.filter(|(_, (info, _))| info.lacks_replicas())
+        .map(|(topic, (_, index))| format!("{}-{index}", topic.name))
+        .collect()
+}
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        let code = match refusal {
+            Refusal::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
+            Refusal::HasLeader => ErrorCode::ElectionNotNeeded,
+            _ => ErrorCode::EligibleLeadersNotAvailable,
+        };
+        Self::new(code, refusal.to_string())
     }
 }

@@ -28,6 +28,7 @@ use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::handlers::topics::creation::Refused;
+use crate::replication::recovery::{Refusal, recover};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -138,12 +139,18 @@ async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], u
                 }
             }
         }
+        let time_max = until.saturating_duration_since(Instant::now());
         let elected =
-            forced.into_iter().map(|(slot, group)| async move { (slot, core.elect_uncleanly(group, until).await) });
-        for (slot, code) in join_all(elected).await {
+            forced.into_iter().map(|(slot, group)| async move { (slot, recover(core, group, None, time_max).await) });
+        for (slot, elected) in join_all(elected).await {
+            let unavailable = "Eligible topic partition leaders are not available.";
+            let elected = match elected {
+                // The leader's notice is on its way, or it is about to resign.
+                Err(Refusal::HasLeader) => continue,
+                elected => elected.map_err(|refusal| Refused::new(Refused::from(refusal).code, unavailable)),
+            };
             if let Some(outcome) = outcomes.get_mut(slot) {
-                let unavailable = || Refused::new(code, "Eligible topic partition leaders are not available.");
-                *outcome = Some(if code == ErrorCode::None { Ok(()) } else { Err(unavailable()) });
+                *outcome = Some(elected);
             }
         }
         for (slot, code) in move_all(core, moves).await {

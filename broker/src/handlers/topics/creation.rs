@@ -154,7 +154,7 @@ pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Ref
     match core.change_all(commands.collect()).await {
         Ok(outcomes) => {
             // Clients ask for the new topics' leaders next.
-            core.await_known_leaders(|topic| ids.contains(&topic.id)).await;
+            core.await_in_sync(|topic| ids.contains(&topic.id)).await;
             let outcomes = outcomes.into_iter().zip(&ids);
             outcomes
                 .map(|(outcome, id)| outcome.map(|_| *id).map_err(|why| ControllerError::from(why).into()))

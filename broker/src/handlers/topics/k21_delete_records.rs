@@ -1,10 +1,11 @@
 //! DeleteRecords
 //!
 //! Behaviour: advances the log start offset to the given offset, or to the high watermark for -1. Responds once the
-//! change is durable. Space is freed when whole segments are below the log start offset. Internal topics are rejected,
+//! change is committed and every in-sync replica has applied it. Space is freed when whole segments are below the log start offset. Internal topics are rejected,
 //! because their coordinators decide which records are needed.
 
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -12,16 +13,20 @@ use thalweg_protocol::messages::delete_records_response::{DeleteRecordsPartition
 use thalweg_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use thalweg_protocol::{KafkaOffset, VersionRange};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
-use crate::errors;
 use crate::handlers::split::{Asked, ask_owners};
+use crate::replication::log_start::delete_records;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 /// The offset that stands for the high watermark.
 const ALL: i64 = -1;
+
+/// The shortest wait for the replicas. A single broker of Kafka succeeds even with a timeout of 0.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut asked = Vec::new();
@@ -34,8 +39,10 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
             });
         }
     }
-    let execute = |core, group, (is_internal, offset)| async move {
-        if is_internal { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset).await }
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let until = Instant::now() + timeout.max(TIMEOUT_MIN);
+    let execute = move |core, group, (is_internal, offset)| async move {
+        if is_internal { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset, until).await }
     };
     let mut answers = ask_owners(&context, Some(Operation::Delete), &asked, execute).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
@@ -54,34 +61,8 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
 }
 
 /// Advances a partition's log start offset. Runs on the owner.
-pub(crate) async fn delete(core: Rc<Core>, group: GroupId, offset: i64) -> Result<KafkaOffset, ErrorCode> {
-    let partition = core.partition_here(group)?;
-    let (log, target) = {
-        let partition = partition.borrow();
-        if !partition.serves() {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        // As in Kafka, `cleanup.policy` must include `delete`.
-        if !partition.config.cleanup_policy.delete {
-            return Err(ErrorCode::PolicyViolation);
-        }
-        let target = if offset == ALL { partition.high_watermark() } else { KafkaOffset(offset) };
-        if target < KafkaOffset::ZERO || target > partition.high_watermark() {
-            return Err(ErrorCode::OffsetOutOfRange);
-        }
-        if target <= partition.log_start_offset() {
-            return Ok(partition.log_start_offset());
-        }
-        (Rc::clone(&partition.log), target)
-    };
-    let moved = core.store.persist_log_start(group, target).map_err(|_| ErrorCode::OffsetOutOfRange)?;
-    let start = log.borrow().log_start_offset();
-    if let Some(sequence) = moved {
-        core.store.wal().flush();
-        let durable = core.store.wal().wait_durable(sequence.previous()).await;
-        durable.map_err(|error| errors::of_storage(&error))?;
-        // Propagate the log start offset to the followers.
-        core.leader_changed(group);
-    }
-    Ok(start)
+async fn delete(core: Rc<Core>, group: GroupId, offset: i64, until: Instant) -> Result<KafkaOffset, ErrorCode> {
+    core.partition_here(group)?;
+    let deleted = delete_records(&core, group, (offset != ALL).then_some(KafkaOffset(offset)));
+    within(until.saturating_duration_since(Instant::now()), deleted).await.unwrap_or(Err(ErrorCode::RequestTimedOut))
 }

@@ -9,7 +9,9 @@ use thalweg_raft_types::GroupId;
 use crate::peer::frame::tests::{append, batch};
 use crate::peer::frame::{self, Frame, HEAD_BYTES, Head, Kind};
 use crate::peer::handshake::{self, Answer, Call};
-use crate::peer::request::{PeerRequest, PeerResponse, PieceRequest};
+use crate::peer::request::{PeerRequest, PeerResponse};
+use crate::replication::Request;
+use crate::replication::shipments::PieceRequest;
 
 const SEED: u64 = 0x7065_6572;
 const ROUNDS: usize = 20_000;
@@ -54,7 +56,7 @@ fn damaged_frames_are_refused_and_what_is_whole_is_understood() {
     let frames = [
         frame::raft(&messages).concat(),
         frame::raft(&[(GroupId(6), append(9, &[]))]).concat(),
-        frame::plain(Kind::Request, 7, PeerRequest::Piece(piece).encode()).concat(),
+        frame::plain(Kind::Request, 7, PeerRequest::Replica(Request::Piece(piece)).encode()).concat(),
         frame::plain(Kind::Response, 7, PeerResponse::Refused("no".into()).encode()).concat(),
         frame::plain(Kind::Pulse, 0, Vec::new()).concat(),
     ];

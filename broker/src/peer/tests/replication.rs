@@ -8,6 +8,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_storage::log::{LogDescriptor, LogPoint};
 
 use super::*;
+use crate::replication::lifecycle;
 
 const GROUP: GroupId = GroupId(1001);
 
@@ -26,8 +27,9 @@ fn create(node: &TestNode) {
             start: LogPoint::default(),
             votes_from: thalweg_raft_types::RaftIndex::ZERO,
             remembers: thalweg_raft_types::Term::ZERO,
+            incarnation: Default::default(),
         };
-        core.create_group(GROUP, descriptor).await.unwrap();
+        lifecycle::open(&core, lifecycle::create(&core, GROUP, descriptor).await.unwrap());
     });
 }
 

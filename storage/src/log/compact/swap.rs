@@ -102,7 +102,7 @@ impl PartitionLog {
 
     /// Moves Raft's first index past `last`, because rewritten batches are not Raft's entries. A replica that lacks them
     /// needs a shipment. They are evicted too, so that memory serves the same records as the segments.
-    fn forget_entries_before(&mut self, last: crate::types::RaftIndex, next_offset: KafkaOffset) {
+    pub(in crate::log) fn forget_entries_before(&mut self, last: crate::types::RaftIndex, next_offset: KafkaOffset) {
         if last > self.compacted.index {
             let term = self.term_at(last).unwrap_or(Term::ZERO);
             self.compacted = LogPoint { index: last, term, next_offset };

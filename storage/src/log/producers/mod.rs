@@ -11,6 +11,7 @@ use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::transactions::Control;
 
+mod before;
 mod check;
 mod snapshot;
 

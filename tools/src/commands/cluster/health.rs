@@ -38,9 +38,9 @@ pub(crate) struct Health {
     partitions: usize,
     /// As `topic-partition`: neither read nor written now.
     without_leader: Vec<String>,
-    /// Not all replicas are in sync, those that are being added aside.
+    /// A replica is out of sync and not being added, or a recovery has left fewer replicas than there were.
     under_replicated: Vec<String>,
-    /// These have a leader, which refuses records with acks=all.
+    /// These have a leader, which refuses records with acks=all or lets them time out.
     refusing_writes: BTreeSet<RefusingPartition>,
     /// Whoever reaches these can become a node. The cluster works all the same.
     nodes_open_to_strangers: Vec<i32>,
@@ -94,6 +94,9 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     }
     let up: Vec<i32> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id.0).collect();
     let own: Vec<NodeDuty> = up.iter().filter_map(|node| cluster.duty_of(*node)).collect();
+    let lacking: BTreeSet<&String> = own.iter().flat_map(|duty| &duty.lacking_replicas).collect();
+    let unlisted: Vec<String> = lacking.into_iter().filter(|name| !under_replicated.contains(name)).cloned().collect();
+    under_replicated.extend(unlisted);
     let with = |is_so: fn(&NodeDuty) -> bool| own.iter().filter(|duty| is_so(duty)).map(|duty| duty.node).collect();
     let nodes_with_damage: Vec<i32> = with(|duty| duty.damaged > 0);
     let nodes_with_dead_drives: Vec<i32> = with(|duty| duty.dead_drives > 0);

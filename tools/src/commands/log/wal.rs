@@ -95,6 +95,9 @@ fn describe(record: &WalRecord) -> String {
         WalRecord::HardState { state, .. } => {
             format!("hard state: term {}, vote {}, commit {}", state.term.0, state.vote, state.commit.0)
         }
+        WalRecord::Incarnation { incarnation, entry, .. } => {
+            format!("incarnation {incarnation} from entry {} of term {}", entry.index.0, entry.term.0)
+        }
         WalRecord::LogStart { log_start_offset, .. } => format!("log start {log_start_offset}"),
         WalRecord::Snapshot { index, .. } => format!("snapshot up to {}", index.0),
         WalRecord::Installed { state, .. } => format!("a shipped log, {} B of state", state.len()),

@@ -1,0 +1,137 @@
+//! Lost drives, lost hosts and lost majorities.
+
+use std::time::Duration;
+
+use thalweg_broker::controller::GROUP;
+use thalweg_broker::replication::{ReplicaHost as _, recovery};
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_protocol::NodeId;
+use thalweg_raft::raft_id;
+use thalweg_raft_types::GroupId;
+
+use crate::machine::Machine;
+use crate::model::Verdict;
+use crate::run::{FOUNDERS, HOSTS, Run, user_groups};
+use crate::seen::Count;
+
+/// The longest absence of a lost host, in steps.
+const ABSENCE_STEPS_MAX: usize = 2500;
+
+impl Run {
+    /// The drive without the write-ahead log dies.
+    pub(crate) fn lose_drive(&mut self, at: usize) -> Verdict {
+        // With two dead drives, a record could lose both of its copies.
+        if self.hazards.loses_drives && self.random.one_in(3) && !self.machines.iter().any(Machine::has_lost_drive) {
+            self.model.seen.note(Count::DeadDrives);
+            self.machines[at].lose_drive();
+        }
+        Ok(())
+    }
+
+    /// A host loses its disk, if the others have everything that it acknowledged.
+    pub(crate) fn wipe(&mut self, at: usize) -> Verdict {
+        if self.hazards.loses_disks && self.can_spare(self.machines[at].node) {
+            self.end_process(at, true)?;
+            self.replace_disk(at);
+        }
+        Ok(())
+    }
+
+    pub(super) fn replace_disk(&mut self, at: usize) {
+        self.model.seen.note(Count::Wipes);
+        self.machines[at].wipe(&mut self.random);
+        self.machines[at].down_until = self.steps + self.below(ABSENCE_STEPS_MAX / 2);
+    }
+
+    /// Creates a partition whose only replica is on a host that is down, and will return with another disk.
+    pub(crate) fn create_topic_on_wiped_host(&mut self) -> Verdict {
+        let (image, Some(leader)) = (self.model.image(), self.leader(GROUP)) else { return Ok(()) };
+        let is_wiped = |machine: &&Machine| machine.joined_at.is_none() && image.brokers.contains_key(&machine.node.0);
+        let wiped =
+            self.machines.iter().find(is_wiped).map(|machine| machine.node).filter(|node| leader.is_node_down(*node));
+        // A dead drive would destroy the only copy.
+        if let Some(node) = wiped.filter(|_| !self.hazards.loses_drives && image.level >= ClusterLevel::INCARNATIONS) {
+            self.model.seen.note(Count::TopicsOnWipedHosts);
+            drop(leader.propose_commands(&[self.operator.create(
+                &image,
+                vec![node.0],
+                self.hazards,
+                &mut self.random,
+            )]));
+        }
+        Ok(())
+    }
+
+    /// Takes two hosts away for a long time, or runs `cluster recover` on a host. That may also be premature.
+    pub(crate) fn lose_majority(&mut self, at: usize) -> Verdict {
+        if !self.hazards.loses_majorities {
+            return Ok(());
+        }
+        let is_absent = self.machines.iter().any(|machine| machine.down_until > self.steps);
+        if is_absent || self.random.one_in(2) {
+            self.recover(at);
+        } else if at < FOUNDERS.len() && self.random.one_in(2) {
+            // The controller keeps its majority.
+            let (lost, until) = ([at, FOUNDERS.len()], self.steps + self.below(ABSENCE_STEPS_MAX));
+            lost.iter().for_each(|at| self.machines[*at].down_until = until);
+            match self.random.one_in(3) {
+                true => self.network.isolate(&HOSTS, &lost.map(|at| HOSTS[at])),
+                false => lost.into_iter().try_for_each(|at| self.crash(at))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn recover(&mut self, at: usize) {
+        let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
+        let image = core.metadata();
+        for info in user_groups(&image).into_iter().filter_map(|group| image.partition_of_group(group)) {
+            if !recovery::has_leader(&core, info) {
+                let (host, group) = (core.clone(), info.group);
+                // A named node must have its replica, or the recovery may continue without any.
+                let has_log = |node: &i32| self.machines[usize::try_from(*node).unwrap()].intact_log(group).is_some();
+                let holders: Vec<i32> = info.holders().into_iter().filter(has_log).collect();
+                let node = self.any(&holders).filter(|_| self.random.one_in(3));
+                core.spawn(async move { _ = recovery::recover(&host, group, node, Duration::from_secs(1)).await });
+            }
+        }
+    }
+
+    /// Whether all voters but this host have what is committed: not as their leader believes, but on their disks.
+    fn others_have_all(&self, group: GroupId, node: NodeId) -> Option<bool> {
+        let leader = self.leader(group)?;
+        let raft = leader.replicas.raft.borrow();
+        let (members, commit) = (raft.membership(group)?, raft.status(group)?.commit);
+        let has_all =
+            |machine: &&Machine| machine.intact_log(group).is_some_and(|log| log.borrow().last_index() >= commit);
+        let whole: Vec<u64> = self.machines.iter().filter(has_all).map(|machine| raft_id(machine.node)).collect();
+        let others = members.voters.iter().filter(|voter| **voter != raft_id(node));
+        Some(members.voters_outgoing.is_empty() && others.into_iter().all(|voter| whole.contains(voter)))
+    }
+
+    /// Whether every group has enough voters without this host, none of which is still to catch up with what a lost one promised.
+    pub(super) fn can_spare(&self, node: NodeId) -> bool {
+        let id = raft_id(node);
+        let is_whole = |group: GroupId| {
+            let members = self.leader(group)?.replicas.raft.borrow().membership(group)?;
+            let enough = members.voters.iter().filter(|voter| **voter != id).count() >= 2;
+            let spared = enough && self.others_have_all(group, node)?;
+            Some(members.voters_outgoing.is_empty() && (spared || !members.contains(id)))
+        };
+        let image = self.model.image();
+        let partitions: Vec<_> = image.topics.values().flat_map(|topic| &topic.partitions).collect();
+        let settled = partitions.iter().all(|info| {
+            let home = |node: &i32| self.machines.iter().find(|it| it.node.0 == *node).map(|it| it.directory);
+            let is_home = |node: &i32| info.seat(*node).is_some_and(|seat| Some(seat.home) == home(node));
+            !info.is_reassigning() && info.replicas.iter().all(is_home)
+        });
+        // Topics that are made now must not count on disks that are gone.
+        let is_known = |machine: &Machine| {
+            image.brokers.get(&machine.node.0).is_some_and(|broker| broker.directory_id == machine.directory)
+        };
+        let all_in = self.machines.iter().all(|machine| machine.joined_at.is_some() && is_known(machine));
+        all_in
+            && settled
+            && [GROUP].into_iter().chain(partitions.iter().map(|info| info.group)).all(|it| is_whole(it) == Some(true))
+    }
+}

@@ -1,0 +1,85 @@
+//! The faults of hosts and drives. Each is injected only where the cluster promises to survive it.
+
+mod corruption;
+mod losses;
+mod room;
+
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_storage::StorageError;
+use thalweg_storage::io::sim::SimRandom;
+
+pub(super) use self::corruption::Corruption;
+use super::model::Verdict;
+use super::run::{HOSTS, Run};
+use super::seen::Count;
+
+/// The faults of one run that destroy data. Together they could destroy every copy of a record.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent switches")]
+pub(super) struct Hazards {
+    /// Hosts lose all their data. Partitions then have three replicas.
+    pub(super) loses_disks: bool,
+    loses_drives: bool,
+    corrupts: bool,
+    /// Partitions are recovered from a single replica.
+    pub(super) loses_majorities: bool,
+    /// The cluster starts at this level, and is upgraded during the run.
+    pub(super) first_level: ClusterLevel,
+}
+
+impl Hazards {
+    pub(super) fn choose(random: &mut SimRandom) -> Self {
+        let (loses_majorities, corrupts) = (random.one_in(3), !random.one_in(3));
+        let is_older = !loses_majorities && random.one_in(4);
+        Self {
+            loses_disks: !loses_majorities,
+            loses_drives: !loses_majorities && !corrupts,
+            corrupts: !loses_majorities && corrupts,
+            loses_majorities,
+            first_level: if is_older { ClusterLevel::FULL_NODES } else { ClusterLevel::INCARNATIONS },
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn crash(&mut self, at: usize) -> Verdict {
+        let (power_cut, polls) = (self.random.one_in(2), self.random.below(6));
+        let Some(process) = &mut self.machines[at].live else { return self.end_process(at, power_cut) };
+        // A few polls leave writes in flight.
+        process.go_on(Some(polls));
+        self.model.seen.note(Count::Crashes);
+        self.model.seen.add(Count::DirectCrashes, process.cores.iter().any(|core| core.store.direct_bytes() > 0));
+        self.end_process(at, power_cut)
+    }
+
+    fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
+        self.machines[at].live.iter().try_for_each(|process| process.report(&mut self.model))?;
+        tracing::info!(node = %self.machines[at].node, power_cut, "a process ends");
+        self.model.seen.add(Count::LateWrites, self.machines[at].crash(power_cut));
+        Ok(())
+    }
+
+    /// All hosts at once.
+    pub(super) fn lose_power(&mut self) -> Verdict {
+        if self.random.one_in(4) {
+            (0..HOSTS.len()).try_for_each(|at| self.end_process(at, true))?;
+        }
+        Ok(())
+    }
+
+    /// One of the next syncs fails.
+    pub(super) fn fail_sync(&mut self, at: usize) -> Verdict {
+        let syncs = self.random.below(4);
+        self.machines[at].disk.change_faults(|faults| faults.syncs_until_loss = Some(syncs));
+        Ok(())
+    }
+
+    /// Ends a process that has met a fatal error.
+    pub(super) fn end_failed(&mut self, at: usize) -> Verdict {
+        let failure = self.machines[at].live.as_ref().and_then(|process| process.first().failure.borrow().clone());
+        let Some(failure) = failure else { return Ok(()) };
+        tracing::warn!(node = %self.machines[at].node, error = %failure, "a process fails");
+        self.model.seen.add(Count::FailedSyncs, matches!(failure, StorageError::SyncFailed { .. }));
+        self.end_process(at, false)
+    }
+}

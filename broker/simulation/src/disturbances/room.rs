@@ -1,0 +1,77 @@
+//! Drives that fill up.
+
+use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_raft_types::GroupId;
+
+use crate::machine::{RESERVE_BYTES, Room};
+use crate::model::Verdict;
+use crate::run::Run;
+use crate::seen::Count;
+
+/// The calm rounds within which a host with a full drive must start, and must transfer its leaders.
+const START_ROUNDS_MAX: usize = 40;
+const RELIEF_ROUNDS_MAX: usize = 150;
+
+impl Run {
+    /// Somebody else fills a drive, then leaves nearly enough room, so that the rest is for retention, and then goes.
+    pub(crate) fn fill(&mut self, at: usize) -> Verdict {
+        // One at a time: two would hold up every partition that has both.
+        let at = self.machines.iter().position(|machine| machine.room != Room::Plenty).unwrap_or(at);
+        let room = match self.machines[at].room {
+            Room::Plenty => Room::None,
+            Room::None => Room::Nearly,
+            Room::Nearly => Room::Plenty,
+        };
+        self.machines[at].leave_room(room, &mut self.random);
+        self.look_for_room(at);
+        self.turn(at)
+    }
+
+    /// What storage does by itself: it looks how much room there is, and applies retention.
+    fn look_for_room(&self, at: usize) {
+        self.on_cores(at, async |core| {
+            let now = core.timestamp();
+            core.survive(core.store.tick(now).await);
+            core.survive(core.store.check_retention(now).await);
+            core.survive(core.store.tick(now).await);
+            core.survive(core.store.tick(now).await);
+        });
+    }
+
+    pub(crate) fn note_room(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        let is_full =
+            machine.live.as_ref().is_some_and(|process| process.cores.iter().any(|core| core.store.is_disk_full()));
+        let was_full_in = std::mem::replace(&mut machine.was_full_in, is_full.then_some(machine.starts));
+        let has_room_again = !is_full && was_full_in == Some(machine.starts);
+        self.model.seen.add(Count::RoomsMade, has_room_again && machine.room == Room::Nearly);
+    }
+
+    /// After healing a host may still be without room: it is to lead nothing that others could, and then gets some.
+    pub(crate) fn relieve(&mut self, round: usize) -> Verdict {
+        let Some(at) = self.machines.iter().position(|machine| machine.room == Room::None) else { return Ok(()) };
+        let Some(cores) = self.machines[at].live.as_ref().map(|process| process.cores.clone()) else {
+            // A start needs another file of the write-ahead log.
+            if round > START_ROUNDS_MAX {
+                self.machines[at].leave_room(Room::Plenty, &mut self.random);
+            }
+            return Ok(());
+        };
+        let (core, is_full) = (&cores[0], cores.iter().any(|core| core.store.is_disk_full()));
+        let is_known = is_full && !core.metadata().may_lead(core.birth.node);
+        let leads: Vec<GroupId> = cores.iter().flat_map(|core| core.transferable()).map(|(group, _)| group).collect();
+        if is_known && leads.is_empty() {
+            self.model.seen.note(Count::Reliefs);
+            self.machines[at].leave_room(Room::Plenty, &mut self.random);
+        } else if round > RELIEF_ROUNDS_MAX {
+            let free_bytes = self.machines[at].free_bytes();
+            if is_full || free_bytes < RESERVE_BYTES {
+                let why = format!("its storage is full: {is_full}, {free_bytes} bytes are free{}", self.standing());
+                return Err(format!("host {} has no room, and still leads {leads:?}; {why}", core.birth.node));
+            }
+            // It gave up files of its own before it looked, and that was enough.
+            self.machines[at].leave_room(Room::Plenty, &mut self.random);
+        }
+        Ok(())
+    }
+}

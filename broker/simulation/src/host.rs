@@ -1,0 +1,244 @@
+//! A simulated core as the host of the broker's partitions and their replication.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use thalweg_broker::controller::GROUP;
+use thalweg_broker::partition::Host;
+use thalweg_broker::replication::recovery::Holding;
+use thalweg_broker::replication::snapshots::Offer;
+use thalweg_broker::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
+use thalweg_model::config::Config;
+use thalweg_model::limits::RAFT_TICK_INTERVAL;
+use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
+use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{LogDescriptor, ProducerState};
+use thalweg_storage::store::Store;
+use uuid::Uuid;
+
+use super::faults::Fault;
+use super::model::{History, Observation};
+use super::network::{Answer, Payload, Question};
+use super::process::{DATA_DIR, SPARE_DIR, SimCore};
+use super::run::FOUNDERS;
+
+/// After this time a request fails, as it does when its connection breaks.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
+
+impl Host for SimCore {
+    fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
+        self.replicas.raft.borrow_mut().propose(group, batch)
+    }
+
+    fn store(&self) -> &Store {
+        &self.store
+    }
+
+    fn verifies_transactions(&self) -> bool {
+        false
+    }
+
+    fn note_produced(&self, _group: GroupId, _bytes: u64, _records: u64) {}
+
+    fn has_room_for_producer(&self) -> bool {
+        true
+    }
+}
+
+impl ReplicaHost for SimCore {
+    fn replicas(&self) -> &ReplicaSet {
+        &self.replicas
+    }
+
+    fn settings(&self) -> Arc<Config> {
+        Arc::clone(&self.config)
+    }
+
+    fn metadata(&self) -> Arc<ClusterImage> {
+        Arc::clone(&self.image.borrow())
+    }
+
+    fn directory_id(&self) -> Uuid {
+        self.birth.directory
+    }
+
+    fn owns(&self, group: GroupId) -> bool {
+        self.owners.borrow().of(group, self.birth.cores) == self.id
+    }
+
+    fn place(&self, topic: &str, partition: PartitionIndex) -> PathBuf {
+        let name = format!("{topic}-{partition}");
+        let is_spare = self.birth.has_spare && name.bytes().map(u32::from).sum::<u32>().is_multiple_of(2);
+        Path::new(if is_spare { SPARE_DIR } else { DATA_DIR }).join(name)
+    }
+
+    fn first_members(&self, group: GroupId, descriptor: &LogDescriptor) -> (Membership, RaftIndex) {
+        let (members, votes_from) = match group {
+            GROUP => (self.first_controllers(), self.birth.joined_at),
+            _ => (Membership { voters: descriptor.voters.clone(), ..Membership::default() }, descriptor.votes_from),
+        };
+        let is_forgotten = self.birth.fault == Fault::ForgottenLog;
+        (members, if is_forgotten { RaftIndex::ZERO } else { votes_from })
+    }
+
+    fn instant(&self) -> Instant {
+        self.clock.get().steady
+    }
+
+    fn timestamp(&self) -> TimestampMs {
+        self.clock.get().wall
+    }
+
+    fn unique_id(&self) -> u64 {
+        self.next_id()
+    }
+
+    async fn sleep(&self, time: Duration) {
+        let ticks = u32::try_from(time.as_millis().div_ceil(RAFT_TICK_INTERVAL.as_millis())).unwrap();
+        if ticks > 0 {
+            let (sender, woken) = oneshot::channel();
+            self.timers.borrow_mut().insert((self.clock.get().ticks + ticks, self.next_id()), sender);
+            woken.await.unwrap();
+        }
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.spawn_task(task);
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.has_failed()
+    }
+
+    fn take_turn_now(&self) {
+        self.process_readies();
+    }
+
+    fn is_node_up(&self, node: NodeId) -> bool {
+        node == self.birth.node || self.liveness.borrow().life(node).is_some()
+    }
+
+    fn is_node_down(&self, node: NodeId) -> bool {
+        !self.is_node_up(node)
+    }
+
+    fn send(&self, group: GroupId, mut message: PeerMessage) {
+        if self.birth.fault == Fault::SnapshotsWithoutProducers
+            && let Some(snapshot) = &mut message.snapshot
+            && let Some(Offer::Empty { next_offset, .. }) = Offer::decode(snapshot.data.clone())
+        {
+            snapshot.data = Offer::Empty { next_offset, producers: ProducerState::default() }.encode();
+        }
+        if let Some(to) = node_id(message.to) {
+            self.say(to, Payload::Raft(group, Box::new(message)));
+        }
+    }
+
+    async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
+        match self.ask_peer(node, Question::Replica(request)).await {
+            Some(Answer::Bytes(answer)) => answer.map_err(Unanswered::Refused),
+            _ => Err(Unanswered::Failed("no response".to_owned())),
+        }
+    }
+
+    async fn ask_holding(&self, node: NodeId, group: GroupId) -> Holding {
+        match self.ask_peer(node, Question::Holding(group)).await {
+            Some(Answer::Holding(holding)) => holding,
+            _ => Holding::Unknown,
+        }
+    }
+
+    async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {
+        let leader = self.controller_leader.get().ok_or("no controller")?;
+        let Some(Answer::Applied(version)) = self.ask_peer(leader, Question::Commands(commands)).await else {
+            return Err("no response".to_owned());
+        };
+        let settled = async {
+            while self.settled.borrow().version < version {
+                self.sleep(RAFT_TICK_INTERVAL).await;
+            }
+        };
+        self.within(ANSWER_TIME_MAX, settled).await.ok_or_else(|| "not applied here".to_owned())
+    }
+
+    async fn throttle(&self, _: Transfer, _: GroupId, _: usize) {}
+
+    fn fail_storage(&self, error: StorageError) {
+        self.survive::<()>(Err(error));
+    }
+
+    async fn probe_drive(&self, dir: PathBuf) {
+        if self.birth.has_spare && self.disk.faults().dead.is_some_and(|dead| dir.starts_with(dead)) {
+            self.survive(self.disk.disk().read_dir(&dir).await.map_err(StorageError::io("list", &dir)));
+        }
+    }
+
+    fn offer_controller_snapshot(&self, _follower: u64) {
+        unreachable!("the controller's log is never cut here");
+    }
+
+    fn install_controller_snapshot(&self, _: &GroupSnapshot) -> KafkaOffset {
+        unreachable!("the controller's log is never cut here");
+    }
+
+    fn notify(&self, group: GroupId, event: Event<'_>) {
+        match event {
+            Event::RoleChanged(role) => self.follow_role(group, role),
+            Event::Applied { committed, .. } => self.note_applied(group, committed),
+            Event::NoticeChanged => drop(self.notices.borrow_mut().insert(group)),
+            Event::Configured => {}
+            Event::Closed => self.drop_shards(group),
+        }
+    }
+}
+
+impl SimCore {
+    /// The members that the controller's group began with, as this node was told.
+    pub(super) fn first_controllers(&self) -> Membership {
+        let (me, joined) = (raft_id(self.birth.node), self.birth.joined_at > RaftIndex::ZERO);
+        let voters = FOUNDERS.iter().map(|node| raft_id(*node)).filter(|id| !joined || *id != me).collect();
+        Membership { voters, learners: if joined { vec![me] } else { Vec::new() }, ..Membership::default() }
+    }
+
+    async fn ask_peer(&self, node: NodeId, question: Question) -> Option<Answer> {
+        let (id, (sender, answer)) = (self.next_id(), oneshot::channel());
+        self.requests.borrow_mut().insert(id, sender);
+        self.say(node, Payload::Question(id, question));
+        let answer = self.within(ANSWER_TIME_MAX, answer).await;
+        self.requests.borrow_mut().remove(&id);
+        answer?.ok()
+    }
+
+    fn follow_role(&self, group: GroupId, role: &RoleChange) {
+        if group == GROUP {
+            self.controller_leader.set(role.leader.and_then(node_id));
+        }
+        if !role.is_leader() {
+            self.drop_shards(group);
+            if group == GROUP {
+                self.controller.leadership_lost();
+            }
+        } else if self.birth.fault == Fault::TrustedFollowers
+            && let Some(info) = self.metadata().partition_of_group(group)
+        {
+            info.leadership.set_in_sync(&info.replicas);
+        }
+    }
+
+    fn note_applied(&self, group: GroupId, committed: &[LogEntry]) {
+        let log = self.store.log(group).unwrap();
+        let (history, high_watermark) = (History::of(&log.borrow()), log.borrow().high_watermark().0);
+        // Raft's copy of a batch that was unreadable at the start holds zeros.
+        let entries = committed.iter().filter_map(|entry| log.borrow().sendable(entry)).collect();
+        self.observe(Observation::Committed(history, entries, high_watermark));
+        if group == GROUP {
+            self.controller.apply(committed);
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! The properties that must hold in every run. The tests give each check a violation.
+
+mod records;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::rc::Rc;
+
+use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::records::Marker;
+use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
+use thalweg_storage::log::PartitionLog;
+
+pub(super) use self::records::{BatchName, Read, name};
+use self::records::{Records, offsets};
+pub(super) use self::view::View;
+use super::operator::Cleanup;
+use super::seen::{Count, Seen};
+
+pub(super) type Verdict = Result<(), String>;
+
+/// One incarnation of a partition. Its committed entries never change.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct History {
+    pub(super) group: GroupId,
+    pub(super) incarnation: Incarnation,
+}
+
+impl History {
+    pub(super) fn of(log: &PartitionLog) -> Self {
+        Self { group: log.group(), incarnation: log.descriptor().incarnation }
+    }
+}
+
+/// An event on a host.
+pub(super) enum Observation {
+    /// Entries that were applied together, and the high watermark after them.
+    Committed(History, Vec<LogEntry>, i64),
+    /// DeleteRecords with this offset was requested.
+    Deleting(History, i64),
+    /// DeleteRecords was answered with this log start.
+    Deleted(History, i64),
+    Read(History, Read),
+    Migrated,
+}
+
+/// A transaction whose outcome its producer has learned.
+#[derive(Clone, Debug)]
+pub(super) struct Transaction {
+    pub(super) producer: ProducerId,
+    pub(super) commit: bool,
+    /// The offsets of its batches.
+    pub(super) written: Vec<(GroupId, i64)>,
+}
+
+/// What is known of one history.
+#[derive(Default)]
+struct Facts {
+    entries: BTreeMap<RaftIndex, LogEntry>,
+    records: Records,
+    /// The first view at each commit index.
+    views: BTreeMap<RaftIndex, View>,
+    /// The offset that each batch's producer was told.
+    acknowledged: BTreeMap<BatchName, i64>,
+    acknowledged_end: i64,
+    requested_start: i64,
+    answered_start: i64,
+    /// The highest term that each host ever had in its log.
+    terms: BTreeMap<NodeId, Term>,
+}
+
+#[derive(Default)]
+pub(super) struct Model {
+    histories: BTreeMap<History, Facts>,
+    /// The last known history and high watermark of each replica.
+    replicas: BTreeMap<(NodeId, GroupId), (History, i64)>,
+    leaders: BTreeMap<(GroupId, LeaderEpoch), NodeId>,
+    ended: Vec<Transaction>,
+    /// The controller's images, by version.
+    images: BTreeMap<u64, Rc<ClusterImage>>,
+    cleanups: BTreeMap<GroupId, Cleanup>,
+    pub(super) seen: Seen,
+}
+
+impl Model {
+    pub(super) fn observes(&mut self, host: NodeId, observation: Observation) -> Verdict {
+        match observation {
+            Observation::Committed(history, entries, end) => return self.commits(host, history, entries, end),
+            Observation::Read(history, read) => return self.reads(host, history, &read),
+            Observation::Deleting(history, offset) => raise(&mut self.facts(history).requested_start, offset),
+            Observation::Deleted(history, offset) => {
+                raise(&mut self.facts(history).answered_start, offset);
+                self.seen.note(Count::Deletions);
+            }
+            Observation::Migrated => self.seen.note(Count::Migrations),
+        }
+        Ok(())
+    }
+
+    fn facts(&mut self, history: History) -> &mut Facts {
+        self.histories.entry(history).or_default()
+    }
+
+    /// Records a replica's high watermark. The first replica of a later incarnation is the survivor of a recovery, and
+    /// must keep all that it had committed.
+    fn advance(&mut self, host: NodeId, history: History, high_watermark: i64) -> &mut Facts {
+        let before = self.replicas.insert((host, history.group), (history, high_watermark));
+        if let Some((earlier, committed)) = before.filter(|_| !self.histories.contains_key(&history)) {
+            let earlier = &self.histories[&earlier];
+            let kept = earlier.acknowledged.iter().filter(|(_, offset)| **offset < committed);
+            let facts = Facts {
+                records: earlier.records.before(high_watermark),
+                acknowledged: kept.map(|(batch, offset)| (*batch, *offset)).collect(),
+                acknowledged_end: earlier.acknowledged_end.min(committed),
+                requested_start: earlier.requested_start,
+                ..Facts::default()
+            };
+            self.histories.insert(history, facts);
+            self.seen.note(Count::Recoveries);
+        }
+        self.facts(history)
+    }
+
+    /// A committed entry never changes.
+    fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>, high_watermark: i64) -> Verdict {
+        let first_batch = entries.iter().find(|entry| entry.kind == EntryKind::Batch);
+        let facts = self.advance(host, history, first_batch.map_or(high_watermark, |entry| offsets(&entry.data).start));
+        for entry in entries {
+            if *facts.entries.entry(entry.index).or_insert_with(|| entry.clone()) != entry {
+                return Err(format!("host {host} commits something else at {} of {history:?}", entry.index));
+            }
+            if entry.kind == EntryKind::Batch {
+                facts.records.insert(entry.data);
+            }
+        }
+        Ok(())
+    }
+
+    /// A read returns the committed records, and names exactly the aborted ones.
+    fn reads(&mut self, host: NodeId, history: History, read: &Read) -> Verdict {
+        let is_compacted = self.cleanup(history.group) == Cleanup::Compaction;
+        let checked = self.facts(history).records.check(read, is_compacted);
+        let has_skipped = checked.map_err(|what| format!("host {host} serves {what}, in {history:?}"))?;
+        self.seen.note(Count::Reads);
+        self.seen.add(Count::CompactedReads, has_skipped);
+        Ok(())
+    }
+
+    /// Replicas with the same commit index show the same, and records are deleted only as configured or requested.
+    pub(super) fn shows(&mut self, host: NodeId, history: History, view: View) -> Verdict {
+        if view.last_stable_offset > view.high_watermark {
+            return Err(format!(
+                "host {host} has a last stable offset beyond its high watermark in {history:?}: {view:?}"
+            ));
+        }
+        let cleanup = self.cleanup(history.group);
+        let facts = self.advance(host, history, view.high_watermark);
+        if facts.views.is_empty() {
+            // Requests to an earlier incarnation cannot reach beyond the survivor's log.
+            facts.requested_start = facts.requested_start.min(view.end);
+        }
+        raise(facts.terms.entry(host).or_default(), view.last_term);
+        if view.log_start > facts.requested_start && cleanup != Cleanup::Retention {
+            return Err(format!(
+                "host {host} has deleted {history:?} up to {}, which nobody asked for",
+                view.log_start
+            ));
+        }
+        let first = facts.views.entry(view.commit).or_insert_with(|| view.clone());
+        if !first.agrees(&view) {
+            return Err(format!("host {host} shows {view:?} of {history:?}, another showed {first:?}"));
+        }
+        if first.producers.is_none() {
+            *first = view;
+        }
+        Ok(())
+    }
+
+    pub(super) fn cleanup(&self, group: GroupId) -> Cleanup {
+        self.cleanups.get(&group).copied().unwrap_or(Cleanup::Never)
+    }
+
+    /// All hosts have the same image at the same version.
+    pub(super) fn decides(&mut self, host: NodeId, image: &ClusterImage) -> Verdict {
+        let first = self.images.entry(image.version).or_insert_with(|| {
+            for topic in image.topics.values() {
+                self.cleanups.extend(topic.partitions.iter().map(|info| (info.group, Cleanup::of(topic))));
+            }
+            Rc::new(image.clone())
+        });
+        match first.topics == image.topics && first.brokers == image.brokers {
+            true => Ok(()),
+            false => Err(format!("host {host} has another image of version {}", image.version)),
+        }
+    }
+
+    /// The controller's latest image.
+    pub(super) fn image(&self) -> Rc<ClusterImage> {
+        self.images.last_key_value().map(|(_, image)| Rc::clone(image)).unwrap_or_default()
+    }
+
+    /// A batch is always acknowledged with the same offset.
+    pub(super) fn acknowledges(&mut self, history: History, batch: BatchName, offset: i64, end: i64) -> Verdict {
+        self.seen.note(Count::Acknowledged);
+        let facts = self.facts(history);
+        raise(&mut facts.acknowledged_end, end);
+        match *facts.acknowledged.entry(batch).or_insert(offset) {
+            first if first == offset => Ok(()),
+            first => Err(format!("batch {batch:?} of {history:?} was acknowledged at {first}, and then at {offset}")),
+        }
+    }
+
+    /// A leader is the only one of its epoch. It has every acknowledged record and every answered deletion, unless it
+    /// has been deposed without knowing.
+    pub(super) fn serves(&mut self, host: NodeId, history: History, epoch: LeaderEpoch, view: &View) -> Verdict {
+        let group = history.group;
+        let leader = *self.leaders.entry((group, epoch)).or_insert(host);
+        if leader != host {
+            return Err(format!("{group} is served by {leader} and {host} in epoch {epoch}"));
+        }
+        let later = (Bound::Excluded((group, epoch)), Bound::Included((group, LeaderEpoch(i32::MAX))));
+        if self.leaders.range(later).next().is_some() {
+            return Ok(());
+        }
+        let Facts { acknowledged_end, answered_start, .. } = *self.facts(history);
+        if view.end < acknowledged_end {
+            return Err(format!(
+                "host {host} serves {group} up to {}, acknowledged was up to {acknowledged_end}",
+                view.end
+            ));
+        }
+        match view.log_start >= answered_start {
+            true => Ok(()),
+            false => {
+                Err(format!("host {host} serves {group} from {}, deleted was up to {answered_start}", view.log_start))
+            }
+        }
+    }
+
+    /// An in-sync follower has stored an entry of its leader's term, and so all that was committed before.
+    pub(super) fn calls_in_sync(&mut self, leader: NodeId, history: History, term: Term, in_sync: &[i32]) -> Verdict {
+        let terms = &self.facts(history).terms;
+        let is_behind = |node: &NodeId| *node != leader && terms.get(node).is_none_or(|last| *last < term);
+        match in_sync.iter().copied().map(NodeId).find(is_behind) {
+            Some(node) => {
+                Err(format!("host {leader} calls host {node} in sync with {history:?} before term {term} reached it"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn ended(&mut self, transaction: Transaction) {
+        self.seen.add(Count::Transactions, transaction.written.len() > 1);
+        self.ended.push(transaction);
+    }
+
+    /// Whether these bytes are the committed batch at their offset.
+    pub(super) fn is_committed(&self, history: History, batch: &[u8]) -> bool {
+        self.histories.get(&history).is_some_and(|facts| facts.records.contains(batch))
+    }
+
+    /// The final log has each acknowledged batch once and in order, and each transaction ends as its producer was told.
+    pub(super) fn concludes(&mut self, history: History) -> Verdict {
+        let Some(facts) = self.histories.get(&history) else { return Ok(()) };
+        facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
+        // A recovery may lose batches and markers.
+        for transaction in self.ended.iter().filter(|_| history.incarnation == Incarnation::ZERO) {
+            let told = if transaction.commit { Marker::Commit } else { Marker::Abort };
+            for (_, offset) in transaction.written.iter().filter(|(group, _)| *group == history.group) {
+                let found = facts.records.marker_after(transaction.producer, *offset);
+                if found != Some(told) {
+                    return Err(format!("{history:?} has {found:?} after offset {offset}: {transaction:?}"));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn raise<T: Ord + Copy>(value: &mut T, to: T) {
+    *value = to.max(*value);
+}

@@ -1,0 +1,171 @@
+//! The committed batches of one history, as Raft delivered them, and the checks of reads against them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use thalweg_protocol::records::{BatchHeader, BatchView, ControlRecord, Marker};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_storage::log::AbortedTransaction;
+
+/// A producer with its epoch, and the first sequence of its batch.
+pub(crate) type BatchName = (i64, i32);
+
+pub(crate) fn name(id: ProducerId, epoch: ProducerEpoch, sequence: i32) -> BatchName {
+    (id.0 << 16 | i64::from(epoch.0), sequence)
+}
+
+/// The response to a fetch.
+#[derive(Default)]
+pub(crate) struct Read {
+    pub(crate) from: i64,
+    pub(crate) batches: Vec<Bytes>,
+    /// The aborted transactions before `last_stable_offset`.
+    pub(crate) aborted: Vec<AbortedTransaction>,
+    pub(crate) last_stable_offset: i64,
+}
+
+/// A record's offset, key and value.
+type Record = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
+
+const RECORDS_SIZE_MAX: usize = 1 << 20;
+
+/// Batches by base offset.
+#[derive(Default)]
+pub(super) struct Records(BTreeMap<i64, Bytes>);
+
+impl Records {
+    pub(super) fn insert(&mut self, batch: Bytes) {
+        self.0.insert(offsets(&batch).start, batch);
+    }
+
+    pub(super) fn before(&self, end: i64) -> Self {
+        Self(self.0.range(..end).map(|(offset, batch)| (*offset, batch.clone())).collect())
+    }
+
+    pub(super) fn contains(&self, batch: &[u8]) -> bool {
+        let header = BatchHeader::parse(batch);
+        header.is_ok_and(|header| self.0.get(&header.base_offset.0).is_some_and(|committed| committed == batch))
+    }
+
+    /// The batches that overlap a range.
+    fn within(&self, range: Range<i64>) -> impl Iterator<Item = &Bytes> {
+        let first = self.0.range(..=range.start).next_back().map_or(range.start, |(offset, _)| *offset);
+        self.0.range(first..).take_while(move |(offset, _)| **offset < range.end).map(|(_, batch)| batch)
+    }
+
+    pub(super) fn marker_after(&self, producer: ProducerId, offset: i64) -> Option<Marker> {
+        let ends = |batch: &&Bytes| header(batch).producer_id == producer && header(batch).attributes.is_control();
+        let view = BatchView::first(self.0.range(offset..).map(|(_, batch)| batch).find(ends)?).unwrap();
+        match ControlRecord::parse(&view.records(RECORDS_SIZE_MAX).unwrap().next()?.unwrap()).unwrap() {
+            ControlRecord::TransactionEnd { marker, .. } => Some(marker),
+            _ => None,
+        }
+    }
+
+    /// Returns whether compaction has removed records from the read.
+    pub(super) fn check(&self, read: &Read, is_compacted: bool) -> Result<bool, String> {
+        let (mut next, mut has_skipped) = (read.from, false);
+        for batch in &read.batches {
+            let range = offsets(batch);
+            if !self.contains(batch) || !range.contains(&next) {
+                if !is_compacted || range.end <= next {
+                    return Err(format!("a wrong batch with offsets {range:?} for offset {next}"));
+                }
+                self.check_compacted(next..range.end, batch)?;
+                has_skipped = true;
+            }
+            self.check_outcome(read, batch)?;
+            next = range.end;
+        }
+        Ok(has_skipped)
+    }
+
+    /// Every record in `range` is in `batch`, or else is obsolete.
+    fn check_compacted(&self, range: Range<i64>, batch: &[u8]) -> Result<(), String> {
+        let mut found = records(batch);
+        found.retain(|(offset, ..)| range.contains(offset));
+        for original in self.within(range.clone()) {
+            for record in records(original).into_iter().filter(|(offset, ..)| range.contains(offset)) {
+                match found.iter().position(|kept| *kept == record) {
+                    Some(at) => drop(found.remove(at)),
+                    None if self.is_obsolete(original, &record) => {}
+                    None => return Err(format!("a compacted log without the last record of a key, at {}", record.0)),
+                }
+            }
+        }
+        found.first().map_or(Ok(()), |(offset, ..)| Err(format!("a wrong record at {offset}")))
+    }
+
+    fn is_obsolete(&self, batch: &[u8], (offset, key, _): &Record) -> bool {
+        let outcome = |batch: &[u8]| match header(batch) {
+            header if header.attributes.is_control() => Some(Marker::Abort),
+            header if header.attributes.is_transactional() => {
+                self.marker_after(header.producer_id, header.base_offset.0)
+            }
+            _ => Some(Marker::Commit),
+        };
+        let replaces = |later: &Bytes| {
+            records(later).iter().any(|(at, other, _)| at > offset && other == key)
+                && outcome(later) == Some(Marker::Commit)
+        };
+        outcome(batch) == Some(Marker::Abort) || self.within(*offset..i64::MAX).any(replaces)
+    }
+
+    /// A stable transactional batch has a marker, and is listed as aborted if that marker says so.
+    fn check_outcome(&self, read: &Read, batch: &[u8]) -> Result<(), String> {
+        let header = header(batch);
+        let (producer, offset) = (header.producer_id, header.base_offset.0.max(read.from));
+        let is_data = header.attributes.is_transactional() && !header.attributes.is_control();
+        if !is_data || offset >= read.last_stable_offset || records(batch).is_empty() {
+            return Ok(());
+        }
+        let covers = |it: &AbortedTransaction| {
+            it.producer == producer && (it.first_offset.0..=it.last_offset.0).contains(&offset)
+        };
+        let served = if read.aborted.iter().any(covers) { Marker::Abort } else { Marker::Commit };
+        match self.marker_after(producer, offset) {
+            Some(marker) if marker == served => Ok(()),
+            marker => Err(format!("offset {offset} as {served:?}, although its marker is {marker:?}")),
+        }
+    }
+
+    /// Each producer's batches are in order, and each acknowledged one is at its offset.
+    pub(super) fn holds(&self, acknowledged: &BTreeMap<BatchName, i64>) -> Result<(), String> {
+        let (mut last, mut found) = (BTreeMap::new(), BTreeMap::new());
+        for header in self.0.values().map(|batch| header(batch)).filter(|header| header.base_sequence >= 0) {
+            let (producer, sequence) = name(header.producer_id, header.producer_epoch, header.base_sequence);
+            if last.insert(producer, sequence).is_some_and(|before| before >= sequence) {
+                return Err(format!("sequence {sequence} of producer {producer} twice, or too late"));
+            }
+            found.insert((producer, sequence), header.base_offset.0);
+        }
+        match acknowledged.iter().find(|(batch, offset)| found.get(batch) != Some(offset)) {
+            Some((batch, offset)) => Err(format!("{batch:?} at {:?}, not at {offset}", found.get(batch))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn header(batch: &[u8]) -> BatchHeader {
+    BatchHeader::parse(batch).unwrap()
+}
+
+pub(super) fn offsets(batch: &[u8]) -> Range<i64> {
+    let header = header(batch);
+    header.base_offset.0..header.base_offset.0 + i64::from(header.last_offset_delta) + 1
+}
+
+fn records(batch: &[u8]) -> Vec<Record> {
+    let view = BatchView::first(batch).unwrap();
+    let (base, mut records, mut all) = (view.header.base_offset.0, view.records(RECORDS_SIZE_MAX).unwrap(), Vec::new());
+    while let Some(record) = records.next() {
+        let record = record.unwrap();
+        all.push((
+            base + i64::from(record.offset_delta),
+            record.key.map(|bytes| bytes.to_vec()),
+            record.value.map(|bytes| bytes.to_vec()),
+        ));
+    }
+    all
+}

@@ -1,0 +1,65 @@
+//! The state of a replica that clients can observe.
+
+use thalweg_protocol::{ProducerId, TimestampMs};
+use thalweg_raft_types::{RaftIndex, Term};
+use thalweg_storage::log::PartitionLog;
+use thalweg_storage::log::producers::ProducerEntry;
+
+#[derive(Clone, Default, Debug)]
+pub(crate) struct View {
+    pub(super) commit: RaftIndex,
+    pub(super) last_term: Term,
+    /// The offset of the snapshot that this replica started from, or zero.
+    pub(super) began: i64,
+    pub(super) log_start: i64,
+    pub(super) last_stable_offset: i64,
+    pub(super) high_watermark: i64,
+    pub(super) end: i64,
+    /// `None` with uncommitted entries, which the producer state includes.
+    pub(super) producers: Option<Vec<(ProducerId, ProducerEntry)>>,
+}
+
+impl View {
+    pub(crate) fn of(log: &PartitionLog) -> Self {
+        // Each replica has its own time of a producer's last write.
+        let shared =
+            |(id, entry): (_, &ProducerEntry)| (id, ProducerEntry { written_at: TimestampMs::NONE, ..entry.clone() });
+        Self {
+            commit: log.commit_index(),
+            last_term: log.last_term(),
+            began: log.descriptor().start.next_offset.0,
+            log_start: log.log_start_offset().0,
+            last_stable_offset: log.last_stable_offset().0,
+            high_watermark: log.high_watermark().0,
+            end: log.next_offset().0,
+            producers: (log.commit_index() == log.last_index()).then(|| log.producers().iter().map(shared).collect()),
+        }
+    }
+
+    /// Whether two replicas with the same commit index may look like this. A snapshot omits the producer state that
+    /// the leader's later entries replace, so its receiver lacks that state until it has caught up.
+    pub(super) fn agrees(&self, other: &Self) -> bool {
+        let began = self.began.max(other.began);
+        if began == 0 {
+            return self.equals(other);
+        }
+        let producers = self.producers.as_ref().zip(other.producers.as_ref());
+        self.high_watermark == other.high_watermark
+            && producers.is_none_or(|(one, two)| written_from(began, one) == written_from(began, two))
+    }
+
+    /// Whether two replicas that have caught up answer clients identically.
+    pub(crate) fn equals(&self, other: &Self) -> bool {
+        let log_start = self.log_start.max(other.log_start);
+        let offsets = |view: &Self| (view.last_stable_offset.max(log_start), view.high_watermark);
+        let producers = self.producers.as_ref().zip(other.producers.as_ref());
+        offsets(self) == offsets(other) && producers.is_none_or(|(one, two)| one == two)
+    }
+}
+
+/// The producer, last sequence and last offset of each remembered batch at or after `offset`.
+fn written_from(offset: i64, producers: &[(ProducerId, ProducerEntry)]) -> Vec<(i64, i32, i64)> {
+    let batches = producers.iter().flat_map(|(id, entry)| entry.batches.iter().map(move |batch| (id.0, batch)));
+    let later = batches.filter(|(_, batch)| batch.base_offset().0 >= offset);
+    later.map(|(id, batch)| (id, batch.last_sequence, batch.last_offset.0)).collect()
+}

@@ -1,0 +1,246 @@
+//! A process's input: the ticks of its clock, and what its peers send.
+
+use thalweg_broker::controller::GROUP;
+use thalweg_broker::peer::{Life, PeerState};
+use thalweg_broker::replication::notices::LeaderNotice;
+use thalweg_broker::replication::recovery::{Holding, holding};
+use thalweg_broker::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
+use thalweg_model::metadata::{Broker, Command};
+use thalweg_protocol::NodeId;
+use thalweg_raft::{PeerMessage, raft_id};
+use thalweg_raft_types::GroupId;
+
+use super::clock::Reading;
+use super::faults::Fault;
+use super::model::Verdict;
+use super::network::{Answer, Payload, Question};
+use super::process::{Process, SimCore};
+use super::run::HOSTS;
+
+/// The ticks between two rounds of periodic work.
+pub(super) const PERIOD_TICKS: u32 = 4;
+/// The ticks after which all leader notices are repeated. The broker repeats those that were not confirmed.
+const NOTICE_TICKS: u32 = 12;
+
+impl Process {
+    /// `ended` are the connections that ended: inbound ones, and outbound ones.
+    pub(super) fn tick(&mut self, clock: Reading, ended: (Vec<NodeId>, Vec<NodeId>)) {
+        let node = self.first();
+        node.disk.set_wall_clock(clock.wall);
+        node.clock.set(clock);
+        let later = node.timers.borrow_mut().split_off(&(clock.ticks + 1, 0));
+        node.timers.replace(later).into_values().for_each(|sleeper| _ = sleeper.send(()));
+        self.check_liveness();
+        self.publish_image();
+        for core in &self.cores {
+            core.note_ended(&ended);
+            core.replicas.raft.borrow_mut().tick();
+            core.tick_shards();
+            if clock.ticks.is_multiple_of(PERIOD_TICKS) {
+                core.do_periodic_work();
+            }
+            if clock.ticks.is_multiple_of(NOTICE_TICKS) {
+                core.notices.borrow_mut().extend(core.replicas.groups_where(|partition| partition.group != GROUP));
+            }
+        }
+        if clock.ticks.is_multiple_of(PERIOD_TICKS) {
+            self.report_to_controller();
+        }
+    }
+
+    pub(super) fn receive(&mut self, from: NodeId, payload: Payload) -> Verdict {
+        match payload {
+            Payload::Raft(group, message) => self.owner(group).receive_message(from, group, *message)?,
+            Payload::Pulse(life) => self.hear(from, life),
+            Payload::Question(id, question) => self.answer(from, id, question),
+            Payload::Answer(id, answer) => {
+                let asker = self.first().requests.borrow_mut().remove(&id);
+                asker.into_iter().for_each(|asker| _ = asker.send(answer.clone()));
+            }
+            Payload::Notices(notices) => notices.iter().for_each(|notice| self.learn(notice)),
+            Payload::Mark(order) => self.owner(order.group).write_marker(from, order),
+            Payload::Marked(fate) => self.cores.iter().for_each(|core| core.note_marked(fate)),
+        }
+        Ok(())
+    }
+
+    fn learn(&self, notice: &LeaderNotice) {
+        let core = self.owner(notice.group());
+        if notice.concerns_replica() && core.birth.fault != Fault::IgnoredIncarnations {
+            notice.update_replica(core);
+        }
+        notice.update_view(&core.metadata());
+    }
+
+    fn answer(&self, asker: NodeId, id: u64, question: Question) {
+        let core = match &question {
+            Question::Replica(request) => self.owner(request.group()),
+            Question::Holding(group) => self.owner(*group),
+            Question::Commands(_) => self.first(),
+        };
+        let core = core.clone();
+        self.first().spawn(async move {
+            let answer = match question {
+                Question::Replica(request) => Some(Answer::Bytes(request.answer(&core, asker).await)),
+                Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
+                Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
+                Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
+            };
+            answer.into_iter().for_each(|answer| core.say(asker, Payload::Answer(id, answer)));
+        });
+    }
+
+    fn check_liveness(&self) {
+        let node = self.first();
+        let others = node.others();
+        others.iter().for_each(|other| node.say(*other, Payload::Pulse(node.life())));
+        let silent = node.liveness.borrow_mut().tick(&others, node.instant());
+        silent.into_iter().for_each(|other| self.peer_changed(other, PeerState::Down));
+    }
+
+    fn hear(&self, from: NodeId, life: Life) {
+        let (mut liveness, now) = (self.first().liveness.borrow_mut(), self.first().instant());
+        let state = match liveness.life(from) {
+            Some(known) if known == life => liveness.heard(from, life.incarnation, now),
+            _ => liveness.met(from, life, now),
+        };
+        drop(liveness);
+        state.into_iter().for_each(|state| self.peer_changed(from, state));
+    }
+
+    fn peer_changed(&self, node: NodeId, state: PeerState) {
+        for core in &self.cores {
+            if !matches!(state, PeerState::Up(_)) {
+                in_sync::peer_changed(core, node, false);
+            }
+            if state != PeerState::Down {
+                in_sync::peer_changed(core, node, true);
+            }
+        }
+    }
+
+    /// The cores get no image until the controller's log shows this very process. An older image would make them remove
+    /// replicas that were created later.
+    fn publish_image(&self) {
+        let (node, image) = (self.first(), self.first().controller.image());
+        let published = node.metadata().version;
+        let is_registered = image.brokers.get(&node.birth.node.0).is_some_and(|broker| node.is_registered_as(broker));
+        if image.version > published && (published > 0 || is_registered) {
+            node.image.replace(image);
+            node.image_changed.raise();
+        }
+    }
+
+    fn report_to_controller(&self) {
+        let (node, image) = (self.first(), self.first().controller.image());
+        let (node_id, is_full) = (node.birth.node.0, self.cores.iter().any(|core| core.store.is_disk_full()));
+        match image
+            .brokers
+            .get(&node_id)
+            .filter(|broker| node.is_registered_as(broker) && broker.absent_after.is_none())
+        {
+            Some(broker) if broker.is_full == is_full => {}
+            Some(_) => node.tell_controller(vec![Command::SetNodeFull { node_id, is_full }]),
+            None => node.tell_controller(vec![Command::RegisterBroker {
+                node_id,
+                endpoints: Vec::new(),
+                rack: None,
+                rpc: Some(node.address()),
+                directory_id: node.birth.directory,
+            }]),
+        }
+    }
+}
+
+impl SimCore {
+    pub(super) fn others(&self) -> Vec<NodeId> {
+        HOSTS.into_iter().filter(|node| *node != self.birth.node).collect()
+    }
+
+    fn address(&self) -> String {
+        format!("{}:{}", self.birth.node, self.birth.number)
+    }
+
+    fn is_registered_as(&self, broker: &Broker) -> bool {
+        broker.rpc == Some(self.address()) && broker.directory_id == self.birth.directory
+    }
+
+    fn receive_message(&self, from: NodeId, group: GroupId, mut message: PeerMessage) -> Verdict {
+        if self.birth.fault == Fault::IgnoredIncarnations
+            && let Some(history) = self.history(group)
+        {
+            message.incarnation = history.incarnation;
+        }
+        let received = messages::receive(self, group, message);
+        received.map_err(|error| format!("host {} rejects a message of host {from}: {error}", self.birth.node))
+    }
+
+    fn note_ended(&self, (inbound, outbound): &(Vec<NodeId>, Vec<NodeId>)) {
+        let mut raft = self.replicas.raft.borrow_mut();
+        inbound.iter().for_each(|node| raft.missed(raft_id(*node)));
+        for node in outbound {
+            let groups: Vec<GroupId> = raft.groups().collect();
+            groups.into_iter().for_each(|group| raft.unreachable(group, raft_id(*node)));
+        }
+    }
+
+    fn do_periodic_work(&self) {
+        replication::tick(self);
+        if reconcile::is_pending(self) {
+            self.image_changed.raise();
+        }
+        if !self.metadata().may_lead(self.birth.node) && self.birth.fault != Fault::KeptLeaders {
+            self.transferable().into_iter().for_each(|(group, to)| _ = in_sync::transfer(self, group, to));
+        }
+        if self.birth.fault == Fault::DiscardedLogs {
+            let damaged = self.store.damaged().into_iter().map(|(group, _)| group);
+            let follows = |group: &GroupId| self.replicas.with(*group, |partition| !partition.leads()) == Some(true);
+            damaged.filter(follows).for_each(|group| repair::discard_log(self, group));
+        }
+    }
+
+    /// The groups that this core leads and another node could, each with that node.
+    pub(super) fn transferable(&self) -> Vec<(GroupId, NodeId)> {
+        let successor = |group| {
+            let to = in_sync::successor(self, group).filter(|to| self.metadata().may_lead(*to))?;
+            let raft = self.replicas.raft.borrow();
+            let commit = raft.status(group)?.commit;
+            raft.matched(group)
+                .iter()
+                .any(|(id, matched)| *id == raft_id(to) && *matched >= commit)
+                .then_some((group, to))
+        };
+        self.replicas.groups_where(|partition| partition.serves()).into_iter().filter_map(successor).collect()
+    }
+
+    pub(super) fn send_notices(&self) {
+        let notices: Vec<_> =
+            self.notices.take().into_iter().filter_map(|group| LeaderNotice::of(self, group)).collect();
+        if !notices.is_empty() {
+            self.others().into_iter().for_each(|node| self.say(node, Payload::Notices(notices.clone())));
+        }
+    }
+
+    /// Sends commands to the controller without waiting. Their effect shows in the image.
+    pub(super) fn tell_controller(&self, commands: Vec<Command>) {
+        if let Some(leader) = self.controller_leader.get() {
+            self.say(leader, Payload::Question(0, Question::Commands(commands)));
+        }
+    }
+
+    /// Proposes at once if this core leads the controller. Resolves to the image version that includes the commands.
+    pub(super) fn propose_commands(&self, commands: &[Command]) -> impl Future<Output = Option<u64>> + use<> {
+        let mut absences = self.controller.image().absences(commands, |node| self.is_node_up(node));
+        absences.retain(|_| self.birth.fault != Fault::UnmarkedAbsences);
+        let propose = |command| {
+            let log = self.partition(GROUP)?;
+            self.controller.propose(self, &mut log.borrow_mut(), command, self.timestamp()).ok()
+        };
+        let outcomes: Option<Vec<_>> = absences.iter().chain(commands).map(propose).collect();
+        let core = self.clone();
+        async move {
+            futures::future::try_join_all(outcomes?).await.ok()?;
+            Some(core.controller.image().version)
+        }
+    }
+}

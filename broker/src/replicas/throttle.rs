@@ -1,0 +1,148 @@
+//! Rate limits for lagging replicas, which leave drive and network bandwidth for clients.
+//!
+//! `thalweg.recovery.bytes.per.second` applies to the sender and, for shipments, also to the receiver. Kafka's
+//! reassignment throttles also apply to the replicas that a topic lists: `leader.replication.throttled.rate` and
+//! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
+//! committed. In-sync replicas are not throttled.
+
+use std::cell::RefCell;
+use std::collections::{HashMap, VecDeque};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use thalweg_model::limits::HELD_APPENDS_MAX_BYTES;
+use thalweg_raft::{PeerMessage, PeerMessageKind};
+use thalweg_raft_types::{GroupId, RaftIndex};
+
+use super::byte_rate::ByteRate;
+use crate::cores::Core;
+use crate::replication::messages;
+
+/// The rate limiters that all cores of a node share.
+pub struct Recovery {
+    begun: Instant,
+    given: ByteRate,
+    taken: ByteRate,
+    given_throttled: ByteRate,
+    taken_throttled: ByteRate,
+}
+
+impl Default for Recovery {
+    fn default() -> Self {
+        Self {
+            begun: Instant::now(),
+            given: ByteRate::default(),
+            taken: ByteRate::default(),
+            given_throttled: ByteRate::default(),
+            taken_throttled: ByteRate::default(),
+        }
+    }
+}
+
+/// The deferred appends of throttled groups, in arrival order. One task per group passes them to Raft.
+#[derive(Default)]
+pub(crate) struct HeldAppends {
+    by_group: RefCell<HashMap<GroupId, Held>>,
+}
+
+#[derive(Default)]
+struct Held {
+    waiting: VecDeque<PeerMessage>,
+    bytes: usize,
+    /// The index of the last deferred entry.
+    last: RaftIndex,
+}
+
+fn data_bytes(message: &PeerMessage) -> usize {
+    message.entries.iter().map(|entry| entry.data.len()).sum()
+}
+
+impl Core {
+    /// Waits until `bytes` may be sent to a lagging replica.
+    pub(super) async fn pace_giving(&self, group: GroupId, bytes: usize) {
+        let (config, recovery) = (self.config(), &self.shared.recovery);
+        let now = recovery.begun.elapsed();
+        let mut wait = recovery.given.take(now, bytes, config.recovery_bytes_per_second);
+        if self.with_partition(group, |partition| partition.is_leader_throttled()) == Some(true) {
+            wait = wait.max(recovery.given_throttled.take(now, bytes, config.leader_throttled_bytes_per_second));
+        }
+        pause(wait).await;
+    }
+
+    /// Waits until `bytes` of a shipment may be requested.
+    pub(super) async fn pace_taking(&self, group: GroupId, bytes: usize) {
+        let (config, recovery) = (self.config(), &self.shared.recovery);
+        let wait = recovery.taken.take(recovery.begun.elapsed(), bytes, config.recovery_bytes_per_second);
+        pause(wait.max(self.follower_throttle(group, bytes))).await;
+    }
+
+    fn follower_throttle(&self, group: GroupId, bytes: usize) -> Duration {
+        if self.with_partition(group, |partition| partition.is_follower_throttled()) != Some(true) {
+            return Duration::ZERO;
+        }
+        let (rate, recovery) = (self.config().follower_throttled_bytes_per_second, &self.shared.recovery);
+        recovery.taken_throttled.take(recovery.begun.elapsed(), bytes, rate)
+    }
+
+    /// Defers an append while this follower is throttled. Returns any message that Raft should process now.
+    pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
+        let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
+        let Some(last) = last else { return Some(message) };
+        if let Some(held) = self.replicas.held_appends.by_group.borrow_mut().get_mut(&group) {
+            let bytes = data_bytes(&message);
+            // Drop retransmissions, and appends above the limit. Raft resends the latter.
+            if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
+                held.bytes += bytes;
+                held.last = last;
+                held.waiting.push_back(message);
+            }
+            return None;
+        }
+        // A follower that keeps up receives entries before they are committed.
+        if last > message.commit {
+            return Some(message);
+        }
+        let wait = self.follower_throttle(group, data_bytes(&message));
+        if wait.is_zero() {
+            return Some(message);
+        }
+        let held = Held { waiting: VecDeque::new(), bytes: 0, last };
+        self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
+        let core = Rc::clone(self);
+        thalweg_reactor::spawn(async move { core.hand_on(group, message, wait).await }).detach();
+        None
+    }
+
+    async fn hand_on(self: &Rc<Self>, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
+        loop {
+            pause(wait).await;
+            if self.shared.is_stopping() {
+                return;
+            }
+            if let Err(error) = messages::receive(self, group, message) {
+                tracing::debug!(%group, %error, "Raft rejected a deferred append");
+            }
+            let next = {
+                let mut by_group = self.replicas.held_appends.by_group.borrow_mut();
+                let next = by_group.get_mut(&group).and_then(|held| {
+                    let next = held.waiting.pop_front()?;
+                    held.bytes -= data_bytes(&next);
+                    Some(next)
+                });
+                if next.is_none() {
+                    by_group.remove(&group);
+                }
+                next
+            };
+            let Some(next) = next else { return };
+            wait = self.follower_throttle(group, data_bytes(&next));
+            message = next;
+        }
+    }
+}
+
+async fn pause(wait: Duration) {
+    if !wait.is_zero() {
+        thalweg_reactor::sleep(wait).await;
+    }
+}

@@ -1,0 +1,156 @@
+//! Creates, opens and closes single replicas.
+
+use std::rc::Rc;
+
+use thalweg_model::metadata::ClusterImage;
+use thalweg_raft::{GroupRestore, Membership, MessageError, raft_id};
+use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{LogDescriptor, LogRef, PartitionLog};
+
+use super::{Event, ReplicaHost, members};
+use crate::errors::fatal;
+use crate::partition::Partition;
+use crate::settings;
+
+/// Creates an empty log, which is not open yet.
+///
+/// # Errors
+/// When the drive is full. Other errors end the process.
+pub async fn create(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    descriptor: LogDescriptor,
+) -> Result<LogRef, StorageError> {
+    let created = host.store().create(group, descriptor, settings::log_config_unattached(&host.settings())).await;
+    created.inspect_err(|error| {
+        if !error.is_disk_full() {
+            host.fail_storage(error.clone());
+        }
+    })
+}
+
+/// Starts Raft for a log whose entries and hard state are durable. A sole voter campaigns at once.
+pub fn open(host: &impl ReplicaHost, log: LogRef) {
+    let (group, descriptor) = (log.borrow().group(), Rc::clone(log.borrow().descriptor()));
+    let name = || format!("{}-{}", descriptor.topic, descriptor.partition);
+    let (first, votes_from) = host.first_members(group, &descriptor);
+    let restore = restore_of(&log.borrow(), log.borrow().hard_state(), first, votes_from)
+        .unwrap_or_else(|error| fatal(&format!("invalid membership of {}: {error}", name())));
+    let (replicas, partition) = (host.replicas(), Partition::open(group, log, &host.settings()));
+    if let Err(error) = replicas.raft.borrow_mut().open(group, restore) {
+        fatal(&format!("the Raft group of {} cannot start: {error}", name()));
+    }
+    if let Some(members) = replicas.raft.borrow().membership(group) {
+        partition.borrow_mut().set_members(&members);
+    }
+    replicas.partitions.borrow_mut().insert(group, partition);
+    if is_sole_voter(host, group) {
+        campaign(host, group);
+    }
+    replicas.turn.raise();
+}
+
+/// Applies the topic's settings and replicas to an open replica.
+pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
+    let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
+    // A replica of an earlier incarnation must not write to the current one's view of its leader.
+    let current = image.partition_of_group(group).map(|info| info.recovery.incarnation).unwrap_or_default();
+    fence(host, group, current);
+    if host.replicas().with(group, |partition| partition.attach(topic, &host.settings())).is_some() {
+        super::ready::evict_if_throttled(host, group);
+        members::note(host, group);
+        host.notify(group, Event::Configured);
+    }
+}
+
+/// Stops a replica, but keeps its log.
+pub fn close(host: &impl ReplicaHost, group: GroupId) {
+    let replicas = host.replicas();
+    host.notify(group, Event::Closed);
+    replicas.raft.borrow_mut().close(group);
+    // Ready numbers restart if the group is reopened.
+    replicas.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);
+    replicas.restarts.borrow_mut().remove(&group);
+    // The next turn sends the replica's final messages.
+    replicas.turn.raise();
+    let partition = replicas.partitions.borrow_mut().remove(&group);
+    if let Some(partition) = partition {
+        partition.borrow_mut().close();
+    }
+    replicas.progress.raise();
+}
+
+/// Closes a replica if `known` is a later incarnation of its partition. The replica then neither votes, leads nor
+/// serves, and the image decides what becomes of its log.
+pub fn fence(host: &impl ReplicaHost, group: GroupId, known: Incarnation) {
+    let own = host.replicas().with(group, |partition| partition.incarnation());
+    if let Some(own) = own.filter(|own| *own < known) {
+        tracing::warn!(%group, %own, %known, "the partition was recovered without this replica, which stops");
+        close(host, group);
+    }
+}
+
+pub(super) fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
+    let members = host.replicas().raft.borrow().membership(group).unwrap_or_default();
+    members.voters == [raft_id(host.replicas().node)] && members.voters_outgoing.is_empty()
+}
+
+/// Starts an election. A replica that cannot campaign now waits for its election timeout.
+pub fn campaign(host: &impl ReplicaHost, group: GroupId) {
+    if let Err(error) = host.replicas().raft.borrow_mut().campaign(group) {
+        tracing::debug!(%group, %error, "cannot start an election");
+    }
+    host.replicas().turn.raise();
+}
+
+/// Waits until each of these replicas is closed, or leads and has applied an entry of its own term.
+pub async fn await_serving(host: &impl ReplicaHost, mut groups: Vec<GroupId>) {
+    let replicas = host.replicas();
+    let mut seen = replicas.progress.count();
+    loop {
+        groups.retain(|group| replicas.with(*group, |partition| !partition.serves()).unwrap_or(false));
+        if groups.is_empty() {
+            return;
+        }
+        seen = replicas.progress.wait(seen).await;
+    }
+}
+
+/// Builds Raft's initial state from a log. The tail is passed in memory, and the rest is read on demand. `first` is the
+/// group's initial membership.
+pub fn restore_of(
+    log: &PartitionLog,
+    hard_state: HardState,
+    first: Membership,
+    votes_from: RaftIndex,
+) -> Result<GroupRestore, MessageError> {
+    let entries: Vec<_> = log.entries_in_memory().cloned().collect();
+    let on_disk = entries.first().map_or(log.last_index(), |entry| entry.index.previous());
+    let first_index = log.first_index();
+    let starts = log.term_starts().iter().filter(|start| start.index >= first_index && start.index <= on_disk);
+    let (noted, members) = match log.members_at(on_disk) {
+        Some((noted, members)) => (noted, Membership::decode(&members)?),
+        None => (RaftIndex::ZERO, first),
+    };
+    Ok(GroupRestore {
+        incarnation: log.descriptor().incarnation,
+        hard_state,
+        votes_from,
+        remembers: log.descriptor().remembers,
+        unreadable: log.last_unread(),
+        voters: members.voters,
+        learners: members.learners,
+        voters_outgoing: members.voters_outgoing,
+        learners_next: members.learners_next,
+        auto_leave: members.auto_leave,
+        first_index,
+        previous_term: log.term_at(first_index.previous()).unwrap_or(Term::ZERO),
+        terms: starts.map(|start| (start.index, start.term)).collect(),
+        last_index: log.last_index(),
+        entries,
+        // The rest is applied when it is known to be committed.
+        applied: on_disk,
+        changes: log.membership_changes(noted, on_disk).cloned().collect(),
+    })
+}

@@ -1,0 +1,110 @@
+//! Moves a partition's log start, for DeleteRecords and for retention.
+//!
+//! The leader proposes an entry with the offset, and each replica applies it at the commit. Below cluster level 5 the
+//! leader records the offset locally, and its followers learn it from its notices.
+
+use std::time::Duration;
+
+use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_raft::ProposeError;
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex};
+
+use super::{Event, ReplicaHost};
+use crate::errors;
+
+/// The interval between checks of the followers' commit indexes.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Deletes the records before `offset`, or all committed ones without it. Returns the log start once every in-sync
+/// replica has applied it. The caller limits the wait.
+///
+/// # Errors
+/// The error code for the client.
+pub async fn delete_records(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    offset: Option<KafkaOffset>,
+) -> Result<KafkaOffset, ErrorCode> {
+    let partition = host.replicas().get(group).filter(|partition| partition.borrow().serves());
+    let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let (log, term, start) = {
+        let partition = partition.borrow();
+        // As in Kafka, `cleanup.policy` must include `delete`.
+        if !partition.config.cleanup_policy.delete {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let offset = offset.unwrap_or_else(|| partition.high_watermark());
+        if offset < KafkaOffset::ZERO || offset > partition.high_watermark() {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        (partition.log.clone(), partition.term(), offset.max(partition.log_start_offset()))
+    };
+    if !host.replicas().has_incarnations() {
+        return delete_locally(host, group, start).await;
+    }
+    let index = if start > log.borrow().replicated_log_start() {
+        propose(host, group, start).map_err(|_| ErrorCode::NotLeaderOrFollower)?
+    } else {
+        log.borrow().commit_index()
+    };
+    loop {
+        if partition.borrow().term() != term {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if partition.borrow().is_applied_by_in_sync_replicas(index) {
+            return Ok(start);
+        }
+        let progress = &host.replicas().progress;
+        host.within(POLL_INTERVAL, progress.wait(progress.count())).await;
+    }
+}
+
+/// Proposes the log starts that retention has found for the partitions that this core leads.
+pub(super) fn replicate_retention(host: &impl ReplicaHost) {
+    let replicas = host.replicas();
+    if !replicas.has_incarnations() {
+        return;
+    }
+    // Each node cuts the controller's log at its own snapshot.
+    let groups = replicas.groups_where(|partition| partition.log_start_to_propose().is_some());
+    for group in groups.into_iter().filter(|group| *group != GroupId::CONTROLLER) {
+        let Some(start) = replicas.with(group, |partition| partition.log_start_to_propose()).flatten() else {
+            continue;
+        };
+        if let Err(error) = propose(host, group, start) {
+            tracing::debug!(%group, %error, "cannot propose the log start; retrying");
+        }
+    }
+}
+
+/// Like a batch, the entry goes into the log at once. See [`super::ready::propose_members`].
+fn propose(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) -> Result<RaftIndex, ProposeError> {
+    let replicas = host.replicas();
+    let (index, term) = replicas.raft.borrow_mut().propose_log_start(group, start)?;
+    let entry = LogEntry { index, term, kind: EntryKind::LogStart, data: LogEntry::log_start_data(start) };
+    host.store().persist_entry(group, entry);
+    replicas.with(group, |partition| partition.note_proposed_log_start(start));
+    replicas.turn.raise();
+    Ok(index)
+}
+
+async fn delete_locally(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) -> Result<KafkaOffset, ErrorCode> {
+    host.store().persist_log_start(group, start).map_err(|_| ErrorCode::OffsetOutOfRange)?;
+    host.store().sync().await.map_err(|error| errors::of_storage(&error))?;
+    host.notify(group, Event::NoticeChanged);
+    Ok(start)
+}
+
+pub(super) fn follow_notice(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) {
+    host.replicas().with(group, |partition| partition.note_announced_log_start(start));
+    follow(host, group);
+}
+
+/// Adopts the announced log start, as soon as this replica knows the records before it to be committed.
+pub(super) fn follow(host: &impl ReplicaHost, group: GroupId) {
+    if let Some(start) = host.replicas().with(group, |partition| partition.log_start_to_follow()).flatten() {
+        // The offset is at or below the high watermark, so it is in range.
+        let _ = host.store().persist_log_start(group, start);
+    }
+}

@@ -1,0 +1,163 @@
+//! Raft messages from and to peers.
+
+use std::collections::HashMap;
+
+use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX};
+use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation};
+use thalweg_storage::store::Store;
+
+use super::{ReplicaHost, in_sync, lifecycle, shipments, snapshots};
+
+/// Messages for Raft groups that this core is about to create. Vote requests can arrive shortly before the image.
+#[derive(Default)]
+pub struct EarlyMessages {
+    by_group: HashMap<GroupId, Vec<PeerMessage>>,
+    count: usize,
+}
+
+/// Enough for the first votes and appends of each member.
+const EARLY_PER_GROUP_MAX: usize = 16;
+
+impl EarlyMessages {
+    pub fn keep(&mut self, group: GroupId, message: PeerMessage) {
+        if message.entries.iter().map(|entry| entry.data.len()).sum::<usize>() > EARLY_MESSAGE_MAX_BYTES {
+            return;
+        }
+        if self.count >= EARLY_MESSAGES_MAX {
+            // These messages are for groups that were never created. Raft resends any that matter.
+            self.by_group.clear();
+            self.count = 0;
+        }
+        let kept = self.by_group.entry(group).or_default();
+        if kept.len() < EARLY_PER_GROUP_MAX {
+            kept.push(message);
+            self.count += 1;
+        }
+    }
+
+    pub fn take(&mut self, group: GroupId) -> Vec<PeerMessage> {
+        let taken = self.by_group.remove(&group).unwrap_or_default();
+        self.count -= taken.len();
+        taken
+    }
+}
+
+/// Handles a peer's message for a group of this core.
+///
+/// # Errors
+/// [`RaftError::BadMessage`] if a correct peer would never send the message.
+pub fn receive(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
+    admit(host, group, message)?.map_or(Ok(()), |message| step(host, group, message))
+}
+
+/// The first half of [`receive`]: returns the message if its Raft group should process it.
+///
+/// # Errors
+/// As [`receive`].
+pub fn admit(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Result<Option<PeerMessage>, RaftError> {
+    let Some(own) = host.replicas().with(group, |partition| partition.incarnation()) else {
+        if !(group == GroupId::CONTROLLER && asks_for_vote(&message)) {
+            host.replicas().early.borrow_mut().keep(group, message);
+        }
+        return Ok(None);
+    };
+    if message.incarnation != own {
+        meet_other_incarnation(host, group, own, &message);
+        return Ok(None);
+    }
+    if group == GroupId::CONTROLLER && asks_for_vote(&message) && may_have_forgotten_vote(host) {
+        return Ok(None);
+    }
+    if lacks_room_for(host.store(), group, &message) {
+        return Ok(None);
+    }
+    match snapshots::offer_in(group, &message)? {
+        Some(snapshots::Offer::Shipment(offer)) => Ok(shipments::receive(host, group, offer, message)),
+        _ => Ok(Some(message)),
+    }
+}
+
+/// The second half of [`receive`].
+///
+/// # Errors
+/// As [`receive`].
+pub fn step(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
+    let replicas = host.replicas();
+    let acknowledges = message.kind == PeerMessageKind::AppendResponse;
+    let changes_in_sync =
+        is_response(&message) && replicas.with(group, |partition| partition.note_response(&message)) == Some(true);
+    replicas.raft.borrow_mut().step(group, message)?;
+    replicas.turn.raise();
+    if acknowledges {
+        in_sync::count_copies(host, group);
+    }
+    if changes_in_sync {
+        in_sync::check(host, group);
+    }
+    Ok(())
+}
+
+/// Delivers the messages that arrived before the group was created.
+pub(super) fn deliver_early(host: &impl ReplicaHost, group: GroupId) {
+    let early = host.replicas().early.borrow_mut().take(group);
+    for message in early {
+        if let Err(error) = receive(host, group, message) {
+            tracing::warn!(%group, %error, "rejected a Raft message that arrived before its group was created");
+        }
+    }
+}
+
+pub(super) fn send(host: &impl ReplicaHost, group: GroupId, mut message: PeerMessage) {
+    if host.store().is_damaged(group) {
+        message.damaged = is_response(&message) && host.replicas().has_incarnations();
+    }
+    if !message.entries.is_empty()
+        && let Some(log) = host.store().log(group)
+    {
+        // Raft's copy of a batch that was unreadable at startup holds zeros.
+        let log = log.borrow();
+        message.entries = message.entries.into_iter().map_while(|entry| log.sendable(&entry)).collect();
+    }
+    if message.snapshot.is_some() {
+        snapshots::await_response(host, group, message.to);
+    }
+    host.send(group, message);
+}
+
+/// Fences the replica of the older incarnation: this one, or else the sender.
+fn meet_other_incarnation(host: &impl ReplicaHost, group: GroupId, own: Incarnation, message: &PeerMessage) {
+    if message.incarnation > own {
+        return lifecycle::fence(host, group, message.incarnation);
+    }
+    let Some(status) = host.replicas().raft.borrow().status(group) else { return };
+    let term = status.term.max(thalweg_raft_types::Term(1));
+    let reply = PeerMessage::new(PeerMessageKind::HeartbeatResponse, message.to, message.from, term);
+    host.send(group, PeerMessage { incarnation: own, ..reply });
+    host.replicas().turn.raise();
+}
+
+fn is_response(message: &PeerMessage) -> bool {
+    matches!(message.kind, PeerMessageKind::AppendResponse | PeerMessageKind::HeartbeatResponse)
+}
+
+fn asks_for_vote(message: &PeerMessage) -> bool {
+    matches!(message.kind, PeerMessageKind::Vote | PeerMessageKind::PreVote)
+}
+
+/// Whether this node has yet to apply its admission to the controller's group.
+fn may_have_forgotten_vote(host: &impl ReplicaHost) -> bool {
+    let group = GroupId::CONTROLLER;
+    let (Some(log), Some(status)) = (host.store().log(group), host.replicas().raft.borrow().status(group)) else {
+        return true;
+    };
+    status.applied < host.first_members(group, log.borrow().descriptor()).1
+}
+
+/// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
+/// is reserved for metadata and deletions, and appends to an unwritable log would pile up in memory.
+fn lacks_room_for(store: &Store, group: GroupId, message: &PeerMessage) -> bool {
+    group != GroupId::CONTROLLER
+        && message.entries.iter().any(|entry| entry.kind == EntryKind::Batch)
+        && (store.is_disk_full() || store.log(group).is_some_and(|log| log.borrow().is_unwritable()))
+}

@@ -1,0 +1,128 @@
+//! The life of a core's replicas: Raft's input and output, reconciliation, repair, shipments and recovery.
+//!
+//! This module knows no core of the reactor. The broker and the simulation both run it, each as a [`ReplicaHost`].
+//! Decisions are sans-IO structs and functions, which take the time as an argument. The async functions beside them
+//! carry the decisions out, and reach disks, peers and clocks only through the host.
+//!
+//! | module | decides | carries out |
+//! |---|---|---|
+//! | `reconcile` | `plan`: which replicas to create, remove, fence or recover | `reconcile` |
+//! | `members` | `steps`: the next membership change | `members` |
+//! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
+//! | `shipments` | `outgoing`: which shipments to pack, offer and discard | `send` and `receive` |
+//! | `migration` | `plan` and `migrator`: which replica moves to another core, and in which steps | the host |
+//! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
+//!
+//! A host spawns the `run` tasks of `members`, `repair` and `recovery`, and calls [`tick`].
+
+mod host;
+pub mod in_sync;
+pub mod lifecycle;
+pub mod log_start;
+pub mod members;
+pub mod messages;
+pub mod migration;
+pub mod notices;
+pub mod ready;
+pub mod reconcile;
+pub mod recovery;
+pub mod repair;
+pub mod shipments;
+pub mod snapshots;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeSet, VecDeque};
+
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_protocol::NodeId;
+use thalweg_raft::{MultiRaft, ReadyNumber};
+use thalweg_raft_types::{GroupId, GroupMap};
+use thalweg_reactor::Signal;
+use thalweg_storage::types::WalSequence;
+
+pub use self::host::{Event, ReplicaHost, Request, Transfer, Unanswered};
+use crate::partition::{Partition, PartitionRef};
+
+/// The replicas of one core, and their work in flight.
+pub struct ReplicaSet {
+    pub node: NodeId,
+    pub raft: RefCell<MultiRaft>,
+    /// The open replicas. A fenced replica has a log in the store, but no partition and no Raft group.
+    pub partitions: RefCell<GroupMap<PartitionRef>>,
+    /// Raised when a Raft group has work for the next turn.
+    pub turn: Signal,
+    /// Raised when a group's role, commit index or membership changes.
+    pub progress: Signal,
+    /// Raft messages for groups that this core has not created yet.
+    pub early: RefCell<messages::EarlyMessages>,
+    /// The cluster level in the last reconciled image, if there was one.
+    level: Cell<Option<ClusterLevel>>,
+    /// Readies whose entries are in the WAL but not durable yet, in WAL order.
+    unpersisted: RefCell<VecDeque<(WalSequence, GroupId, ReadyNumber)>>,
+    /// Closed replicas that the next reconciliation opens again.
+    restarts: RefCell<BTreeSet<GroupId>>,
+    reconciler: RefCell<reconcile::Reconciler>,
+    member_work: members::MemberWork,
+    repairs: RefCell<repair::Schedule>,
+    shipments: shipments::Shipments,
+}
+
+impl ReplicaSet {
+    pub fn new(node: NodeId, raft: MultiRaft) -> Self {
+        Self {
+            node,
+            raft: RefCell::new(raft),
+            partitions: RefCell::default(),
+            turn: Signal::default(),
+            progress: Signal::default(),
+            early: RefCell::default(),
+            level: Cell::default(),
+            unpersisted: RefCell::default(),
+            restarts: RefCell::default(),
+            reconciler: RefCell::default(),
+            member_work: members::MemberWork::default(),
+            repairs: RefCell::default(),
+            shipments: shipments::Shipments::default(),
+        }
+    }
+
+    pub fn get(&self, group: GroupId) -> Option<PartitionRef> {
+        self.partitions.borrow().get(&group).cloned()
+    }
+
+    /// Runs `act` on an open replica.
+    pub fn with<R>(&self, group: GroupId, act: impl FnOnce(&mut Partition) -> R) -> Option<R> {
+        let partition = self.get(group)?;
+        let result = act(&mut partition.borrow_mut());
+        Some(result)
+    }
+
+    /// The groups whose open replicas satisfy `is_wanted`, in order.
+    pub fn groups_where(&self, is_wanted: impl Fn(&Partition) -> bool) -> Vec<GroupId> {
+        let partitions = self.partitions.borrow();
+        let wanted = partitions.iter().filter(|(_, partition)| is_wanted(&partition.borrow()));
+        let mut groups: Vec<GroupId> = wanted.map(|(group, _)| *group).collect();
+        groups.sort_unstable();
+        groups
+    }
+
+    pub fn leads(&self, group: GroupId) -> bool {
+        self.with(group, |partition| partition.leads()) == Some(true)
+    }
+
+    pub fn serves(&self, group: GroupId) -> bool {
+        self.with(group, |partition| partition.serves()) == Some(true)
+    }
+
+    /// Whether all nodes know the formats of cluster level 5.
+    fn has_incarnations(&self) -> bool {
+        self.level.get() >= Some(ClusterLevel::INCARNATIONS)
+    }
+}
+
+/// The periodic work. The host calls this about twice per second.
+pub fn tick(host: &impl ReplicaHost) {
+    in_sync::check_all(host);
+    log_start::replicate_retention(host);
+    shipments::drop_idle(host);
+}

@@ -1,0 +1,89 @@
+//! Leader notices: a partition's leader reports itself and its in-sync replicas directly to every node.
+//!
+//! Notices are neither durable nor ordered. Within an incarnation, the highest epoch wins.
+
+use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::{ClusterImage, Leader};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_raft_types::{GroupId, Incarnation};
+
+use super::{ReplicaHost, lifecycle, log_start};
+
+/// The leader id in a notice from a leader that lost its quorum and resigned.
+const NO_LEADER: i32 = -1;
+
+/// A leader's report on its partition.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LeaderNotice {
+    pub group: u64,
+    #[serde(default)]
+    pub incarnation: u64,
+    pub leader: i32,
+    pub epoch: i32,
+    pub in_sync: Vec<i32>,
+    /// The log start offset below cluster level 5, and otherwise 0.
+    #[serde(default)]
+    pub log_start: i64,
+}
+
+impl LeaderNotice {
+    /// The notice of a replica that leads, or that resigned and knows no successor.
+    pub fn of(host: &impl ReplicaHost, group: GroupId) -> Option<Self> {
+        let replicas = host.replicas();
+        let partition = replicas.get(group)?;
+        let partition = partition.borrow();
+        let (group, incarnation) = (group.0, partition.incarnation().0);
+        if let Some(LeaderEpoch(epoch)) = partition.resigned() {
+            return Some(Self { group, incarnation, leader: NO_LEADER, epoch, in_sync: Vec::new(), log_start: 0 });
+        }
+        partition.leads().then(|| Self {
+            group,
+            incarnation,
+            leader: replicas.node.0,
+            epoch: partition.leader_epoch().0,
+            in_sync: partition.in_sync(),
+            log_start: if replicas.has_incarnations() { 0 } else { partition.log_start_offset().0 },
+        })
+    }
+
+    pub fn group(&self) -> GroupId {
+        GroupId(self.group)
+    }
+
+    /// Updates the node's view of the leader. Returns false if the image lacks the group or its incarnation, in which
+    /// case the sender repeats the notice.
+    pub fn update_view(&self, image: &ClusterImage) -> bool {
+        let Some(info) = image.partition_of_group(self.group()) else { return false };
+        if self.incarnation != info.recovery.incarnation.0 {
+            return self.incarnation < info.recovery.incarnation.0;
+        }
+        if self.leader == NO_LEADER {
+            let known = info.leadership.leader();
+            known.node.filter(|_| known.epoch.0 == self.epoch).map(|node| info.leadership.lose(node));
+            return true;
+        }
+        let leader = Leader { node: Some(NodeId(self.leader)), epoch: LeaderEpoch(self.epoch) };
+        info.leadership.learn(leader);
+        if info.leadership.leader() == leader {
+            info.leadership.set_in_sync(&self.in_sync);
+        }
+        true
+    }
+
+    /// Whether [`Self::update_replica`] could have an effect.
+    pub fn concerns_replica(&self) -> bool {
+        self.incarnation > 0 || self.log_start > 0
+    }
+
+    /// Fences a replica of an older incarnation, or passes the log start on. Runs on the core that owns the group.
+    pub fn update_replica(&self, host: &impl ReplicaHost) {
+        let (group, incarnation) = (self.group(), Incarnation(self.incarnation));
+        lifecycle::fence(host, group, incarnation);
+        let is_current = host.replicas().with(group, |partition| {
+            partition.incarnation() == incarnation && partition.leader().epoch.0 <= self.epoch
+        });
+        if is_current == Some(true) {
+            log_start::follow_notice(host, group, KafkaOffset(self.log_start));
+        }
+    }
+}

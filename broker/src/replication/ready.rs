@@ -1,0 +1,195 @@
+//! Processes a Raft group's ready state, in the order that the driving contract in `raft/src/lib.rs` requires.
+
+use thalweg_model::limits::FOLLOWER_READ_BYTES;
+use thalweg_raft::{GroupReady, Membership, MembershipChange, MultiRaft, ProposeError, RoleChange, node_id};
+use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex};
+use thalweg_storage::log::{AppendError, read_entries};
+use thalweg_storage::store::Store;
+use thalweg_storage::types::WalSequence;
+
+use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, snapshots};
+use crate::partition::PartitionRef;
+
+/// Proposes a membership change. Like a batch, it goes into the log at once. Otherwise a batch that is appended before
+/// Raft returns the entry would leave a gap.
+pub fn propose_members(
+    raft: &mut MultiRaft,
+    store: &Store,
+    group: GroupId,
+    change: &MembershipChange,
+) -> Result<RaftIndex, ProposeError> {
+    let (index, term) = raft.propose_membership(group, change)?;
+    store.persist_entry(group, LogEntry { index, term, kind: EntryKind::Membership, data: change.encode() });
+    Ok(index)
+}
+
+/// Reports to Raft, in order, the Readies that the WAL has made durable up to `durable`.
+pub fn note_persisted(host: &impl ReplicaHost, durable: WalSequence) {
+    let replicas = host.replicas();
+    loop {
+        let (group, number) = match replicas.unpersisted.borrow().front() {
+            Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
+            _ => break,
+        };
+        replicas.unpersisted.borrow_mut().pop_front();
+        replicas.raft.borrow_mut().persisted(group, number);
+        // The leader's own copy may be the last one that acks=all waits for.
+        in_sync::count_copies(host, group);
+        replicas.with(group, |partition| partition.note_written(durable));
+    }
+}
+
+/// Persists, sends and applies the contents of `ready`.
+pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
+    let GroupReady { group, number, hard_state, .. } = ready;
+    let (replicas, store) = (host.replicas(), host.store());
+    ready.messages.into_iter().for_each(|message| messages::send(host, group, message));
+    // A closed group has only its final messages.
+    let Some(partition) = replicas.get(group) else { return };
+    if let Some(snapshot) = &ready.snapshot {
+        snapshots::install(host, group, snapshot);
+    }
+    if let Err(error) = persist_entries(store, &partition, ready.entries) {
+        return reject_entries(host, group, hard_state, &error);
+    }
+    // The role changes after the entries are stored, because a new leader appends at the resulting log end.
+    if let Some(role) = &ready.role {
+        change_role(host, &partition, role);
+    }
+    match hard_state {
+        Some(state) if ready.commit_only => store.note_commit(group, state),
+        Some(state) => drop(store.persist_hard_state(group, state)),
+        None => {}
+    }
+    if ready.must_persist {
+        replicas.unpersisted.borrow_mut().push_back((store.wal().last_required(), group, number));
+    } else {
+        replicas.raft.borrow_mut().persisted(group, number);
+    }
+    if !ready.committed.is_empty() {
+        apply(host, &partition, &ready.committed);
+    }
+    if !ready.membership.is_empty() {
+        change_members(host, &partition, &ready.membership);
+    }
+    if let Some((low, high)) = ready.read_entries {
+        read_for_follower(host, group, low, high);
+    }
+    if let Some(follower) = ready.snapshot_wanted {
+        snapshots::offer_to(host, group, follower);
+    }
+}
+
+fn persist_entries(store: &Store, partition: &PartitionRef, entries: Vec<LogEntry>) -> Result<(), AppendError> {
+    let mut partition = partition.borrow_mut();
+    for entry in entries {
+        // A leader's proposals are already in its log. Entries that Raft generates itself first appear here.
+        if partition.log.borrow().term_at(entry.index) != Some(entry.term) {
+            partition.note_work(entry.data.len());
+            store.try_persist_entry(partition.group, entry)?;
+        }
+    }
+    Ok(())
+}
+
+/// Restarts a replica whose leader sent an entry that the log refuses. Raft has accepted the entry in memory, but its
+/// acknowledgement waits for the write and is discarded with the group.
+fn reject_entries(host: &impl ReplicaHost, group: GroupId, hard_state: Option<HardState>, error: &AppendError) {
+    tracing::error!(%group, %error, "the leader sent an invalid entry; its replica may be damaged");
+    if let (Some(state), Some(log)) = (hard_state, host.store().log(group)) {
+        // The entries before the invalid one may be of the new term.
+        let commit = log.borrow().commit_index();
+        host.store().persist_hard_state(group, HardState { commit, ..state });
+    }
+    lifecycle::close(host, group);
+    host.replicas().restarts.borrow_mut().insert(group);
+}
+
+fn change_role(host: &impl ReplicaHost, partition: &PartitionRef, role: &RoleChange) {
+    let group = partition.borrow().group;
+    let has_resigned = partition.borrow_mut().role_changed(role);
+    if group != GroupId::CONTROLLER && (has_resigned || role.is_leader()) {
+        in_sync::check(host, group);
+        members::note(host, group);
+        host.notify(group, Event::NoticeChanged);
+    }
+    host.notify(group, Event::RoleChanged(role));
+    host.replicas().progress.raise();
+}
+
+fn apply(host: &impl ReplicaHost, partition: &PartitionRef, committed: &[LogEntry]) {
+    let (group, began_to_serve) = {
+        let mut partition = partition.borrow_mut();
+        let served = partition.serves();
+        partition.apply(committed);
+        (partition.group, !served && partition.serves())
+    };
+    host.replicas().progress.raise();
+    log_start::follow(host, group);
+    evict_if_throttled(host, group);
+    host.notify(group, Event::Applied { committed, began_to_serve });
+}
+
+/// Raft sends the entries in its memory without asking. A throttled leader therefore keeps no committed entries there,
+/// so that a lagging follower gets them through [`read_for_follower`].
+pub(super) fn evict_if_throttled(host: &impl ReplicaHost, group: GroupId) {
+    let replicas = host.replicas();
+    let throttled = |partition: &mut crate::partition::Partition| {
+        partition.is_leader_throttled().then(|| partition.log.borrow().commit_index())
+    };
+    if let Some(commit) = replicas.with(group, throttled).flatten() {
+        replicas.raft.borrow_mut().evict(group, commit);
+    }
+}
+
+fn change_members(host: &impl ReplicaHost, partition: &PartitionRef, changes: &[(RaftIndex, Membership)]) {
+    let group = partition.borrow().group;
+    for (from, members) in changes {
+        host.store().persist_members(group, *from, members.encode());
+        partition.borrow_mut().set_members(members);
+    }
+    members::note(host, group);
+    if group != GroupId::CONTROLLER {
+        in_sync::check(host, group);
+    }
+    let is_leaderless = host.replicas().raft.borrow().status(group).is_some_and(|status| status.leader.is_none());
+    if is_leaderless && lifecycle::is_sole_voter(host, group) {
+        lifecycle::campaign(host, group);
+    }
+    host.replicas().progress.raise();
+}
+
+/// Reads entries that a follower needs and that have left Raft's memory.
+fn read_for_follower(host: &impl ReplicaHost, group: GroupId, low: RaftIndex, high: RaftIndex) {
+    let (Some(log), Some(partition)) = (host.store().log(group), host.replicas().get(group)) else { return };
+    let task_host = host.clone();
+    host.spawn(async move {
+        let (host, replicas) = (&task_host, task_host.replicas());
+        let entries = read_entries(&log, low, high, FOLLOWER_READ_BYTES).await.unwrap_or_else(|error| {
+            tracing::error!(%group, %error, "entries for a follower cannot be read");
+            Vec::new()
+        });
+        if is_needed_out_of_sync(host, group, low) {
+            host.throttle(Transfer::Sending, group, entries.iter().map(|entry| entry.data.len()).sum()).await;
+        }
+        // The replica may have been replaced by one of another incarnation, whose indexes mean other entries.
+        if replicas.get(group).is_none_or(|open| !std::rc::Rc::ptr_eq(&open, &partition)) {
+            return;
+        }
+        let (first, mut raft) = (log.borrow().first_index(), replicas.raft.borrow_mut());
+        if low < first {
+            // Retention or compaction removed the entries, so the follower needs a snapshot.
+            raft.compact(group, first.previous());
+        }
+        raft.entries_read(group, low, entries);
+        replicas.turn.raise();
+    });
+}
+
+/// Whether a follower that is not in sync needs entries from `low` on.
+fn is_needed_out_of_sync(host: &impl ReplicaHost, group: GroupId, low: RaftIndex) -> bool {
+    let replicas = host.replicas();
+    let in_sync = replicas.with(group, |partition| partition.in_sync()).unwrap_or_default();
+    let is_out = |id: u64| node_id(id).is_some_and(|node| node != replicas.node && !in_sync.contains(&node.0));
+    replicas.raft.borrow().matched(group).iter().any(|(id, matched)| *matched < low && is_out(*id))
+}

@@ -1,0 +1,207 @@
+//! Reconciliation: creates, removes and reconfigures a core's replicas to match the newest image.
+//!
+//! A host runs one reconciliation at a time: [`plan`], [`change`], and then [`create`] once its other cores have
+//! finished their removals.
+
+mod plan;
+
+use std::sync::Arc;
+
+use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
+use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_protocol::NodeId;
+use thalweg_raft::{SoleVoter, raft_id};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{LogDescriptor, LogPoint};
+use uuid::Uuid;
+
+pub use self::plan::Plan;
+pub(super) use self::plan::Reconciler;
+use self::plan::{Change, Local};
+use super::{ReplicaHost, in_sync, lifecycle, members, messages};
+
+impl<H: ReplicaHost> Local for H {
+    fn node(&self) -> NodeId {
+        self.replicas().node
+    }
+
+    fn directory(&self) -> Uuid {
+        self.directory_id()
+    }
+
+    fn owns(&self, group: GroupId) -> bool {
+        ReplicaHost::owns(self, group)
+    }
+
+    fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
+        self.store().log(group).map(|log| log.borrow().descriptor().incarnation)
+    }
+
+    fn groups(&self) -> Vec<GroupId> {
+        self.store().logs().iter().map(|log| log.borrow().group()).collect()
+    }
+}
+
+/// Whether a reconciliation is due although the image has not changed.
+pub fn is_pending(host: &impl ReplicaHost) -> bool {
+    let replicas = host.replicas();
+    replicas.reconciler.borrow().has_postponed() || !replicas.restarts.borrow().is_empty()
+}
+
+pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
+    host.replicas().level.set(Some(image.level));
+    if image.level >= ClusterLevel::INCARNATIONS {
+        host.store().replicate_log_starts();
+        host.store().allow_checksums();
+    }
+    host.replicas().reconciler.borrow_mut().plan(image, host)
+}
+
+/// Changes and removes the existing replicas.
+pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
+    let (replicas, image) = (host.replicas(), &plan.image);
+    // Fence first: the steps below may wait for the drive.
+    for (group, _) in plan.changes.iter().filter(|(_, change)| *change != Change::Configure) {
+        lifecycle::close(host, *group);
+    }
+    let mut recovered = Vec::new();
+    for (group, change) in plan.changes.iter().copied() {
+        match change {
+            Change::SetAside => set_aside(host, group).await,
+            Change::Remove => remove(host, image, group),
+            Change::Fence => {}
+            Change::Recover => {
+                begin_incarnation(host, image, group);
+                recovered.push(group);
+            }
+            Change::Configure => lifecycle::configure(host, image, group),
+        }
+    }
+    recovered.extend(replicas.restarts.take());
+    reopen(host, image, recovered).await;
+    if plan.before.brokers != image.brokers {
+        // A node may have lost its replicas.
+        replicas.groups_where(|partition| partition.leads()).into_iter().for_each(|group| members::note(host, group));
+        in_sync::check_all(host);
+    }
+}
+
+/// Creates the missing replicas, and waits until the partitions without other replicas serve.
+pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
+    let image = &plan.image;
+    for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
+        tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
+    }
+    for group in plan.creations.iter().copied() {
+        if let Err(error) = create_replica(host, image, group).await {
+            postpone_for_space(host, image, group, &error);
+        }
+    }
+    let at_start = plan.changes.iter().filter(|_| plan.before.version == 0).map(|(group, _)| *group);
+    let is_alone = |group: &GroupId| {
+        image.partition_of_group(*group).is_some_and(|info| info.replicas.len() == 1)
+            && lifecycle::is_sole_voter(host, *group)
+    };
+    lifecycle::await_serving(host, plan.creations.iter().copied().chain(at_start).filter(is_alone).collect()).await;
+}
+
+fn remove(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
+    match image.partition_of_group(group) {
+        Some(info) if Local::incarnation(host, group) < Some(info.recovery.incarnation) => {
+            tracing::warn!(%group, "removing a replica from before the partition's recovery");
+        }
+        Some(_) => tracing::info!(%group, "removing a replica that was reassigned to another node"),
+        None => {}
+    }
+    host.store().remove(group);
+}
+
+/// Retries until it succeeds, because a later replica could reuse the directory.
+async fn set_aside(host: &impl ReplicaHost, group: GroupId) {
+    while !host.is_stopping() {
+        let Some(descriptor) = host.store().log(group).map(|log| log.borrow().descriptor().clone()) else { return };
+        match host.store().set_aside(group).await {
+            Ok(Some(dir)) => tracing::warn!(
+                topic = %descriptor.topic, partition = descriptor.partition.0, dir = %dir.display(),
+                "the recovered metadata lacks this replica: its records are kept aside; read them with `thalweg log dump`"
+            ),
+            Ok(None) => {}
+            Err(error) => {
+                tracing::error!(%group, %error, "cannot set aside a replica that the recovered metadata lacks; retrying");
+                host.sleep(REMOVAL_RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
+
+fn begin_incarnation(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
+    let Some(recovery) = image.partition_of_group(group).map(|info| info.recovery) else { return };
+    tracing::warn!(%group, incarnation = %recovery.incarnation, "this replica continues as the only voter");
+    let members = SoleVoter(raft_id(host.replicas().node)).encode();
+    host.store().begin_incarnation(group, recovery.incarnation, recovery.term, members);
+}
+
+/// Opens closed replicas. Raft takes their logs for durable, so they wait for the WAL.
+async fn reopen(host: &impl ReplicaHost, image: &ClusterImage, groups: Vec<GroupId>) {
+    if groups.is_empty() {
+        return;
+    }
+    if let Err(error) = host.store().sync().await {
+        return host.fail_storage(error);
+    }
+    for group in groups {
+        if let Some(log) = host.store().log(group).filter(|_| host.replicas().get(group).is_none()) {
+            lifecycle::open(host, log);
+            lifecycle::configure(host, image, group);
+        }
+    }
+}
+
+async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
+    let (me, directory) = (host.replicas().node.0, host.directory_id());
+    let Some((name, partition)) = image.groups.get(&group) else { return Ok(()) };
+    let (Some(topic), Some(info)) = (image.topic(name), image.partition_of_group(group)) else { return Ok(()) };
+    let Some(votes_from) = info.may_open(me, directory) else { return Ok(()) };
+    let is_kept = info.is_recovered_from(me, directory);
+    let descriptor = LogDescriptor {
+        topic_id: *topic.id.as_bytes(),
+        topic: name.to_string(),
+        partition: *partition,
+        dir: host.place(name, *partition),
+        voters: info.founders.iter().map(|node| raft_id(NodeId(*node))).collect(),
+        created: host.timestamp(),
+        start: LogPoint::default(),
+        votes_from,
+        remembers: Term::ZERO,
+        incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },
+    };
+    let log = lifecycle::create(host, group, descriptor).await?;
+    if is_kept {
+        // No replica survived, and an operator chose to continue without records.
+        begin_incarnation(host, image, group);
+        reopen(host, image, vec![group]).await;
+        return Ok(());
+    }
+    lifecycle::open(host, log);
+    lifecycle::configure(host, image, group);
+    if votes_from == RaftIndex::ZERO && info.replicas.first() == Some(&me) {
+        lifecycle::campaign(host, group);
+    }
+    messages::deliver_early(host, group);
+    Ok(())
+}
+
+/// A full drive is not fatal. Other partitions keep working, and operators can delete topics to free space.
+fn postpone_for_space(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId, error: &StorageError) {
+    let replicas = host.replicas();
+    // Log only the first replica: thousands of lines could use up the remaining space.
+    if replicas.reconciler.borrow_mut().postpone_for_space(group)
+        && let Some((topic, index)) = image.groups.get(&group)
+    {
+        tracing::error!(
+            %topic, partition = index.0, %error,
+            "no disk space for this replica, and perhaps others; free space or delete topics, and they are created within a second"
+        );
+    }
+}

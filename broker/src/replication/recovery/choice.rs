@@ -1,0 +1,193 @@
+//! Decides whether a partition is recovered, and from which replica. Sans-IO.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_protocol::NodeId;
+use thalweg_raft_types::{GroupId, Term};
+
+/// What a node has of a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Holding {
+    /// The node did not respond.
+    Unknown,
+    Nothing,
+    Log(LogEnd),
+}
+
+/// A replica's report on its log. Releases below cluster level 5 send only the first three fields.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub struct LogEnd {
+    /// The term of the last entry.
+    pub term: u64,
+    pub index: u64,
+    pub offset: i64,
+    #[serde(default)]
+    pub incarnation: u64,
+    /// The highest term that the replica has seen.
+    #[serde(default)]
+    pub current_term: u64,
+    #[serde(default)]
+    pub leads: bool,
+    #[serde(default)]
+    pub is_damaged: bool,
+    #[serde(default)]
+    pub is_on_dead_drive: bool,
+}
+
+/// The reason why a partition is not recovered.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Refusal {
+    #[error("there is no such partition")]
+    UnknownPartition,
+    #[error("the partition already has a leader")]
+    HasLeader,
+    #[error("the cluster level belongs to an older release without this recovery: bring the lost nodes back")]
+    Level,
+    #[error("node {0} has no replica of the partition")]
+    NoReplicaOn(i32),
+    #[error("node {0} does not respond: choose a node that is up")]
+    Unreachable(i32),
+    #[error("no replica of the partition is reachable")]
+    NoReplica,
+    #[error("the controller did not confirm the recovery: {0}")]
+    Unconfirmed(String),
+    #[error("the replica did not become leader; check its node's log")]
+    NotElected,
+}
+
+/// The node to keep: `wanted`, or else the one with the most recent log. `holdings` has one entry for each holder.
+///
+/// # Errors
+/// When the recovery is unnecessary, or would discard replicas for one that does not exist.
+pub(super) fn choose(
+    image: &ClusterImage,
+    info: &PartitionInfo,
+    holdings: &[(i32, Holding)],
+    wanted: Option<i32>,
+) -> Result<i32, Refusal> {
+    if logs(holdings).any(|(_, end)| end.leads && end.incarnation >= info.recovery.incarnation.0) {
+        return Err(Refusal::HasLeader);
+    }
+    let has_incarnations = image.level >= ClusterLevel::INCARNATIONS;
+    let is_eligible = |node: i32| has_incarnations || info.replicas.contains(&node);
+    let Some(node) = wanted else {
+        let rank = |end: LogEnd| (!end.is_on_dead_drive, end.incarnation, end.term, end.index, !end.is_damaged);
+        // Ties go to the first in the replica list.
+        let best = logs(holdings).filter(|(node, _)| is_eligible(*node)).min_by_key(|(_, end)| Reverse(rank(*end)));
+        return best.map(|(node, _)| node).ok_or(Refusal::NoReplica);
+    };
+    let is_all_lost = holdings.iter().all(|(_, holding)| *holding == Holding::Nothing);
+    match holdings.iter().find(|(holder, _)| *holder == node && is_eligible(node)).map(|(_, holding)| holding) {
+        Some(Holding::Log(_)) => Ok(node),
+        Some(Holding::Nothing) if is_all_lost && has_incarnations => Ok(node),
+        Some(Holding::Unknown) => Err(Refusal::Unreachable(node)),
+        Some(Holding::Nothing) | None => Err(Refusal::NoReplicaOn(node)),
+    }
+}
+
+/// The command that keeps the replica on `node_id`.
+///
+/// # Errors
+/// When the image lacks the partition or the node, or its level is too low.
+pub(super) fn command(
+    image: &ClusterImage,
+    group: GroupId,
+    node_id: i32,
+    holdings: &[(i32, Holding)],
+) -> Result<Command, Refusal> {
+    let (name, index) = image.groups.get(&group).ok_or(Refusal::UnknownPartition)?;
+    let (topic, info) = image.topic(name).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
+    let (id, partition, assigned) = (topic.id, index.0, info.assigned);
+    if image.level >= ClusterLevel::INCARNATIONS {
+        let directory_id = image.brokers.get(&node_id).ok_or(Refusal::NoReplicaOn(node_id))?.directory_id;
+        let terms = logs(holdings).map(|(_, end)| end.current_term);
+        let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
+        Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term })
+    } else if image.level >= ClusterLevel::FULL_NODES {
+        Ok(Command::KeepReplica { id, partition, node_id, assigned })
+    } else {
+        Err(Refusal::Level)
+    }
+}
+
+fn logs(holdings: &[(i32, Holding)]) -> impl Iterator<Item = (i32, LogEnd)> {
+    holdings
+        .iter()
+        .filter_map(|(node, holding)| if let Holding::Log(end) = holding { Some((*node, *end)) } else { None })
+}
+
+/// Whether a partition's replicas, before or after its reassignment, lack a live majority, while some holder is up.
+pub(super) fn lacks_majority(image: &ClusterImage, info: &PartitionInfo, is_up: impl Fn(NodeId) -> bool) -> bool {
+    let is_live = |node: &i32| is_up(NodeId(*node)) && !image.is_lost(info, NodeId(*node));
+    let lacks = |voters: Vec<i32>| voters.iter().filter(|node| is_live(node)).count() * 2 <= voters.len();
+    let complete = info.replicas.iter().filter(|node| !info.adding.contains(node)).copied().collect();
+    (lacks(complete) || lacks(info.target())) && info.holders().iter().any(is_live)
+}
+
+/// The timing of `unclean.leader.election.enable`.
+#[derive(Default)]
+pub(super) struct UncleanElections {
+    suspects: BTreeSet<GroupId>,
+}
+
+impl UncleanElections {
+    /// Takes the partitions that qualify at this check, and returns those that also did at the previous one. An
+    /// ordinary election takes less time.
+    pub(super) fn check(&mut self, leaderless: BTreeSet<GroupId>) -> Vec<GroupId> {
+        let due: Vec<GroupId> = leaderless.intersection(&self.suspects).copied().collect();
+        self.suspects = leaderless;
+        self.suspects.retain(|group| !due.contains(group));
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{GROUP, cluster, info};
+    use super::*;
+
+    fn log(incarnation: u64, term: u64, index: u64) -> Holding {
+        Holding::Log(LogEnd { incarnation, term, index, current_term: term + 1, ..LogEnd::default() })
+    }
+
+    fn chosen(holdings: [Holding; 3], wanted: Option<i32>) -> Result<i32, Refusal> {
+        let (image, holdings) = (cluster(3), (1..).zip(holdings).collect::<Vec<_>>());
+        choose(&image, info(&image), &holdings, wanted)
+    }
+
+    #[test]
+    fn the_most_recent_log_is_kept() {
+        assert_eq!(chosen([log(0, 2, 9), log(0, 3, 5), Holding::Unknown], None), Ok(2));
+        assert_eq!(chosen([log(0, 9, 9), log(7, 3, 5), Holding::Nothing], None), Ok(2), "of a later incarnation");
+        assert_eq!(chosen([Holding::Unknown, log(0, 1, 1), log(0, 1, 1)], None), Ok(2));
+        assert_eq!(chosen([Holding::Nothing; 3], None), Err(Refusal::NoReplica));
+    }
+
+    #[test]
+    fn no_replica_is_discarded_for_one_that_is_missing_or_unreachable() {
+        let holdings = [log(0, 1, 1), Holding::Nothing, Holding::Unknown];
+        let outcomes =
+            [Ok(1), Err(Refusal::NoReplicaOn(2)), Err(Refusal::Unreachable(3)), Err(Refusal::NoReplicaOn(4))];
+        assert_eq!([1, 2, 3, 4].map(|node| chosen(holdings, Some(node))), outcomes);
+        assert_eq!(chosen([Holding::Nothing; 3], Some(2)), Ok(2), "an operator may continue without any");
+        let leader = Holding::Log(LogEnd { leads: true, ..LogEnd::default() });
+        assert_eq!(chosen([log(0, 1, 1), leader, Holding::Unknown], Some(1)), Err(Refusal::HasLeader));
+    }
+
+    #[test]
+    fn the_command_names_the_highest_known_term() {
+        let command = command(&cluster(3), GROUP, 1, &[(1, log(0, 2, 9)), (2, log(0, 6, 1))]);
+        assert!(matches!(command, Ok(Command::RecoverPartition { node_id: 1, term: 7, .. })), "{command:?}");
+    }
+
+    #[test]
+    fn a_partition_must_qualify_at_two_consecutive_checks() {
+        let mut elections = UncleanElections::default();
+        let due =
+            [true, false, true, true, true].map(|lost| elections.check(lost.then_some(GROUP).into_iter().collect()));
+        assert_eq!(due.map(|due| due.len()), [0, 0, 0, 1, 0]);
+    }
+}

@@ -1,0 +1,196 @@
+//! Recovery from a lost majority: `cluster recover` and unclean elections. A partition continues from one surviving
+//! replica, and the records that this replica lacks are lost.
+//!
+//! The controller's log starts an incarnation of the partition and names the survivor. Reconciliation then makes that
+//! replica the only voter, and fences the others. Its leader restores the replication factor.
+
+mod choice;
+pub mod forced;
+mod restore;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
+use thalweg_protocol::NodeId;
+use thalweg_raft_types::{GroupId, Incarnation};
+
+use self::choice::UncleanElections;
+pub use self::choice::{Holding, LogEnd, Refusal};
+use self::restore::Restoration;
+use super::ReplicaHost;
+
+/// The interval between checks of the recoveries in progress.
+const RESTORE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval between checks for `unclean.leader.election.enable`.
+const UNCLEAN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What this core has of a group. A fenced replica counts.
+pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
+    let Some(log) = host.store().log(group) else { return Holding::Nothing };
+    let log = log.borrow();
+    Holding::Log(LogEnd {
+        term: log.term_at(log.last_index()).unwrap_or_default().0,
+        index: log.last_index().0,
+        offset: log.next_offset().0,
+        incarnation: log.descriptor().incarnation.0,
+        current_term: log.hard_state().term.0,
+        leads: host.replicas().leads(group),
+        is_damaged: host.store().is_damaged(group),
+        is_on_dead_drive: log.is_on_dead_drive(),
+    })
+}
+
+/// What each node that may hold a replica has.
+pub async fn survey(host: &impl ReplicaHost, image: &ClusterImage, info: &PartitionInfo) -> Vec<(i32, Holding)> {
+    let ask = async |node: i32| match (image.brokers.contains_key(&node), host.is_node_up(NodeId(node))) {
+        (false, _) => (node, Holding::Nothing),
+        (true, false) => (node, Holding::Unknown),
+        (true, true) => (node, host.ask_holding(NodeId(node), info.group).await),
+    };
+    join_all(info.holders().into_iter().map(ask)).await
+}
+
+/// Whether this node knows a leader of the partition that is not down.
+pub fn has_leader(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
+    info.leadership.leader().node.is_some_and(|node| !host.is_node_down(node))
+}
+
+/// Continues a partition from the replica on `node`, or else from the most recent one. Returns once it has a leader.
+///
+/// # Errors
+/// When the recovery is refused, or no leader is known after `time_max`.
+pub async fn recover(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    node: Option<i32>,
+    time_max: Duration,
+) -> Result<(), Refusal> {
+    let image = host.metadata();
+    let ((topic, index), info) =
+        image.groups.get(&group).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
+    let holdings = survey(host, &image, info).await;
+    let node = choice::choose(&image, info, &holdings, node)?;
+    let command = choice::command(&image, group, node, &holdings)?;
+    tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
+    host.submit(vec![command]).await.map_err(Refusal::Unconfirmed)?;
+    let elected = async {
+        while host.metadata().partition_of_group(group).is_some_and(|info| !has_leader(host, info)) {
+            host.sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        }
+    };
+    host.within(time_max, elected).await.ok_or(Refusal::NotElected)
+}
+
+/// Runs the unclean elections while this core leads the controller's group.
+pub async fn run_unclean_elections(host: impl ReplicaHost) {
+    let mut elections = UncleanElections::default();
+    loop {
+        host.sleep(UNCLEAN_INTERVAL).await;
+        let leaderless = host.replicas().serves(GroupId::CONTROLLER).then(|| eligible_for_unclean_election(&host));
+        for group in elections.check(leaderless.unwrap_or_default()) {
+            if let Err(refusal) = recover(&host, group, None, ELECTION_TIME_MAX).await {
+                tracing::warn!(%group, %refusal, "an unclean election failed");
+            }
+        }
+    }
+}
+
+fn eligible_for_unclean_election(host: &impl ReplicaHost) -> BTreeSet<GroupId> {
+    let (image, config) = (host.metadata(), host.settings());
+    let is_lost = |info: &&PartitionInfo| {
+        !has_leader(host, info) && choice::lacks_majority(&image, info, |node| host.is_node_up(node))
+    };
+    let affected = image.topics.values().filter(|topic| topic.partitions.iter().any(|info| is_lost(&info)));
+    let allowed = affected.filter(|topic| config.topic_config(&topic.configs).unclean_elections);
+    allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).collect()
+}
+
+/// Completes the recoveries of this core's partitions.
+pub async fn run(host: impl ReplicaHost) {
+    let mut restoration = Restoration::default();
+    loop {
+        host.sleep(RESTORE_INTERVAL).await;
+        let (image, balance) = (host.metadata(), host.settings().balance);
+        let down_max = balance.enable.then_some(balance.down_max);
+        restoration.check_nodes(&image, |node| host.is_node_up(node), down_max, host.instant());
+        let mut commands = Vec::new();
+        for group in host.replicas().groups_where(|partition| partition.is_recovering()) {
+            let Some(info) = image.partition_of_group(group) else { continue };
+            if info.recovery.incarnation == Incarnation::ZERO && !forced::keep_replica(&host, info).await {
+                continue;
+            }
+            commands.extend(next_command(&host, &restoration, &image, info));
+        }
+        commands.truncate(MEMBER_COMMANDS_MAX);
+        if !commands.is_empty()
+            && let Err(error) = host.submit(commands).await
+        {
+            tracing::debug!(%error, "cannot restore the replicas of a recovered partition; retrying");
+        }
+    }
+}
+
+fn next_command(
+    host: &impl ReplicaHost,
+    restoration: &Restoration,
+    image: &ClusterImage,
+    info: &PartitionInfo,
+) -> Option<Command> {
+    let (group, me) = (info.group, host.replicas().node.0);
+    let own = host.replicas().with(group, |partition| partition.serves().then(|| partition.incarnation()))??;
+    // `image` may have become older than this replica while the caller waited.
+    if own > info.recovery.incarnation && image.version == host.metadata().version {
+        // A recovery of the metadata has lost this incarnation. Its leader has all its records.
+        return choice::command(image, group, me, &[(me, holding(host, group))]).ok();
+    }
+    let replicas = restoration.target(image, info).filter(|_| own == info.recovery.incarnation)?;
+    let (name, index) = image.groups.get(&group)?;
+    let (id, partition) = (image.topic(name)?.id, index.0);
+    Some(Command::ReassignPartition { id, partition, replicas: Some(replicas), assigned: Some(info.assigned) })
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use thalweg_model::metadata::ClusterLevel;
+    use uuid::Uuid;
+
+    use super::*;
+
+    pub(super) const TOPIC: Uuid = Uuid::from_u128(1);
+    pub(super) const GROUP: GroupId = GroupId(1);
+
+    fn register(node_id: i32, directory: u128) -> Command {
+        let directory_id = Uuid::from_u128(directory);
+        Command::RegisterBroker { node_id, endpoints: Vec::new(), rack: None, rpc: None, directory_id }
+    }
+
+    /// Nodes from 1 on, and a partition on the first three.
+    pub(super) fn cluster(nodes: i32) -> ClusterImage {
+        let mut image = ClusterImage::default();
+        image.apply(Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }).unwrap();
+        (1..=nodes).for_each(|node| drop(image.apply(register(node, 1)).unwrap()));
+        let (name, assignments, configs) = ("t".to_owned(), vec![vec![1, 2, 3]], Default::default());
+        image.apply(Command::CreateTopic { name, id: TOPIC, internal: false, assignments, configs }).unwrap();
+        image
+    }
+
+    pub(super) fn info(image: &ClusterImage) -> &PartitionInfo {
+        image.partition_of_group(GROUP).unwrap()
+    }
+
+    #[test]
+    fn a_node_that_lost_its_replica_does_not_count_towards_the_majority() {
+        let mut image = cluster(3);
+        let lacks =
+            |image: &ClusterImage, up: &[i32]| choice::lacks_majority(image, info(image), |node| up.contains(&node.0));
+        assert_eq!([&[1, 2][..], &[1], &[]].map(|up| lacks(&image, up)), [false, true, false]);
+        image.apply(register(2, 2)).unwrap();
+        assert!(lacks(&image, &[1, 2]));
+    }
+}

@@ -1,0 +1,61 @@
+//! Shipments: segment files for a replica that lags into the part of the leader's log which is no longer Raft entries.
+//!
+//! The leader packs its segments when Raft requests a snapshot. The replica downloads them in pieces, and only then
+//! passes the offer to Raft. A leader change does no harm: the node that packed the files keeps serving them, and they
+//! hold only committed data.
+
+mod outgoing;
+mod receive;
+mod send;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Instant;
+
+use thalweg_protocol::NodeId;
+use thalweg_raft_types::GroupId;
+use thalweg_storage::log::{Delivery, Shipment};
+
+use self::outgoing::Outgoing;
+pub(super) use self::receive::receive;
+pub(super) use self::send::{drop_idle, offer, read_piece};
+
+/// The pseudo file name of a shipment's table of contents.
+pub const CONTENTS: &str = "contents";
+
+/// A byte range of a shipment's file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PieceRequest {
+    pub group: GroupId,
+    /// The id of a shipment that the asked node packed.
+    pub shipment: u64,
+    /// A file name without a directory, or [`CONTENTS`].
+    pub file: String,
+    pub position: u64,
+    pub length: u32,
+}
+
+/// The shipments of one core, in both directions.
+#[derive(Default)]
+pub(super) struct Shipments {
+    outgoing: RefCell<Outgoing<Rc<Shipment>>>,
+    downloading: RefCell<BTreeSet<GroupId>>,
+    /// Complete downloads that are about to be installed.
+    delivered: RefCell<BTreeMap<GroupId, Delivery>>,
+}
+
+impl Shipments {
+    /// Whether a node is downloading the group's shipment, which explains a missing Raft response.
+    pub(super) fn is_downloading(&self, group: GroupId, node: NodeId, now: Instant) -> bool {
+        self.outgoing.borrow().is_downloading(group, node, now)
+    }
+
+    pub(super) fn forget_node(&self, node: NodeId) {
+        self.outgoing.borrow_mut().forget_node(node);
+    }
+
+    pub(super) fn take_delivery(&self, group: GroupId) -> Option<Delivery> {
+        self.delivered.borrow_mut().remove(&group)
+    }
+}

@@ -1,0 +1,201 @@
+//! The receiving side of shipments. During the download the replica is an ordinary lagging one. It then responds to the
+//! current leader as if that leader had sent the offer.
+
+use std::pin::pin;
+
+use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt as _, stream};
+use thalweg_model::limits::{
+    DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX, PIECES_AT_ONCE_MAX,
+    SHIPMENT_CONTENTS_MAX_BYTES, SHIPMENT_RETRY_INTERVAL,
+};
+use thalweg_protocol::NodeId;
+use thalweg_raft::{PeerMessage, node_id, raft_id};
+use thalweg_raft_types::{GroupId, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::Delivery;
+
+use super::{CONTENTS, PieceRequest};
+use crate::replication::snapshots::ShipmentOffer;
+use crate::replication::{ReplicaHost, Request, Transfer, Unanswered};
+
+/// A failure to receive a shipment.
+#[derive(Debug, thiserror::Error)]
+enum DeliveryError {
+    #[error(transparent)]
+    Unanswered(#[from] Unanswered),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("the shipment's table of contents is too large: {0} bytes")]
+    Contents(u64),
+    #[error("the shipment does not end where its offer does")]
+    WrongEnd,
+    #[error("this replica no longer needs the shipment")]
+    Unwanted,
+    #[error("the partition has no leader")]
+    NoLeader,
+}
+
+/// One download.
+struct Download<H> {
+    host: H,
+    group: GroupId,
+    /// The node that packed the shipment.
+    source: NodeId,
+    offer: ShipmentOffer,
+}
+
+/// Withholds an offer from Raft until its segments have arrived. Returns any message that Raft should process now.
+pub(in crate::replication) fn receive(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    offer: ShipmentOffer,
+    message: PeerMessage,
+) -> Option<PeerMessage> {
+    let (replicas, index) = (host.replicas(), message.snapshot.as_ref()?.index);
+    if replicas.raft.borrow().status(group)?.commit >= index {
+        // Raft responds with this replica's position.
+        return Some(message);
+    }
+    let (source, downloading) = (node_id(message.from)?, &replicas.shipments.downloading);
+    // The leader repeats an offer that is ignored here.
+    let has_room = downloading.borrow().len() < DELIVERIES_PER_CORE_MAX;
+    if has_room && downloading.borrow_mut().insert(group) {
+        let download = Download { host: host.clone(), group, source, offer };
+        host.spawn(async move {
+            match download.run(message).await {
+                Ok(()) => {}
+                Err(DeliveryError::Storage(error @ StorageError::SyncFailed { .. })) => download.host.fail_storage(error),
+                Err(error) => {
+                    tracing::warn!(%group, node = source.0, %error, "a shipment failed; the leader will offer it again");
+                }
+            }
+            download.host.replicas().shipments.downloading.borrow_mut().remove(&group);
+        });
+    }
+    None
+}
+
+impl<H: ReplicaHost> Download<H> {
+    async fn run(&self, message: PeerMessage) -> Result<(), DeliveryError> {
+        let contents = self.contents().await?;
+        let incarnation = self.host.replicas().with(self.group, |partition| partition.incarnation());
+        if incarnation != Some(message.incarnation) {
+            return Err(DeliveryError::Unwanted);
+        }
+        let delivery = self.host.store().receive(self.group, contents).await?;
+        match self.complete(&delivery, message).await {
+            Ok(message) => self.install(delivery, message).await,
+            Err(error) => {
+                delivery.abandon().await?;
+                Err(error)
+            }
+        }
+    }
+
+    async fn contents(&self) -> Result<Bytes, DeliveryError> {
+        let size_bytes = self.offer.contents_bytes;
+        if size_bytes > SHIPMENT_CONTENTS_MAX_BYTES {
+            return Err(DeliveryError::Contents(size_bytes));
+        }
+        let (mut contents, mut pieces) = (BytesMut::new(), pin!(self.pieces(CONTENTS.to_owned(), size_bytes)));
+        while let Some(piece) = pieces.next().await {
+            contents.extend_from_slice(&piece?);
+        }
+        Ok(contents.freeze())
+    }
+
+    /// Downloads the files, and returns the offer as if the current leader had just sent it.
+    async fn complete(&self, delivery: &Delivery, message: PeerMessage) -> Result<PeerMessage, DeliveryError> {
+        let end = delivery.end();
+        if message.snapshot.as_ref().is_none_or(|offered| (offered.index, offered.term) != (end.index, end.term)) {
+            return Err(DeliveryError::WrongEnd);
+        }
+        self.download_files(delivery).await?;
+        let leader = self.host.within(LEADER_AWAITED_TIME_MAX, self.leader()).await.flatten();
+        let (from, term) = leader.ok_or(DeliveryError::NoLeader)?;
+        self.check_wanted(delivery)?;
+        Ok(PeerMessage { from, term, ..message })
+    }
+
+    async fn download_files(&self, delivery: &Delivery) -> Result<(), DeliveryError> {
+        let size_bytes: u64 = delivery.files().iter().map(|file| file.size_bytes).sum();
+        tracing::info!(group = %self.group, node = self.source.0, size_bytes, files = delivery.files().len(), "receiving a partition's segments");
+        for file in delivery.files() {
+            if delivery.has(file).await {
+                continue;
+            }
+            let mut unloading = delivery.unload(file).await?;
+            let mut pieces = pin!(self.pieces(file.name(), file.size_bytes));
+            while let Some(piece) = pieces.next().await {
+                self.check_wanted(delivery)?;
+                unloading.write(piece?).await?;
+            }
+            unloading.finish().await?;
+        }
+        Ok(delivery.finish().await?)
+    }
+
+    fn check_wanted(&self, delivery: &Delivery) -> Result<(), DeliveryError> {
+        if delivery.is_wanted() && !self.host.is_stopping() { Ok(()) } else { Err(DeliveryError::Unwanted) }
+    }
+
+    /// Streams a file's pieces in order, with up to `PIECES_AT_ONCE_MAX` requests in flight.
+    fn pieces(&self, file: String, size_bytes: u64) -> impl Stream<Item = Result<Bytes, Unanswered>> {
+        let ask = move |number: u64| {
+            let position = number * u64::from(PIECE_BYTES);
+            let length = (size_bytes - position).min(u64::from(PIECE_BYTES)) as u32;
+            self.piece(PieceRequest {
+                group: self.group,
+                shipment: self.offer.id,
+                file: file.clone(),
+                position,
+                length,
+            })
+        };
+        stream::iter(0..size_bytes.div_ceil(u64::from(PIECE_BYTES))).map(ask).buffered(PIECES_AT_ONCE_MAX)
+    }
+
+    /// Requests one piece. Retries after a connection failure, or while the peer is busy.
+    async fn piece(&self, piece: PieceRequest) -> Result<Bytes, Unanswered> {
+        let (host, length, mut tries) = (&self.host, piece.length as usize, 0);
+        loop {
+            host.throttle(Transfer::Receiving, self.group, length).await;
+            tries += 1;
+            match host.request(self.source, Request::Piece(piece.clone())).await {
+                Ok(bytes) if bytes.len() == length => return Ok(bytes),
+                Ok(_) => return Err(Unanswered::Failed("a shipment piece has the wrong length".to_owned())),
+                Err(Unanswered::Busy) => {}
+                Err(Unanswered::Failed(_)) if tries < PIECE_TRIES_MAX && !host.is_stopping() => {}
+                Err(error) => return Err(error),
+            }
+            host.sleep(SHIPMENT_RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Waits until another replica leads the group, and returns its id and term. `None` if the group is closed.
+    async fn leader(&self) -> Option<(u64, Term)> {
+        let replicas = self.host.replicas();
+        loop {
+            let status = replicas.raft.borrow().status(self.group)?;
+            if let Some(leader) = status.leader.filter(|leader| *leader != raft_id(replicas.node)) {
+                return Some((leader, status.term));
+            }
+            self.host.sleep(SHIPMENT_RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn install(&self, delivery: Delivery, offer: PeerMessage) -> Result<(), DeliveryError> {
+        let (replicas, group) = (self.host.replicas(), self.group);
+        replicas.shipments.delivered.borrow_mut().insert(group, delivery);
+        // No await until the turn ends, so that the delivery is then either installed or known to be useless.
+        if let Err(error) = replicas.raft.borrow_mut().step(group, offer) {
+            tracing::warn!(%group, %error, "Raft rejected a received shipment");
+        }
+        self.host.take_turn_now();
+        match replicas.shipments.take_delivery(group) {
+            Some(unused) => Ok(unused.abandon().await?),
+            None => Ok(()),
+        }
+    }
+}

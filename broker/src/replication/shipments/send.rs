@@ -1,0 +1,87 @@
+//! The sending side of shipments: carries out what [`Outgoing`](super::outgoing::Outgoing) decides.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use thalweg_protocol::NodeId;
+use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_storage::log::Shipment;
+
+use super::outgoing::Next;
+use super::{CONTENTS, PieceRequest};
+use crate::replication::snapshots::{self, Offer, ShipmentOffer};
+use crate::replication::{ReplicaHost, Transfer};
+
+/// Offers a group's segments, and packs them first if necessary.
+pub(in crate::replication) fn offer(host: &impl ReplicaHost, group: GroupId) {
+    let outgoing = &host.replicas().shipments.outgoing;
+    let Some(incarnation) = host.replicas().with(group, |partition| partition.incarnation()) else { return };
+    let next = outgoing.borrow_mut().wanted(group, incarnation, host.instant());
+    match next {
+        Next::Wait => {}
+        Next::Pack => host.spawn(pack(host.clone(), group, incarnation)),
+        Next::Offer(id, shipment) => {
+            let data = Offer::Shipment(ShipmentOffer { id, contents_bytes: shipment.contents.len() as u64 }).encode();
+            if !snapshots::offer(host, group, shipment.end, shipment.members.clone(), data) {
+                outgoing.borrow_mut().outdated(id);
+            }
+        }
+    }
+}
+
+async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) {
+    let (packed, outgoing) = (host.store().ship(group).await, &host.replicas().shipments.outgoing);
+    match packed {
+        Ok(Some(shipment)) => {
+            tracing::info!(%group, index = %shipment.end.index, offset = %shipment.end.next_offset, size_bytes = shipment.size_bytes(),
+                "a follower lags into the compacted log, and is offered the segments");
+            outgoing.borrow_mut().packed(group, incarnation, host.unique_id(), Rc::new(shipment), host.instant());
+            offer(&host, group);
+        }
+        Ok(None) => outgoing.borrow_mut().not_packed(group, false, host.instant()),
+        Err(error) => {
+            tracing::error!(%group, %error, "a follower needs this partition's segments, and they cannot be read");
+            outgoing.borrow_mut().not_packed(group, true, host.instant());
+        }
+    }
+}
+
+pub(in crate::replication) fn drop_idle(host: &impl ReplicaHost) {
+    let replicas = host.replicas();
+    for group in replicas.shipments.outgoing.borrow_mut().drop_idle(host.instant()) {
+        replicas.raft.borrow_mut().forget_snapshot(group);
+    }
+}
+
+/// Serves a peer's request for a piece of a file.
+pub(in crate::replication) async fn read_piece(
+    host: &impl ReplicaHost,
+    asker: NodeId,
+    piece: PieceRequest,
+) -> Result<Bytes, String> {
+    let (replicas, is_contents) = (host.replicas(), piece.file == CONTENTS);
+    let outgoing = &replicas.shipments.outgoing;
+    let note_read = || outgoing.borrow_mut().read(piece.shipment, piece.group, asker, is_contents, host.instant());
+    let shipment = note_read().ok_or("this shipment has expired")?;
+    let len = piece.length as usize;
+    host.throttle(Transfer::Sending, piece.group, len).await;
+    let read = if is_contents {
+        Ok(part_of_contents(&shipment, piece.position, len))
+    } else {
+        shipment.read(&piece.file, piece.position, len).await
+    };
+    note_read();
+    let read = read.map_err(|error| {
+        tracing::error!(group = %piece.group, %error, "a segment cannot be shipped");
+        outgoing.borrow_mut().failed(piece.shipment, host.instant());
+        replicas.raft.borrow_mut().forget_snapshot(piece.group);
+        error.to_string()
+    });
+    read?.ok_or_else(|| format!("{} of the shipment has no such piece", piece.file))
+}
+
+fn part_of_contents(shipment: &Shipment, position: u64, len: usize) -> Option<Bytes> {
+    let from = usize::try_from(position).ok()?;
+    let to = from.checked_add(len).filter(|to| *to <= shipment.contents.len())?;
+    Some(shipment.contents.slice(from..to))
+}

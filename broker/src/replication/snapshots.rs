@@ -1,0 +1,215 @@
+//! Raft snapshots, for replicas that need entries which the leader has discarded. Such a replica restarts its log at
+//! the snapshot's position, and entries after it arrive by normal replication.
+//!
+//! If retention or DeleteRecords removed all earlier records, the offer holds the state that those records left: the
+//! producers and their open transactions. If earlier records remain, as after compaction, the offer names a
+//! [shipment](super::shipments), whose table of contents holds that state.
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_model::limits::{PEER_SNAPSHOT_OFFER_MAX_BYTES, SNAPSHOT_ANSWER_TIME_MAX};
+use thalweg_protocol::KafkaOffset;
+use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, RaftError, node_id};
+use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_storage::log::{LogPoint, ProducerState};
+
+use super::{ReplicaHost, shipments};
+use crate::errors::fatal;
+
+/// The payload of a partition's Raft snapshot. Format: `docs/formats/peer-message.md`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Offer {
+    /// No records precede `next_offset`. The producers are absent below cluster level 5.
+    Empty { next_offset: KafkaOffset, producers: ProducerState },
+    /// A shipment holds the records up to the snapshot.
+    Shipment(ShipmentOffer),
+}
+
+/// The id of a shipment, and the size of its table of contents.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShipmentOffer {
+    pub(super) id: u64,
+    pub(super) contents_bytes: u64,
+}
+
+const EMPTY: u8 = 1;
+const SHIPMENT: u8 = 2;
+const EMPTY_WITH_PRODUCERS: u8 = 3;
+
+impl Offer {
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(17);
+        match self {
+            Self::Empty { next_offset, producers } if producers.is_empty() => {
+                out.put_u8(EMPTY);
+                out.put_i64_le(next_offset.0);
+            }
+            Self::Empty { next_offset, producers } => {
+                out.put_u8(EMPTY_WITH_PRODUCERS);
+                out.put_i64_le(next_offset.0);
+                out.put_slice(&producers.to_bytes());
+            }
+            Self::Shipment(ShipmentOffer { id, contents_bytes }) => {
+                out.put_u8(SHIPMENT);
+                out.put_u64_le(*id);
+                out.put_u64_le(*contents_bytes);
+            }
+        }
+        out.freeze()
+    }
+
+    pub fn decode(mut data: Bytes) -> Option<Self> {
+        let (kind, number) = (data.try_get_u8().ok()?, data.try_get_u64_le().ok()?);
+        let next_offset = i64::try_from(number).ok().map(KafkaOffset);
+        match (kind, data.len()) {
+            (EMPTY, 0) => Some(Self::Empty { next_offset: next_offset?, producers: ProducerState::default() }),
+            (EMPTY_WITH_PRODUCERS, _) => {
+                let producers = ProducerState::from_bytes_before(data, next_offset?).ok()?;
+                Some(Self::Empty { next_offset: next_offset?, producers })
+            }
+            (SHIPMENT, 8) => Some(Self::Shipment(ShipmentOffer { id: number, contents_bytes: data.get_u64_le() })),
+            _ => None,
+        }
+    }
+}
+
+/// The offer in a peer's message, if it has one. Valid controller snapshots take a separate path, so any that arrives
+/// here is rejected.
+pub(super) fn offer_in(group: GroupId, message: &PeerMessage) -> Result<Option<Offer>, RaftError> {
+    let Some(snapshot) = &message.snapshot else { return Ok(None) };
+    let offer = Offer::decode(snapshot.data.clone()).filter(|_| group != GroupId::CONTROLLER);
+    let reason = "this version cannot install its snapshot";
+    offer.map(Some).ok_or(RaftError::BadMessage { group, from: message.from, reason })
+}
+
+/// Offers a snapshot to a follower that needs discarded entries.
+pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
+    if group == GroupId::CONTROLLER {
+        return host.offer_controller_snapshot(follower);
+    }
+    // The cluster level decides what a snapshot carries. Raft asks again.
+    let Some(log) = host.store().log(group).filter(|_| host.replicas().level.get().is_some()) else { return };
+    let Some((start, members)) = log.borrow().beginning() else { return shipments::offer(host, group) };
+    host.replicas().raft.borrow_mut().compact(group, start.index);
+    let producers = match host.replicas().has_incarnations() {
+        true => log.borrow().producers_at(start),
+        false => ProducerState::default(),
+    };
+    let data = Offer::Empty { next_offset: start.next_offset, producers }.encode();
+    if data.len() <= PEER_SNAPSHOT_OFFER_MAX_BYTES && offer(host, group, start, members, data) {
+        let node = node_id(follower).map_or(-1, |node| node.0);
+        tracing::info!(%group, node, index = %start.index, offset = %start.next_offset,
+            "a follower needs deleted entries; its log will restart at the leader's log start");
+    } else {
+        // The producers exceed a message, or Raft's log starts later than the segments because they were shipped here.
+        shipments::offer(host, group);
+    }
+}
+
+/// Gives Raft a snapshot at `place` for lagging followers. Returns false if Raft rejects the position.
+pub(super) fn offer(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    place: LogPoint,
+    members: Option<(RaftIndex, Bytes)>,
+    data: Bytes,
+) -> bool {
+    let Some(log) = host.store().log(group) else { return false };
+    let members = match members.map(|(_, bytes)| Membership::decode(&bytes)) {
+        Some(Ok(members)) => members,
+        Some(Err(error)) => fatal(&format!("invalid membership of group {group}: {error}")),
+        None => host.first_members(group, log.borrow().descriptor()).0,
+    };
+    let offered = host.replicas().raft.borrow_mut().snapshot_of_beginning(group, place.index, members, data);
+    host.replicas().turn.raise();
+    offered.inspect_err(|error| tracing::debug!(%group, %error, "cannot offer a snapshot")).is_ok()
+}
+
+/// Times out an offer. The offer or its response can be lost, and Raft sends nothing else until it has a result.
+pub(super) fn await_response(host: &impl ReplicaHost, group: GroupId, follower: u64) {
+    let task_host = host.clone();
+    host.spawn(async move {
+        let (host, replicas) = (&task_host, task_host.replicas());
+        loop {
+            host.sleep(SNAPSHOT_ANSWER_TIME_MAX).await;
+            if !node_id(follower).is_some_and(|node| replicas.shipments.is_downloading(group, node, host.instant())) {
+                break;
+            }
+        }
+        // This has no effect if the follower has responded.
+        replicas.raft.borrow_mut().snapshot_sent(group, follower, false);
+        replicas.turn.raise();
+    });
+}
+
+/// Replaces this replica's log with the shipment, or with an empty log at the leader's start. The WAL record shares one
+/// write with the entries that follow.
+pub(super) fn install(host: &impl ReplicaHost, group: GroupId, snapshot: &GroupSnapshot) {
+    let members = snapshot.membership.encode();
+    let offer = if group == GroupId::CONTROLLER {
+        let next_offset = host.install_controller_snapshot(snapshot);
+        Some(Offer::Empty { next_offset, producers: ProducerState::default() })
+    } else {
+        Offer::decode(snapshot.data.clone())
+    };
+    let log = match offer {
+        Some(Offer::Empty { next_offset, producers }) => {
+            let start = LogPoint { index: snapshot.index, term: snapshot.term, next_offset };
+            tracing::info!(%group, index = %start.index, offset = %next_offset, "this replica's log restarts at the leader's log start");
+            host.store().install_snapshot_with(group, start, members, producers)
+        }
+        Some(Offer::Shipment(_)) => {
+            let Some(delivery) = host.replicas().shipments.take_delivery(group) else {
+                fatal(&format!("group {group} cannot install a shipment that it has not received"));
+            };
+            tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "installing shipped segments; replication continues after them");
+            host.store().install(group, delivery, members)
+        }
+        // `offer_in` rejects undecodable offers before Raft sees them.
+        None => return,
+    };
+    host.replicas().with(group, |partition| {
+        partition.set_members(&snapshot.membership);
+        partition.begin_again(log);
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Producer 7 in epoch 1, with an open transaction from offset 4 on, and one batch that ends at offset 5.
+    const PRODUCERS: &[u8] =
+        b"\x01\0\0\0\x07\0\0\0\0\0\0\0\x01\0\x09\0\0\0\0\0\0\0\xff\xff\xff\xff\x04\0\0\0\0\0\0\0\x01\
+        \x03\0\0\0\x05\0\0\0\0\0\0\0\x01\0\0\0\x08\0\0\0\0\0\0\0";
+
+    fn with_producers(next_offset: u8) -> Bytes {
+        [&[3, next_offset, 0, 0, 0, 0, 0, 0, 0], PRODUCERS].concat().into()
+    }
+
+    #[test]
+    fn offers_decode_as_they_were_encoded() {
+        let shipment = Offer::Shipment(ShipmentOffer { id: u64::MAX, contents_bytes: 300 });
+        let empty = Offer::Empty { next_offset: KafkaOffset(77), producers: ProducerState::default() };
+        assert_eq!(empty.encode(), b"\x01\x4d\0\0\0\0\0\0\0".as_slice(), "older releases read this");
+        for offer in [empty, shipment] {
+            assert_eq!(Offer::decode(offer.encode()), Some(offer));
+        }
+        assert_eq!(Offer::decode(with_producers(6)).map(|offer| offer.encode()), Some(with_producers(6)));
+    }
+
+    #[test]
+    fn malformed_offers_are_rejected() {
+        for bad in [
+            &b""[..],
+            b"\x01",
+            b"\x02\0\0\0\0\0\0\0\0",
+            b"\x03\0\0\0\0\0\0\0\0",
+            b"\x04\0\0\0\0\0\0\0\0",
+            b"\x01\xff\xff\xff\xff\xff\xff\xff\xff",
+            b"\x01\0\0\0\0\0\0\0\0\0",
+        ] {
+            assert_eq!(Offer::decode(Bytes::copy_from_slice(bad)), None, "{bad:?}");
+        }
+        assert_eq!(Offer::decode(with_producers(5)), None, "a batch after the snapshot");
+    }
+}
