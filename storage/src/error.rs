@@ -1,4 +1,4 @@
-//! The one error type of this crate. Variants carry the evidence: which file, where in it, what was expected.
+//! The error type of this crate. Variants carry the evidence: the file, the position and the expected value.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use crate::types::{GroupId, WalSequence};
 
-/// What can go wrong with durable bytes.
+/// A failure of storage.
 ///
-/// `Clone`, because one failed write is told to everybody who waited for it.
+/// `Clone`, because all tasks that wait for a write get its error.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The operating system refused.
+    /// A system call failed.
     #[error("cannot {action} {}: {source}", path.display())]
     Io { action: &'static str, path: PathBuf, source: Arc<io::Error> },
 
-    /// A record that was durable is gone: the medium lost it, or somebody else wrote into the file. Never cut silently.
+    /// A durable record is missing, because the drive lost it or another program wrote to the file.
     #[error(
         "write-ahead log is damaged: {} at byte {position}: block {expected_block} is missing there ({found}), \
          yet {evidence}",
@@ -23,27 +23,27 @@ pub enum StorageError {
     )]
     WalCorrupt { file: PathBuf, position: u64, expected_block: u64, found: String, evidence: String },
 
-    /// A block is whole by its checksum, but what it holds makes no sense to this version.
+    /// A block has a valid checksum, but this version cannot decode it.
     #[error("write-ahead log: {} at byte {position}: {problem}", file.display())]
     WalMalformed { file: PathBuf, position: u64, problem: String },
 
-    /// Nothing is wrong with it: a newer release wrote it.
+    /// An intact file has the format of a newer release.
     #[error("{} was written by a newer release: {problem}", file.display())]
     NewerVersion { file: PathBuf, problem: String },
 
-    /// The log begins behind what the checkpoint covers: records in between are gone.
+    /// Records are missing between the checkpoint and the start of the write-ahead log.
     #[error("write-ahead log: records {first_missing} to {last_missing} are missing before {}", file.display())]
     WalGap { file: PathBuf, first_missing: WalSequence, last_missing: WalSequence },
 
-    /// A segment file is not what this log wrote.
+    /// A segment's file is corrupt, truncated or missing.
     #[error("segment {} at byte {position}: {problem}", file.display())]
     SegmentDamaged { file: PathBuf, position: u64, problem: String },
 
-    /// Compaction gave the segment other files while these were read: look again. Does not leave this crate.
+    /// The segment's files were replaced during the read, which must be repeated. Does not leave this crate.
     #[error("segment {} was replaced by its compacted form", file.display())]
     SegmentReplaced { file: PathBuf },
 
-    /// The replica began again from a snapshot while this was read: whoever asks again finds the new log.
+    /// A snapshot replaced the log during the read. A repeated request finds the new log.
     #[error("log {} was replaced while it was read", dir.display())]
     LogReplaced { dir: PathBuf },
 
@@ -51,24 +51,24 @@ pub enum StorageError {
     #[error("compaction was stopped")]
     CompactionStopped,
 
-    /// A checkpoint, descriptor or other whole file cannot be understood.
+    /// A checkpoint, a descriptor, another whole file or a peer's message cannot be decoded.
     #[error("{}: {problem}", file.display())]
     FileDamaged { file: PathBuf, problem: String },
 
-    /// The write-ahead log holds something for this group that cannot follow what came before.
+    /// A record of this group in the write-ahead log contradicts the earlier ones.
     #[error("group {group} cannot be recovered from the write-ahead log: {problem}")]
     ReplayFailed { group: GroupId, problem: String },
 
-    /// Never to be tried again: Linux tells of a lost write once, and the next sync succeeds without it. The process must stop; the
-    /// write-ahead log still has what was to be synced.
+    /// A sync must not be retried: Linux reports a lost write once, and the next sync succeeds without the data. The process
+    /// must stop. The write-ahead log still has the data.
     #[error("cannot sync {}: {source}", path.display())]
     SyncFailed { path: PathBuf, source: Arc<io::Error> },
 
-    /// A durable write failed before; nothing after it may be believed durable. The process must stop.
+    /// An earlier write failed, so no later one counts as durable. The process must stop.
     #[error("the write-ahead log stopped after a failed write: {source}")]
     WalPoisoned { source: Arc<io::Error> },
 
-    /// The log was closed before what was waited for became durable.
+    /// The write-ahead log was closed before the awaited record became durable.
     #[error("the write-ahead log is closed")]
     WalClosed,
 }
@@ -79,12 +79,20 @@ impl StorageError {
         move |source| Self::Io { action, path: path.to_path_buf(), source: Arc::new(source) }
     }
 
-    /// The same for a sync.
+    /// Names the file of a failed sync; for `map_err`.
     pub fn sync(path: &Path) -> impl FnOnce(io::Error) -> Self + use<'_> {
         move |source| Self::SyncFailed { path: path.to_path_buf(), source: Arc::new(source) }
     }
 
-    /// Files of one log are missing, unreadable or not what was written.
+    /// Like [`Self::sync`], for a log's directory. A missing directory is damage of that log, and loses no write.
+    pub(crate) fn sync_dir(path: &Path) -> impl FnOnce(io::Error) -> Self + use<'_> {
+        move |source| match source.kind() {
+            io::ErrorKind::NotFound => Self::io("open", path)(source),
+            _ => Self::sync(path)(source),
+        }
+    }
+
+    /// Whether files of one log are missing, unreadable or corrupt.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::SegmentDamaged { .. } => true,
@@ -93,7 +101,7 @@ impl StorageError {
         }
     }
 
-    /// The file that an error of the system is about.
+    /// The file of a failed system call.
     pub fn path(&self) -> Option<&Path> {
         match self {
             Self::Io { path, .. } | Self::SyncFailed { path, .. } => Some(path),
@@ -101,7 +109,7 @@ impl StorageError {
         }
     }
 
-    /// A drive, or the file system on it, does not do what it is asked.
+    /// Whether a drive or its file system has failed.
     pub fn is_of_drive(&self) -> bool {
         match self {
             Self::Io { source, .. } | Self::SyncFailed { source, .. } | Self::WalPoisoned { source } => {
@@ -111,7 +119,7 @@ impl StorageError {
         }
     }
 
-    /// No space on the device, or a quota is used up: worth trying again once something was deleted.
+    /// Whether the device or a quota is full. A retry can succeed after a deletion.
     pub fn is_disk_full(&self) -> bool {
         match self {
             Self::Io { source, .. } => is_disk_full(source),
@@ -120,7 +128,7 @@ impl StorageError {
     }
 }
 
-/// What Linux says of bytes that a drive, or a file system on it, no longer gives: EIO, ENXIO, ENODEV, EROFS, ENODATA, EBADMSG, EUCLEAN.
+/// Linux's errors for a failed drive or file system: EIO, ENXIO, ENODEV, EROFS, ENODATA, EBADMSG, EUCLEAN.
 const LOST: [i32; 7] = [5, 6, 19, 30, 61, 74, 117];
 
 /// See [`StorageError::is_of_drive`].

@@ -82,8 +82,11 @@ impl Inner {
         self.direct.covered_bytes.set(direct_bytes);
         logs.iter().for_each(|log| log.borrow_mut().direct.checkpointed(sequence));
         for (log, swaps) in &swaps {
-            settle_swaps(log, swaps).await?;
-            self.deleter.delete_merged(self, log, &swaps.merged).await?;
+            let settled = async {
+                settle_swaps(log, swaps).await?;
+                self.deleter.delete_merged(self, log, &swaps.merged).await
+            };
+            contain(log, settled).await?;
         }
         self.shared.set_disk_full(self.is_low_on_space.get());
         tracing::debug!(core = self.config.core, %sequence, groups = logs.len(), size_bytes, "checkpoint");

@@ -117,6 +117,7 @@ impl PartitionLog {
 pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;
+    log.borrow().check_drive()?;
     let (shared, dir) = {
         let log = log.borrow();
         (Rc::clone(&log.shared), log.descriptor.dir.clone())
@@ -137,7 +138,7 @@ pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), Stor
         }
     }
     if !swaps.segments.is_empty() && !log.borrow().disk_state.removed {
-        shared.disk.sync_dir(&dir).await.map_err(StorageError::sync(&dir))?;
+        shared.disk.sync_dir(&dir).await.map_err(StorageError::sync_dir(&dir))?;
     }
     let mut log = log.borrow_mut();
     for &(base, generation) in &swaps.segments {

@@ -155,7 +155,7 @@ async fn sync_taken(log: &LogRef, unsynced: &Unsynced) -> Result<(), StorageErro
     for changed in parent.into_iter().chain(unsynced.names.then_some(dir.as_path())) {
         match shared.disk.sync_dir(changed).await {
             Err(_) if log.borrow().disk_state.removed => {}
-            synced => synced.map_err(StorageError::sync(changed))?,
+            synced => synced.map_err(StorageError::sync_dir(changed))?,
         }
     }
     Ok(())
