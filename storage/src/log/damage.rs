@@ -184,7 +184,7 @@ impl PartitionLog {
     }
 
     /// Whether compaction must wait for a repair of this log, or of a peer that reads from it.
-    pub(super) fn is_held_for_repair(&self, now: TimestampMs) -> bool {
+    pub(crate) fn is_held_for_repair(&self, now: TimestampMs) -> bool {
         self.shared.damages.has(self.group) || self.damage.served_until.is_some_and(|until| now < until)
     }
 }

@@ -11,7 +11,7 @@ use super::index::OffsetIndex;
 use super::index::rebuild::replace_indexes;
 use super::read::piece::SegmentView;
 use super::repair::Survey;
-use super::segment::{Content, IndexEntries};
+use super::segment::Content;
 use super::transactions::rebuild::{Locking, check_transaction_index};
 use super::{FileKind, LogRef, Pace, PartitionLog, Segment};
 use crate::error::StorageError;
@@ -149,7 +149,12 @@ async fn try_examine(
         content.index_time(base, &mut entries);
         restore_length(log, &view).await?;
     }
-    settle_indexes(log, base, &content, entries).await
+    let (offsets, times) = (Bytes::from(entries.offsets), Bytes::from(entries.times));
+    match settle_indexes(log, base, &content, offsets.clone(), times.clone()).await {
+        // Readers use the derived indexes from memory.
+        Err(error) if error.is_disk_full() && locking == Locking::TakeGate => Ok(Verdict::Intact { offsets, times }),
+        settled => settled,
+    }
 }
 
 pub(super) async fn begin_survey(log: &LogRef, base: KafkaOffset) -> Result<Option<Survey>, StorageError> {
@@ -205,13 +210,13 @@ async fn settle_indexes(
     log: &LogRef,
     base: KafkaOffset,
     derived: &Content,
-    entries: IndexEntries,
+    offsets: Bytes,
+    times: Bytes,
 ) -> Result<Verdict, StorageError> {
     let wanted = [FileKind::OffsetIndex, FileKind::TimeIndex].map(|kind| log.borrow().wanted_index(base, kind));
-    let [Some(offsets), Some(times)] = wanted else { return Ok(Verdict::Gone) };
-    let stored = offsets.read().await?.zip(times.read().await?);
+    let [Some(offset_index), Some(time_index)] = wanted else { return Ok(Verdict::Gone) };
+    let stored = offset_index.read().await?.zip(time_index.read().await?);
     let has_sums = log.borrow().segment_at(base).is_some_and(|segment| segment.content.sums.is_some());
-    let (offsets, times) = (Bytes::from(entries.offsets), Bytes::from(entries.times));
     let update = |segment: &mut Segment| {
         segment.content.sums = derived.sums;
         segment.content.unindexed_bytes = derived.unindexed_bytes;

@@ -142,7 +142,7 @@ impl Inner {
             max_dirty_ratio = max_dirty_ratio.max(cleanable.dirty_ratio);
             let is_due = held.is_worth_compacting(&cleanable);
             let is_dirtier = found.as_ref().is_none_or(|(_, best)| cleanable.dirty_ratio > best.dirty_ratio);
-            if is_due && !tried.contains(group) && is_dirtier {
+            if is_due && !tried.contains(group) && !held.is_held_for_repair(now) && is_dirtier {
                 found = Some((LogRef::clone(log), cleanable));
             }
         }

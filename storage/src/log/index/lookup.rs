@@ -95,11 +95,19 @@ async fn load_uncached(log: &LogRef, wanted: &WantedIndex) -> Result<Option<Byte
     let _passage = gate.pass().await;
     // Another reader may have rebuilt the index meanwhile.
     let Some(wanted) = log.borrow().wanted_index(base, kind) else { return Ok(None) };
-    if let Some(bytes) = wanted.read().await?.filter(|_| wanted.is_trusted) {
-        return Ok(Some(bytes));
+    let stored = wanted.read().await?;
+    if stored.is_some() && wanted.is_trusted {
+        return Ok(stored);
     }
     if kind == FileKind::TransactionIndex {
-        return rebuild_transaction_index(log, base, Locking::TakeGate).await.map(Some);
+        return match rebuild_transaction_index(log, base, Locking::TakeGate).await {
+            // A damaged batch prevents the comparison, and must not make the intact batches unreadable.
+            Err(error) if error.is_damage() && stored.is_some() => {
+                log.borrow().note_damage(&error);
+                Ok(stored)
+            }
+            rebuilt => rebuilt.map(Some),
+        };
     }
     if log.borrow().findings(base).is_some() {
         return Ok(None);

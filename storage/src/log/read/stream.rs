@@ -37,6 +37,10 @@ impl StreamCheck {
         self.cursor.position > 0 || !self.pending.is_empty()
     }
 
+    pub(in crate::log) fn is_complete(&self) -> bool {
+        self.cursor.position >= self.view.size_bytes
+    }
+
     /// Takes a piece of the file. Pieces may repeat, and arrive slightly out of order.
     pub(in crate::log) fn feed(&mut self, position: u64, bytes: Bytes) -> Result<(), StorageError> {
         self.early.insert(position, bytes);

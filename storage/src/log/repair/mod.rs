@@ -64,9 +64,12 @@ pub(crate) async fn damaged_ranges(
     for splice in obsolete {
         splice.discard(log).await;
     }
+    if log.borrow().is_whole() {
+        // A restart would otherwise find the suspects of the last checkpoint.
+        checkpoint().await.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) })?;
+    }
     let log = log.borrow();
-    let is_whole = log.damage.suspects.borrow().is_empty() && log.last_unread().is_none();
-    if is_whole && !log.disk_state.unwritable && !log.disk_state.removed {
+    if log.is_whole() {
         tracing::info!(group = %log.group, "the replica is intact again");
         log.shared.damages.forget(log.group);
     }
@@ -246,6 +249,11 @@ fn invalid_answer(log: &PartitionLog, problem: &str) -> StorageError {
 }
 
 impl PartitionLog {
+    fn is_whole(&self) -> bool {
+        let is_usable = !self.disk_state.unwritable && !self.disk_state.removed;
+        is_usable && self.damage.suspects.borrow().is_empty() && self.last_unread().is_none()
+    }
+
     /// All known extents in order, each with its segment's base offset.
     pub(super) fn extents(&self) -> Vec<(KafkaOffset, Extent)> {
         let suspects = self.damage.suspects.borrow();

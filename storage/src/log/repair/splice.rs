@@ -134,9 +134,16 @@ impl Splice {
     }
 
     pub(super) fn is_waiting_for(&self, answer: &RepairAnswer) -> bool {
-        // A peer with damage in the wide range would only cause another restart.
-        let can_start = !self.peers.is_empty() || answer.first_damaged >= self.wide_up_to;
-        self.need.is_some() && answer.covers(self.next) && can_start
+        self.need.is_some() && answer.covers(self.next) && (self.next >= self.wide_up_to || self.may_join(answer))
+    }
+
+    /// Whether a peer may supply a piece of the wide range. Peers that restarted or blocked each other there would keep
+    /// the splice from ever ending.
+    fn may_join(&self, answer: &RepairAnswer) -> bool {
+        match self.peers.first() {
+            None => answer.first_damaged >= self.wide_up_to,
+            Some(first) => answer.origin.cleaned_up_to >= first.cleaned_up_to && self.admits_answer(answer),
+        }
     }
 
     pub(super) fn admits_answer(&self, answer: &RepairAnswer) -> bool {

@@ -83,11 +83,13 @@ impl Verifier {
             }
             let mut checks = self.checks.borrow_mut();
             // Each attempt of a receiver is verified, because the file may have changed after the previous one.
-            if position == 0 && checks.get(&view.base_offset).is_some_and(StreamCheck::has_begun) {
-                checks.remove(&view.base_offset);
+            let running = checks.remove(&view.base_offset).filter(|check| position > 0 || !check.has_begun());
+            let mut check = running.unwrap_or_else(|| StreamCheck::new(view.clone()));
+            check.feed(position, bytes.clone())?;
+            if !check.is_complete() {
+                checks.insert(view.base_offset, check);
             }
-            let check = checks.entry(view.base_offset).or_insert_with(|| StreamCheck::new(view.clone()));
-            check.feed(position, bytes.clone()).map(|()| bytes)
+            Ok(bytes)
         });
         if let Some(error) = checked.as_ref().err().filter(|error| error.is_damage()) {
             self.failure.replace(Some(error.clone()));

@@ -68,10 +68,25 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
         (None, Some(stored)) => claimed_depth(earlier, TransactionIndex { base, bytes: stored.clone() }),
         (None, None) => earlier.len(),
     };
+    let start = views.first().map_or(base, |first| first.base_offset);
+    let claimed: Vec<_> = stored.iter().flat_map(|bytes| entries_of(base, bytes)).collect();
     let (mut derived, is_as_expected) = loop {
-        let derived = Derived::scan(earlier.iter().skip(earlier.len().saturating_sub(depth)), own).await?;
+        let (skipped, mut open) = (earlier.len().saturating_sub(depth), Vec::new());
+        if skipped == 0 {
+            // Only the file knows the transactions that started in deleted segments.
+            open.extend(
+                claimed
+                    .iter()
+                    .filter(|it| (KafkaOffset::ZERO..start).contains(&it.first_offset))
+                    .map(|it| (it.producer, it.first_offset)),
+            );
+        }
+        let mut derived = Derived::scan(Transactions::begun(&open), earlier.iter().skip(skipped), own).await?;
+        if let Some(stored) = stored.as_ref().filter(|_| derived.confirms(base, &claimed, start)) {
+            derived.entries = stored.to_vec();
+        }
         let is_as_expected = expected == Some(crc32c::crc32c(&derived.entries));
-        if is_as_expected || depth >= earlier.len() {
+        if is_as_expected || skipped == 0 {
             break (derived, is_as_expected);
         }
         depth = 2 * depth + 1;
@@ -83,8 +98,15 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
     derived.scan.extend(grown.unwrap_or_else(|| own.clone()));
     derived.take_batches().await?;
     let entries = Bytes::from(derived.entries);
-    put_index(log, base, &entries, is_as_expected).await?;
-    Ok(entries)
+    match put_index(log, base, &entries, is_as_expected).await {
+        // Readers use the derived index from memory.
+        Err(error) if error.is_disk_full() && locking == Locking::TakeGate => Ok(entries),
+        put => put.map(|()| entries),
+    }
+}
+
+fn entries_of(base: KafkaOffset, bytes: &[u8]) -> Vec<AbortedTransaction> {
+    TransactionIndex { base, bytes: Bytes::copy_from_slice(bytes) }.entries().collect()
 }
 
 /// The number of earlier segments to scan for an index without a checksum: one more than its entries refer to, because
@@ -102,9 +124,13 @@ struct Derived {
 }
 
 impl Derived {
-    async fn scan(earlier: impl Iterator<Item = &SegmentView>, own: &SegmentView) -> Result<Self, StorageError> {
+    async fn scan(
+        transactions: Transactions,
+        earlier: impl Iterator<Item = &SegmentView>,
+        own: &SegmentView,
+    ) -> Result<Self, StorageError> {
         let scan = |view: &SegmentView| Scan::new(view.clone(), SCAN_CHUNK_BYTES);
-        let mut derived = Self { scan: scan(own), transactions: Transactions::default(), entries: Vec::new() };
+        let mut derived = Self { scan: scan(own), transactions, entries: Vec::new() };
         for view in earlier {
             derived.scan = scan(view);
             derived.take_batches().await?;
@@ -112,6 +138,18 @@ impl Derived {
         (derived.scan, derived.entries) = (scan(own), Vec::new());
         derived.take_batches().await?;
         Ok(derived)
+    }
+
+    /// Whether the entries equal `claimed`, except for last stable offsets in the deleted segments before `start`. Too
+    /// low a last stable offset only prolongs a lookup.
+    fn confirms(&self, base: KafkaOffset, claimed: &[AbortedTransaction], start: KafkaOffset) -> bool {
+        let derived = entries_of(base, &self.entries);
+        let agree = |(claimed, derived): (&AbortedTransaction, &AbortedTransaction)| {
+            let last_stable_offset = claimed.last_stable_offset;
+            let is_deleted = (KafkaOffset::ZERO..start.min(derived.last_stable_offset)).contains(&last_stable_offset);
+            claimed == derived || is_deleted && *claimed == AbortedTransaction { last_stable_offset, ..*derived }
+        };
+        claimed.len() == derived.len() && claimed.iter().zip(&derived).all(agree)
     }
 
     async fn take_batches(&mut self) -> Result<(), StorageError> {
