@@ -31,6 +31,7 @@ mod prefixes;
 mod reader;
 mod reading;
 mod removal;
+mod repair;
 mod snapshot;
 mod transactions;
 mod unreadable;

@@ -5,14 +5,14 @@ use super::*;
 use crate::log::{FlushMode, flush};
 
 mod crash;
-mod history;
+pub(super) mod history;
 mod script;
 mod shipping;
 
 use history::History;
 
 /// A compacted topic whose dirty segments are always due.
-fn compacted() -> LogConfig {
+pub(super) fn compacted() -> LogConfig {
     LogConfig {
         segment_bytes: 3 << 10,
         compact_enabled: true,

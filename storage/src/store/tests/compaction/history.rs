@@ -26,8 +26,8 @@ struct Producer {
     open_from: Option<i64>,
 }
 
-pub(super) struct History {
-    pub(super) now: TimestampMs,
+pub(in crate::store::tests) struct History {
+    pub(in crate::store::tests) now: TimestampMs,
     term: u64,
     records: BTreeMap<i64, Written>,
     producers: HashMap<i64, Producer>,
@@ -42,7 +42,7 @@ const PRODUCERS: u64 = 5;
 const KEYS: u64 = 14;
 
 impl History {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(in crate::store::tests) fn new(seed: u64) -> Self {
         Self {
             now: TimestampMs(NOW.0 + seed as i64),
             term: 1,
@@ -53,12 +53,12 @@ impl History {
         }
     }
 
-    pub(super) fn pass_time(&mut self, running: &mut Running, by_ms: i64) {
+    pub(in crate::store::tests) fn pass_time(&mut self, running: &mut Running, by_ms: i64) {
         self.now = TimestampMs(self.now.0 + by_ms);
         running.store.inner.shared.set_now(self.now);
     }
 
-    pub(super) fn step(&mut self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
+    pub(in crate::store::tests) fn step(&mut self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
         let producer = random.below(PRODUCERS) as i64;
         match random.below(12) {
             0 => {
@@ -119,19 +119,24 @@ impl History {
         running.store.persist_entry(GroupId(1), entry);
     }
 
-    pub(super) fn commit(&self, log: &LogRef) {
+    pub(in crate::store::tests) fn commit(&self, log: &LogRef) {
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
     }
 
-    pub(super) fn compact(&mut self, running: &mut Running) {
+    pub(in crate::store::tests) fn compact(&mut self, running: &mut Running) {
         self.note_pass(running);
         let (store, now) = (running.store.clone(), self.now);
         running.run(store.compact(now)).unwrap();
     }
 
     /// Runs a pass while more batches are appended.
-    pub(super) fn compact_beside(&mut self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
+    pub(in crate::store::tests) fn compact_beside(
+        &mut self,
+        running: &mut Running,
+        log: &LogRef,
+        random: &mut SimRandom,
+    ) {
         self.note_pass(running);
         let pass = Pass::begin(running, self.now, random.below(60));
         for _ in 0..random.below(30) {
@@ -146,7 +151,7 @@ impl History {
         self.note_pass(running);
     }
 
-    pub(super) fn note_pass(&mut self, running: &Running) {
+    pub(in crate::store::tests) fn note_pass(&mut self, running: &Running) {
         let end = running.store.log(GroupId(1)).unwrap().borrow().high_watermark().0;
         self.passes.push((self.now, end));
     }
@@ -177,7 +182,7 @@ impl History {
         self.passes.iter().any(|(at, _)| at.0 >= first.0 + compacted().delete_retention_ms)
     }
 
-    pub(super) fn verify(&self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
+    pub(in crate::store::tests) fn verify(&self, running: &mut Running, log: &LogRef, random: &mut SimRandom) {
         let bytes = running.run(read_all(log));
         let last_stable = self.last_stable_offset(log);
         let found = self.parse(&bytes, last_stable);

@@ -180,7 +180,8 @@ fn cut_after(turns: u64, from: From) -> (bool, bool) {
     let commit = log.borrow().commit_index();
     drop(log);
     // What was known to be committed is so again after the crash.
-    pair.follower.store.persist_hard_state(GroupId(1), HardState { term: Term(1), vote: 1, commit });
+    let term = pair.log().borrow().last_term();
+    pair.follower.store.persist_hard_state(GroupId(1), HardState { term, vote: 1, commit });
     pair.follower.settle();
     let shipment = Rc::new(pair.ship());
     let (store, coming) = (pair.follower.store.clone(), Rc::clone(&shipment));

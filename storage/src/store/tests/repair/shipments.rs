@@ -1,0 +1,131 @@
+//! Shipments with damage on the sender's drive or on the way.
+
+use super::super::compaction::compacted;
+use super::*;
+use crate::log::{Delivery, Shipment, ShippedFile};
+
+fn sender(writes_checksums: bool) -> (Replica, History) {
+    let mut replica = Replica::with(1, StoreConfig { log_config: compacted(), ..two_dirs() }, writes_checksums);
+    let (mut history, mut random) = (History::new(0), SimRandom::new(5));
+    replica.write(&mut history, &mut random, 100);
+    history.compact(&mut replica.running);
+    replica.write(&mut history, &mut random, 100);
+    (replica, history)
+}
+
+fn ship(sender: &mut Replica) -> Shipment {
+    sender.running.run(sender.store().ship(GROUP)).unwrap().unwrap()
+}
+
+/// Transfers the files that the receiver lacks, each through `change`. Returns the names of the `.log` files among them.
+fn transfer(
+    receiver: &mut Replica,
+    shipment: &Shipment,
+    change: impl Fn(&ShippedFile, &mut Vec<u8>),
+) -> (Delivery, Vec<String>) {
+    let (store, mut names) = (receiver.store(), Vec::new());
+    receiver.running.run(async {
+        let delivery = store.receive(GROUP, shipment.contents.clone()).await.unwrap();
+        for file in delivery.files() {
+            if delivery.has(file).await {
+                continue;
+            }
+            let mut bytes = shipment.read(&file.name(), 0, file.size_bytes as usize).await.unwrap().unwrap().to_vec();
+            change(file, &mut bytes);
+            let mut unloading = delivery.unload(file).await.unwrap();
+            unloading.write(bytes.into()).await.unwrap();
+            unloading.finish().await.unwrap();
+            names.extend(Some(file.name()).filter(|name| name.ends_with(".log")));
+        }
+        (delivery, names)
+    })
+}
+
+fn install(receiver: &mut Replica, delivery: Delivery, history: &History) {
+    receiver.running.run(delivery.finish()).unwrap();
+    let log = receiver.store().install(GROUP, delivery, Bytes::new());
+    history.verify(&mut receiver.running, &log, &mut SimRandom::new(1));
+    receiver.scrub();
+    assert!(!receiver.is_damaged());
+}
+
+const FIRST: &str = "00000000000000000000.log";
+
+/// Changes the leader epoch of the first batch.
+fn change_first(file: &ShippedFile, bytes: &mut [u8]) {
+    if file.name() == FIRST {
+        bytes[14] ^= 1;
+    }
+}
+
+#[test]
+fn the_sender_notices_damage_in_pieces_that_arrive_out_of_order() {
+    let (mut sender, _) = sender(true);
+    let shipment = ship(&mut sender);
+    let size_bytes = sender.sim.content(&sender.file(0, FileKind::Log)).unwrap().len();
+    let read = |sender: &mut Replica| {
+        let pieces = [(30, size_bytes - 30), (0, 30)];
+        pieces.into_iter().all(|(position, len)| sender.running.run(shipment.read(FIRST, position, len)).is_ok())
+    };
+    assert!(read(&mut sender) && !sender.is_damaged());
+    sender.rot(0, [0]);
+    assert!(!read(&mut sender));
+    assert_eq!(sender.missing().len(), 1);
+    assert!(sender.running.run(sender.store().ship(GROUP)).is_err());
+}
+
+#[test]
+fn an_intact_shipment_is_accepted_after_a_damaged_one() {
+    for writes_checksums in [false, true] {
+        let (mut sender, history) = sender(writes_checksums);
+        // The file cache must be able to keep the handles of the first attempt.
+        let limits = Some(CoreLimits { open_files_max: 100, ..CoreLimits::test_min() });
+        let config = StoreConfig { log_config: compacted(), limits, ..two_dirs() };
+        let (shipment, mut receiver) = (ship(&mut sender), Replica::with(2, config, writes_checksums));
+        assert_eq!(shipment.contents[0], if writes_checksums { 2 } else { 1 });
+        let (delivery, all) = transfer(&mut receiver, &shipment, |file, bytes| change_first(file, bytes));
+        assert!(receiver.running.run(delivery.finish()).is_err() && !receiver.is_damaged());
+        receiver.running.run(delivery.abandon()).unwrap();
+        let (delivery, again) = transfer(&mut receiver, &shipment, |_, _| {});
+        assert_eq!(again, if writes_checksums { vec![FIRST.to_owned()] } else { all });
+        install(&mut receiver, delivery, &history);
+    }
+}
+
+#[test]
+fn damaged_indexes_are_rebuilt_by_the_receiver() {
+    for writes_checksums in [false, true] {
+        let (mut sender, history) = sender(writes_checksums);
+        let (shipment, mut receiver) = (ship(&mut sender), Replica::new(2, &compacted()));
+        let (delivery, _) = transfer(&mut receiver, &shipment, |file, bytes| {
+            // Without checksums, a wrong offset in an offset index is indistinguishable from one in its batch.
+            let at = if file.name().ends_with(".index") { 7 } else { 9 };
+            bytes.iter_mut().skip(at).take(1).filter(|_| file.name().ends_with("index")).for_each(|byte| *byte ^= 1);
+        });
+        install(&mut receiver, delivery, &history);
+    }
+}
+
+#[test]
+fn complete_files_are_skipped_after_a_restart_and_expire_when_unused() {
+    let (mut sender, history) = sender(true);
+    let shipment = ship(&mut sender);
+    for is_expired in [false, true] {
+        let mut receiver = Replica::new(2, &compacted());
+        receiver.running.settle();
+        let (delivery, all) = transfer(&mut receiver, &shipment, |_, _| {});
+        drop(delivery);
+        block_on(receiver.sim.disk().sync_dir(Path::new("/data/t-1"))).unwrap();
+        receiver.cut_power();
+        // The first flush removes other leftovers from the directory.
+        receiver.running.filled(1, 5);
+        receiver.running.run(receiver.store().checkpoint()).unwrap();
+        if is_expired {
+            receiver.store().inner.shared.set_now(NOW);
+            receiver.running.run(receiver.store().drop_stale_deliveries());
+        }
+        let (delivery, again) = transfer(&mut receiver, &shipment, |_, _| {});
+        assert_eq!(again, if is_expired { all } else { Vec::new() });
+        install(&mut receiver, delivery, &history);
+    }
+}
