@@ -89,6 +89,35 @@ fn a_repair_from_a_differently_compacted_peer_keeps_what_consumers_see() {
 }
 
 #[test]
+fn a_value_that_a_repair_brings_back_is_removed_before_its_tombstone() {
+    // Each batch has a segment of its own.
+    let config = LogConfig { segment_bytes: 1, ..compacted() };
+    let (mut victim, mut peer) = (Replica::new(1, &config), Replica::new(2, &config));
+    let write = |replica: &mut Replica, records: &[(&str, Option<&[u8]>)]| {
+        let base = replica.log().borrow().next_offset();
+        let mut builder = BatchBuilder::new().with_base_offset(base).with_leader_epoch(LeaderEpoch(0));
+        records.iter().for_each(|(key, value)| builder.push(NOW, Some(key.as_bytes()), *value, &[]).unwrap());
+        let data = builder.build().unwrap().freeze();
+        replica.store().persist_entry(GROUP, LogEntry { data, ..batch(&replica.log(), 1, 1, 1) });
+        replica.commit_all();
+    };
+    for replica in [&mut victim, &mut peer] {
+        write(replica, &[("deleted", Some(b"v")), ("kept", Some(b"v"))]);
+        write(replica, &[("deleted", None)]);
+        write(replica, &[("a", Some(b"v"))]);
+    }
+    victim.running.run(victim.store().compact(NOW)).unwrap();
+    victim.rot(0, [0]);
+    victim.scrub();
+    assert!(victim.heal(&mut [&mut peer]));
+    let count = |victim: &mut Replica| victim.content().windows(7).filter(|bytes| bytes == b"deleted").count();
+    assert_eq!(count(&mut victim), 2);
+    write(&mut victim, &[("b", Some(b"v"))]);
+    victim.running.run(victim.store().compact(TimestampMs(NOW.0 + 2 * config.delete_retention_ms))).unwrap();
+    assert_eq!(count(&mut victim), 0);
+}
+
+#[test]
 fn damaged_replicas_heal_each_other_or_keep_all_that_they_have() {
     let mut healed = 0;
     for seed in 0..100 {

@@ -63,6 +63,18 @@ fn unreadable_direct_appends_are_repaired_whether_committed_or_not() {
 }
 
 #[test]
+fn a_flush_writes_a_repaired_direct_append_again() {
+    let (mut victim, mut peer) = (with_direct_appends(1), with_direct_appends(2));
+    assert!(victim.sim.rot(&victim.file(0, FileKind::Log), 70_000, 1));
+    victim.cut_power();
+    assert!(victim.heal(&mut [&mut peer]));
+    victim.commit_all();
+    victim.running.run(victim.store().checkpoint()).unwrap();
+    victim.scrub();
+    assert!(!victim.is_damaged());
+}
+
+#[test]
 fn a_log_on_a_dead_drive_continues_elsewhere_with_all_its_entries() {
     let (mut victim, mut peer) = (with_direct_appends(1), with_direct_appends(2));
     victim.sim.change_faults(|faults| faults.dead = Some("/more".into()));
