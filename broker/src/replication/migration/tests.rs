@@ -72,7 +72,8 @@ impl Node {
         let mut pool = LocalPool::new();
         let open = |core| pool.run_until(Store::open(sim.disk(), store_config(core))).unwrap().0;
         let stores: Vec<Store> = (0..CORES).map(open).collect();
-        for store in stores.iter().cloned() {
+        for store in &stores {
+            let store = store.clone();
             let run = async move { futures::try_join!(store.wal().run(), store.run()).map(drop).unwrap() };
             pool.spawner().spawn_local(run).unwrap();
         }
@@ -109,7 +110,9 @@ incarnation: thalweg_raft_types::Incarnation::ZERO,
         let log = store.log(GROUP).unwrap();
         log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
         for (len, is_awaited) in [(9000, true), (100, true), (9000, true), (9000, false), (100, false)] {
-            let mut batch = BatchBuilder::new().with_base_offset(log.borrow().next_offset());
+            let mut batch = BatchBuilder::new()
+                .with_leader_epoch(Term(1).leader_epoch())
+                .with_base_offset(log.borrow().next_offset());
             let index = log.borrow().last_index().next();
             batch.push(TimestampMs(0), None, Some(&vec![index.0 as u8; len]), &[]).unwrap();
             let entry =
