@@ -124,7 +124,7 @@ impl Meter {
     pub fn may_fetch(&self, bytes: usize) -> bool {
         let Some(Quota { per_second, account }) = self.quotas.of(Kind::Fetch) else { return true };
         let now = self.core.shared.quotas.now();
-        let admission = self.quotas.fetch_gate.admit(&account.rate, now, bytes as u64, *per_second);
+        let admission = self.quotas.fetch_gate.admit(account, now, bytes, *per_second);
         self.throttle(Kind::Fetch, admission.throttle);
         admission.is_sent
     }

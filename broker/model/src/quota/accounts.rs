@@ -16,7 +16,7 @@ const HEAD_START: Duration = Duration::from_secs(7 * 86_400);
 
 /// A holder's usage of one kind of quota.
 pub struct Account {
-    /// Used by all kinds except controller mutations, which use `tokens`.
+    /// Used by all kinds except controller mutations, which use `tokens`. Fetches use both.
     pub rate: Rate,
     pub tokens: Tokens,
 }

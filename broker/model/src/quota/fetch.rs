@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use super::rate::Rate;
+use super::accounts::Account;
 
 /// The state of one connection.
 #[derive(Default)]
@@ -24,20 +24,26 @@ pub struct Admission {
 }
 
 impl FetchGate {
-    /// A response that would exceed the quota is withheld once, unless it can never fit. It is then sent as soon as the
-    /// earlier usage is within the quota, and the client is throttled afterwards.
-    pub fn admit(&self, rate: &Rate, now: Duration, bytes: u64, per_second: f64) -> Admission {
-        let may_overdraw = self.has_withheld.get() || bytes as f64 > rate.windows().allowance(per_second);
-        let debt = rate.record(now, 0, per_second);
-        let throttle = rate.record(now, bytes, per_second);
-        let is_sent = throttle.is_zero() || (may_overdraw && debt.is_zero());
-        if bytes > 0 {
-            self.has_withheld.set(!is_sent);
+    /// A response that would exceed the quota is withheld, but never twice in a row. One that can never fit is sent at
+    /// once if the earlier usage is within the quota.
+    pub fn admit(&self, account: &Account, now: Duration, bytes: usize, per_second: f64) -> Admission {
+        let earlier = account.rate.record(now, 0, per_second);
+        let throttle = account.rate.record(now, bytes as u64, per_second);
+        if bytes == 0 {
+            return Admission { is_sent: true, throttle };
         }
-        if is_sent {
+        let never_fits = bytes as f64 > account.rate.windows().allowance(per_second);
+        let is_sent = throttle.is_zero() || self.has_withheld.get() || (never_fits && earlier.is_zero());
+        self.has_withheld.set(!is_sent);
+        if !is_sent {
+            account.rate.take_back(bytes as u64);
+            return Admission { is_sent, throttle: if never_fits { earlier } else { throttle } };
+        }
+        if throttle.is_zero() {
             return Admission { is_sent, throttle };
         }
-        rate.take_back(bytes);
-        Admission { is_sent, throttle: if may_overdraw { debt } else { throttle } }
+        // The windows forget an overdraft before it is repaid. The bucket keeps it, for all of the client's connections.
+        let (Ok(debt) | Err(debt)) = account.tokens.take(now, bytes, per_second, Duration::ZERO, false);
+        Admission { is_sent, throttle: throttle.max(debt) }
     }
 }

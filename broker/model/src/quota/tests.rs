@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::accounts::Accounts;
+use super::accounts::{Account, Accounts};
 use super::connections::{ConnectionRates, Verdict};
 use super::fetch::FetchGate;
 use super::find::{Found, Holder, Name, QuotaEntity, QuotaTable};
@@ -230,41 +230,46 @@ fn connections_come_as_fast_as_they_may() {
 
 /// One connection for each response size, all under one quota. Each waits out its throttle, and pauses between
 /// fetches. Returns the bytes that each received in 1 000 s.
-fn fetched<const N: usize>(windows: Windows, per_second: f64, connections: [(u64, Duration); N]) -> [u64; N] {
-    let rate = Rate::new(windows);
+fn fetched<const N: usize>(windows: Windows, per_second: f64, connections: [(usize, Duration); N]) -> [usize; N] {
+    let account = Account { rate: Rate::new(windows), tokens: Tokens::default() };
     let mut connections = connections.map(|(bytes, pause)| (START, bytes, pause, FetchGate::default(), 0));
     loop {
         let (now, bytes, pause, gate, received) = connections.iter_mut().min_by_key(|(now, ..)| *now).unwrap();
         if *now >= START + 1000 * SECOND {
             return connections.map(|(.., received)| received);
         }
-        let admission = gate.admit(&rate, *now, *bytes, per_second);
+        let admission = gate.admit(&account, *now, *bytes, per_second);
         *received += if admission.is_sent { *bytes } else { 0 };
         *now += admission.throttle + *pause;
     }
 }
 
+/// The quota allows 25 MB. A withheld response costs throughput.
 #[test]
 fn a_consumer_gets_batches_of_any_size_at_about_its_rate() {
     for bytes in [1_000, 100_000, 249_000, 251_000, 300_000, 1_000_000] {
         let [received] = fetched(windows(), 25_000.0, [(bytes, SECOND / 100)]);
-        assert!((20_000_000..35_000_000).contains(&received), "{received} bytes in batches of {bytes}");
+        assert!((17_000_000..26_500_000).contains(&received), "{received} bytes in batches of {bytes}");
     }
     let [received] = fetched(Windows::new(1, SECOND), 25_000.0, [(100_000, SECOND / 100)]);
-    assert!((20_000_000..35_000_000).contains(&received), "{received} bytes with one window");
+    assert!((24_000_000..26_000_000).contains(&received), "{received} bytes with one window");
 }
 
 #[test]
-fn small_fetches_do_not_starve_a_large_one_under_the_same_quota() {
-    let [small, large] = fetched(windows(), 25_000.0, [(1_000, SECOND / 10), (240_000, SECOND / 100)]);
-    assert!(small > 1_000_000 && large > 1_000_000 && small + large < 30_000_000, "{small} and {large} bytes");
+fn no_connection_starves_another_under_the_same_quota() {
+    for bytes in [240_000, 300_000, 1_000_000] {
+        let [small, large] = fetched(windows(), 25_000.0, [(1_000, SECOND / 10), (bytes, SECOND / 100)]);
+        assert!(small > 50_000 && large > 10_000_000 && small + large < 28_000_000, "{small} and {large} bytes");
+        let all = fetched(windows(), 25_000.0, [(bytes, SECOND / 100); 4]);
+        assert!(all.iter().all(|received| *received > 3_000_000) && all.iter().sum::<usize>() < 35_000_000, "{all:?}");
+    }
 }
 
 #[test]
 fn a_response_that_fits_later_is_withheld_and_not_charged() {
-    let (rate, gate) = (Rate::new(windows()), FetchGate::default());
-    assert!(gate.admit(&rate, START, 200_000, 25_000.0).is_sent);
-    let second = gate.admit(&rate, START, 200_000, 25_000.0);
+    let (account, gate) = (Account { rate: Rate::new(windows()), tokens: Tokens::default() }, FetchGate::default());
+    assert!(gate.admit(&account, START, 200_000, 25_000.0).is_sent);
+    let second = gate.admit(&account, START, 200_000, 25_000.0);
     assert_eq!((second.is_sent, second.throttle), (false, 6 * SECOND));
-    assert_eq!(rate.record(START, 50_000, 25_000.0), Duration::ZERO);
+    assert_eq!(account.rate.record(START, 50_000, 25_000.0), Duration::ZERO);
 }
