@@ -133,6 +133,10 @@ fn the_lag_passes_over_markers_and_aborted_records() {
     assert_eq!(member.fetch(100, 0, &[]).unwrap().delivered, []);
     await_true("a lag of 0", || start_and_lag(&mut client) == (8, 0));
     await_true("a lag of 0 in the metrics", || broker.metric("thalweg_groups_lag_max_records") == 0);
+    transaction(&mut client, 5, false);
+    transaction(&mut client, 6, true);
+    member.close().unwrap();
+    await_true("the start at the next record after the member has left", || start_and_lag(&mut client) == (10, 2));
 }
 
 /// A single quota window has no allowance.

@@ -22,6 +22,9 @@ use crate::shards::share_partitions::Hosted;
 /// Maximum reads of a partition when other members acquire the records first.
 const ATTEMPTS_MAX: usize = 3;
 
+/// The size of a read that only looks for the next deliverable record.
+const SKIP_READ_BYTES: usize = 64 << 10;
+
 /// One partition to read.
 #[derive(Clone, Debug)]
 pub struct Item {
@@ -102,46 +105,88 @@ async fn acquire_one(
     hosted.with(|share| share.set_limits(settings.limits))?;
     let mut got = Got { slot: item.slot, ..Got::default() };
     for _ in 0..ATTEMPTS_MAX {
-        let Some((log, from, end)) = next_read(core, item, &hosted, settings.read_committed)? else { return Ok(got) };
-        let read = thalweg_storage::log::read(&log, from, end, size_max_bytes).await;
-        let read = read.map_err(|error| errors::of_storage(&error))?;
-        if read.out_of_range {
-            // The log start moved during the read. The empty result must not pass for a gap.
-            continue;
-        }
-        let batches = headers(&read.batches);
-        let until = batches.last().map_or(end, |batch| batch.next_offset().min(end));
-        let aborted = if settings.read_committed {
-            aborted_transactions(&log, from, until).await.map_err(|error| errors::of_storage(&error))?
-        } else {
-            Vec::new()
-        };
-        let visible = visible(&batches, &aborted);
-        let read_offsets = Read { from: from.0, until: until.0, batches: &visible };
+        let Some(found) = read(core, &hosted, settings.read_committed, size_max_bytes).await? else { break };
         let start_before = hosted.with(|share| share.start_offset())?;
-        got.acquired = hosted.with(|share| share.acquire(member, &read_offsets, wanted, core.now()))?;
+        got.acquired = hosted.with(|share| share.acquire(member, &found.offsets(), wanted, core.now()))?;
         core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
-            got.records = up_to(read.batches, KafkaOffset(last.last));
+            got.records = up_to(found.chunks, KafkaOffset(last.last));
             core.recorder.note_fetched(item.group, got.size_bytes() as u64, got.record_count().unsigned_abs());
-            return Ok(got);
+            break;
         }
-        if let Some(change) = hosted.with(|share| share.progress_since(start_before))? {
-            // No request waits for this write. After a failure the offsets are skipped again.
-            drop(core.keep_share(&hosted, change));
-        }
+        keep_progress(core, &hosted, start_before)?;
     }
     Ok(got)
+}
+
+/// Moves the start offset over markers and aborted records, when a member leaves and may have been the last to fetch.
+pub(super) async fn skip_gaps(core: &Rc<Core>, hosted: &Rc<Hosted>) -> Result<(), ErrorCode> {
+    let read_committed = core.share_settings(&hosted.key.group).read_committed;
+    for _ in 0..ATTEMPTS_MAX {
+        let Some(found) = read(core, hosted, read_committed, SKIP_READ_BYTES).await? else { break };
+        let start_before = hosted.with(|share| share.start_offset())?;
+        hosted.with(|share| share.skip_gap(&found.offsets()))?;
+        keep_progress(core, hosted, start_before)?;
+        if !found.visible.is_empty() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// No request waits for this write. After a failure the offsets are skipped again.
+fn keep_progress(core: &Rc<Core>, hosted: &Rc<Hosted>, start_before: i64) -> Result<(), ErrorCode> {
+    if let Some(change) = hosted.with(|share| share.progress_since(start_before))? {
+        drop(core.keep_share(hosted, change));
+    }
+    Ok(())
+}
+
+/// The batches of one read, which covers the offsets `from..until`.
+struct Found {
+    chunks: Vec<Bytes>,
+    from: KafkaOffset,
+    until: KafkaOffset,
+    visible: Vec<(i64, i64)>,
+}
+
+impl Found {
+    fn offsets(&self) -> Read<'_> {
+        Read { from: self.from.0, until: self.until.0, batches: &self.visible }
+    }
+}
+
+/// Reads from the first available offset. `None` if there is none.
+async fn read(
+    core: &Rc<Core>,
+    hosted: &Rc<Hosted>,
+    read_committed: bool,
+    size_max_bytes: usize,
+) -> Result<Option<Found>, ErrorCode> {
+    let Some((log, from, end)) = next_read(core, hosted, read_committed)? else { return Ok(None) };
+    let read = thalweg_storage::log::read(&log, from, end, size_max_bytes).await;
+    let read = read.map_err(|error| errors::of_storage(&error))?;
+    if read.out_of_range {
+        // The log start moved during the read. The empty result must not pass for a gap up to the end.
+        return Ok(Some(Found { chunks: Vec::new(), from, until: from, visible: Vec::new() }));
+    }
+    let batches = headers(&read.batches);
+    let until = batches.last().map_or(end, |batch| batch.next_offset().min(end));
+    let aborted = if read_committed {
+        aborted_transactions(&log, from, until).await.map_err(|error| errors::of_storage(&error))?
+    } else {
+        Vec::new()
+    };
+    Ok(Some(Found { chunks: read.batches, from, until, visible: visible(&batches, &aborted) }))
 }
 
 /// The range to read, if records may be available.
 fn next_read(
     core: &Rc<Core>,
-    item: &Item,
     hosted: &Rc<Hosted>,
     read_committed: bool,
 ) -> Result<Option<(LogRef, KafkaOffset, KafkaOffset)>, ErrorCode> {
-    let partition = core.partition_here(item.group)?;
+    let partition = core.partition_here(hosted.group)?;
     let (log, start, end) = {
         let partition = partition.borrow();
         let end = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };

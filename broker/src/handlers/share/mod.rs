@@ -170,6 +170,8 @@ async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
         // A failed write is harmless: the records are also available after a reload.
         let _ = written.await;
     }
+    // After a failure the next fetch skips them.
+    let _ = fetch::skip_gaps(&core, &hosted).await;
 }
 
 /// Whether the share group has members, according to this node's coordinator. Fails for an unknown group.

@@ -83,6 +83,12 @@ impl SharePartition {
         given.pieces
     }
 
+    /// Skips the offsets of `read` before its first batch, without acquiring any records.
+    pub fn skip_gap(&mut self, read: &Read<'_>) {
+        self.pass_over(read.from, read.batches.first().map_or(read.until, |(first, _)| *first));
+        self.move_start();
+    }
+
     fn is_full(&self) -> bool {
         self.in_flight() >= self.limits.records_in_flight_max
     }
