@@ -44,7 +44,7 @@ fn records_have_these_bytes() {
 fn damaged_records_are_refused() {
     let decode = |bytes: &'static [u8]| WalRecord::decode(Bytes::from_static(bytes));
     assert_eq!(decode(b""), Err(RecordError::Short { len: 0 }));
-    assert_eq!(decode(b"\x0b\0\0\0\0\0\0\0\0"), Err(RecordError::UnknownKind(11)));
+    assert_eq!(decode(b"\xff\0\0\0\0\0\0\0\0"), Err(RecordError::UnknownKind(255)));
     assert_eq!(decode(b"\x02\0\0\0\0\0\0\0\0!"), Err(RecordError::TrailingBytes { kind: 2, left: 1 }));
     for (record, _) in golden_records() {
         let bytes = record.encode();
