@@ -178,7 +178,7 @@ mod tests {
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
             remembers: thalweg_raft_types::Term::ZERO,
-incarnation: thalweg_raft_types::Incarnation::ZERO,
+            incarnation: thalweg_raft_types::Incarnation::ZERO,
         };
         pool.run_until(store.create(GROUP, descriptor, LogConfig::default())).unwrap();
         let (host, shards) = (Quiet(store), Coordinators::default());

@@ -133,7 +133,12 @@ impl Records {
     /// Each producer's batches are in order, and each acknowledged one is at its offset.
     pub(super) fn holds(&self, acknowledged: &BTreeMap<BatchName, i64>) -> Result<(), String> {
         let (mut last, mut found) = (BTreeMap::new(), BTreeMap::new());
-        for header in self.0.values().map(|batch| header(batch)).filter(|header| header.base_sequence >= 0) {
+        for header in self
+            .0
+            .values()
+            .map(|batch| header(batch))
+            .filter(|header| header.has_producer_id() && header.base_sequence >= 0)
+        {
             let (producer, sequence) = name(header.producer_id, header.producer_epoch, header.base_sequence);
             if last.insert(producer, sequence).is_some_and(|before| before >= sequence) {
                 return Err(format!("sequence {sequence} of producer {producer} twice, or too late"));
@@ -158,8 +163,8 @@ pub(super) fn offsets(batch: &[u8]) -> Range<i64> {
 
 fn records(batch: &[u8]) -> Vec<Record> {
     let view = BatchView::first(batch).unwrap();
-    let (base, mut records, mut all) = (view.header.base_offset.0, view.records(RECORDS_SIZE_MAX).unwrap(), Vec::new());
-    while let Some(record) = records.next() {
+    let (base, mut all) = (view.header.base_offset.0, Vec::new());
+    for record in view.records(RECORDS_SIZE_MAX).unwrap() {
         let record = record.unwrap();
         all.push((
             base + i64::from(record.offset_delta),

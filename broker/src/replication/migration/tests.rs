@@ -96,7 +96,7 @@ impl Node {
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
             remembers: Term::ZERO,
-incarnation: thalweg_raft_types::Incarnation::ZERO,
+            incarnation: thalweg_raft_types::Incarnation::ZERO,
         };
         node.pool.run_until(node.stores[0].create(GROUP, descriptor, LogConfig::default())).unwrap();
         node.stores[0].persist_hard_state(GROUP, HardState { term: Term(1), vote: 1, commit: RaftIndex::ZERO });

@@ -220,7 +220,7 @@ mod tests {
 
         /// The changes and creations for an image that includes all these commands.
         fn after(&mut self, commands: impl IntoIterator<Item = Command>) -> (Vec<Change>, Vec<GroupId>) {
-            commands.into_iter().for_each(|command| drop(self.image.apply(command).unwrap()));
+            commands.into_iter().for_each(|command| _ = self.image.apply(command).unwrap());
             let mut reconciler = std::mem::take(&mut self.reconciler);
             let plan = reconciler.plan(Arc::new(self.image.clone()), self);
             self.reconciler = reconciler;

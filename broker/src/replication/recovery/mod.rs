@@ -174,7 +174,7 @@ mod tests {
     pub(super) fn cluster(nodes: i32) -> ClusterImage {
         let mut image = ClusterImage::default();
         image.apply(Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }).unwrap();
-        (1..=nodes).for_each(|node| drop(image.apply(register(node, 1)).unwrap()));
+        (1..=nodes).for_each(|node| _ = image.apply(register(node, 1)).unwrap());
         let (name, assignments, configs) = ("t".to_owned(), vec![vec![1, 2, 3]], Default::default());
         image.apply(Command::CreateTopic { name, id: TOPIC, internal: false, assignments, configs }).unwrap();
         image

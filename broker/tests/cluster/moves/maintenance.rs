@@ -84,7 +84,7 @@ fn a_node_in_maintenance_leads_nothing_and_stays_in_sync_until_it_is_over() {
             state: NodeState::Maintenance,
             is_full: false,
             is_owed_vote: false,
-lacking_replicas: 0,
+            lacking_replicas: Vec::new(),
             damaged: 0,
             dead_drives: 0,
             build: Some(Build {
