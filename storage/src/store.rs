@@ -1,6 +1,6 @@
-//! All logs of one core over that core's write-ahead log: opening, persisting, checkpoints, and the background.
+//! The store: all logs of one core and their shared write-ahead log, with recovery, checkpoints and background tasks.
 //!
-//! This file says what a store is; what it does is one file per flow below `store/`.
+//! This file defines the store's state and its basic operations. Each other flow has its own file in `store/`.
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -58,41 +58,41 @@ use self::deleter::Deleter;
 use self::direct::DirectWriter;
 use self::scrub::Scrubber;
 
-/// What one core's store is told.
+/// The configuration of one core's store.
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
     pub core: usize,
     pub log_dirs: Vec<PathBuf>,
-    /// Others of `log.dirs`, whose drives are dead: nothing there is touched.
+    /// The other directories of `log.dirs`, whose drives have failed. They are never accessed.
     pub lost_dirs: Vec<PathBuf>,
-    /// Its `dir` is `<core dir>/wal`; the checkpoint lies beside it.
+    /// Its `dir` is `<core dir>/wal`. The checkpoint is `<core dir>/checkpoint`.
     pub wal: WalConfig,
-    /// Memory for entries that segments have, kept behind the tail to serve readers.
+    /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
-    /// Memory for pieces of segments that were read.
+    /// Memory for data read from segments.
     pub read_cache_bytes: usize,
     pub open_files_max: usize,
-    /// What recovered logs obey until `PartitionLog::set_config`.
+    /// The settings of recovered logs until `PartitionLog::set_config` is called.
     pub log_config: LogConfig,
-    /// Committed bytes of a log that make it worth flushing.
+    /// A log is flushed once it has this many committed, unflushed bytes.
     pub flush_bytes: usize,
     /// Batches from this size on are written directly to their segments, where their logs allow it.
     pub direct_min_bytes: Option<usize>,
-    /// The largest piece read ahead of a sequential reader.
+    /// The largest read-ahead for a sequential reader.
     pub read_ahead_bytes: usize,
     /// `producer.id.expiration.ms`, until [`Store::set_producer_id_expiration`].
     pub producer_id_expiration_ms: i64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_id_expiration_check_interval_ms: i64,
-    /// `log.initial.task.delay.ms`: from the start to the first look for what retention lets go.
+    /// `log.initial.task.delay.ms`: the delay between startup and the first retention check.
     pub initial_task_delay_ms: i64,
     /// `log.retention.check.interval.ms`
     pub retention_check_interval_ms: i64,
-    /// What compaction may use on this core.
+    /// The budget of compaction on this core.
     pub compaction: CompactionBudget,
     /// Replaces every budget, in tests.
     pub limits: Option<CoreLimits>,
-    /// How many cores there are: which groups are this one's.
+    /// The number of cores, which determines the groups that this core owns.
     pub cores: usize,
 }
 
@@ -138,7 +138,7 @@ impl StoreConfig {
     }
 }
 
-/// One core's storage. Clones are handles to the same; they stay on their core.
+/// One core's storage. Clones are handles to the same store, and stay on that core.
 #[derive(Clone)]
 pub struct Store {
     inner: Rc<Inner>,
@@ -149,41 +149,41 @@ struct Inner {
     shared: Rc<CoreShared>,
     wal: Wal,
     logs: RefCell<GroupMap<LogRef>>,
-    /// Logs on their way to or from another core.
+    /// Logs that are migrating to or from another core.
     parked: RefCell<GroupMap<migrate::Parked>>,
     owners_at_start: Owners,
     /// One checkpoint at a time.
     checkpointing: Gate,
     direct: DirectWriter,
     deleter: Deleter,
-    /// Something for the deleter.
+    /// Wakes the deleter.
     removals: Signal,
     compactor: Compactor,
     scrubber: Scrubber,
     closing: Cell<bool>,
-    /// Bytes persisted since the fill of the write-ahead log was looked at.
+    /// Bytes appended since the write-ahead log's usage was last checked.
     unchecked_bytes: Cell<usize>,
-    /// Bytes appended since it was looked how much room there is, and how many may be until the next look.
+    /// Bytes appended since the last free-space check.
     unlooked_bytes: Cell<u64>,
-    /// As of the last look.
+    /// The result of the last free-space check.
     is_low_on_space: Cell<bool>,
-    /// What may be appended until the next look: a core that is busy looks late.
+    /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
     room_bytes: Cell<u64>,
     look_after_bytes: Cell<u64>,
     look_wanted: Signal,
     producer_id_expiration_ms: Cell<i64>,
-    /// When the background next looks at producers, and at what retention lets go.
+    /// The times of the next producer expiration and the next retention check.
     producers_due: Cell<TimestampMs>,
     retention_due: Cell<TimestampMs>,
     /// Counts the moves of logs to other directories.
     moves: Cell<u64>,
     /// One move at a time.
     moving: Gate,
-    /// Moves that the last stop cut short, until they are taken up.
+    /// Moves that the last shutdown or crash interrupted, until they are resumed.
     unfinished_moves: RefCell<Vec<UnfinishedMove>>,
 }
 
-/// Bytes appended before the fill of the write-ahead log is looked at again.
+/// The bytes appended between two checks of the write-ahead log's usage.
 const FILL_CHECK_BYTES: usize = 256 << 10;
 
 impl Store {
@@ -239,8 +239,8 @@ impl Store {
         self.inner.wal.append(&WalRecord::HardState { group, state })
     }
 
-    /// Only the commit index of the hard state has changed. A replica that forgets it is told again, so it is not worth a write of
-    /// its own.
+    /// Records a hard state in which only the commit index changed. The record triggers no write of its own, because a
+    /// replica that loses it learns the commit index again.
     ///
     /// # Panics
     /// When there is no such group.
@@ -249,8 +249,8 @@ impl Store {
         self.inner.wal.append_hint(&WalRecord::HardState { group, state });
     }
 
-    /// Raft has the group's members from entry `from` on. Nothing waits for it to be durable: until it is, the entries that
-    /// made them are.
+    /// Records the membership that takes effect at entry `from`. Callers need not wait for the record, because the
+    /// membership can be derived again from durable entries.
     ///
     /// # Panics
     /// When there is no such group.
@@ -259,11 +259,11 @@ impl Store {
         self.inner.wal.append(&WalRecord::Members { group, from, members })
     }
 
-    /// A snapshot takes the log's place: it is empty, and goes on behind `start`, with these members. One record makes that
-    /// durable; term and vote stay.
+    /// Replaces the log with an empty one that starts after `start` and has these members. One record makes that
+    /// durable. The term and the vote are kept.
     ///
     /// # Panics
-    /// When there is no such group, or it has more than that already: both are bugs of the caller.
+    /// When there is no such group, or it has already committed `start`. Both are bugs of the caller.
     pub fn install_snapshot(&self, group: GroupId, start: LogPoint, members: Bytes) -> LogRef {
         self.install_snapshot_with(group, start, members, ProducerState::default())
     }
@@ -320,8 +320,8 @@ impl Store {
         self.inner.wait_durable(self.inner.wal.last_appended()).await
     }
 
-    /// A damaged log begins anew: it is empty, and its group gives it everything again. One record makes that durable; term and vote
-    /// stay, and how far the log went. It may have another directory than before.
+    /// Replaces a damaged log with an empty one, in `dir` if given, which replication then refills. One record makes
+    /// that durable. The term, the vote and the position of the old log's last entry are kept.
     ///
     /// # Panics
     /// When there is no such group.
@@ -336,8 +336,8 @@ impl Store {
         self.inner.take_place(group, log)
     }
 
-    /// Packs the log's segments for a replica that lacks what Raft can no longer read. `None` when there is no such group, or it
-    /// cannot be said just now who belongs to it: to be tried again.
+    /// Packs the log's segments for a replica that needs entries before Raft's first index. Returns `None` if there is
+    /// no such group or its membership is not known yet. The caller should then retry.
     ///
     /// # Errors
     /// When the disk fails or is full, or a segment is damaged.
@@ -348,10 +348,10 @@ impl Store {
         }
     }
 
-    /// Makes ready for a log that another replica ships, of which `contents` says what is in it.
+    /// Prepares to receive a shipment from another replica. `contents` describes the shipment.
     ///
     /// # Errors
-    /// When the disk fails, or `contents` makes no sense.
+    /// When the disk fails, or `contents` is invalid.
     ///
     /// # Panics
     /// When there is no such group.
@@ -359,18 +359,20 @@ impl Store {
         Delivery::begin(self.existing(group), contents).await
     }
 
-    /// A log that was received whole takes the place of this replica's. One record makes that durable; term and vote stay.
+    /// Replaces this replica's log with a completely received shipment. One record makes that durable. The term and the
+    /// vote are kept.
     ///
     /// # Panics
-    /// When the delivery is not wanted any more.
+    /// When the delivery is no longer wanted.
     pub fn install(&self, group: GroupId, delivery: Delivery, members: Bytes) -> LogRef {
         let log = delivery.install(members);
         self.inner.wal.append(&WalRecord::Installed { group, state: encode_installed(&log) });
         self.inner.take_place(group, log)
     }
 
-    /// DeleteRecords: nothing before `offset` can be read any more. `None` if that is so already; else durable once
-    /// the record with this sequence is. Whole segments below are deleted in the background.
+    /// Advances the log start to `offset` (`DeleteRecords`). Returns the sequence of the record that makes it durable,
+    /// or `None` if the log already starts there or later. Whole segments below the start are deleted in the
+    /// background.
     ///
     /// # Errors
     /// When the offset is beyond the high watermark.
@@ -388,8 +390,8 @@ impl Store {
         self.log(group).unwrap_or_else(|| panic!("group {group} is not on core {}", self.inner.config.core))
     }
 
-    /// Begins a replica: its directory, and a record in the write-ahead log that is not waited for. Segment files appear
-    /// with the first flush.
+    /// Creates a replica's directory and appends a record to the write-ahead log, without waiting for it to be durable.
+    /// The first flush creates the segment files.
     ///
     /// # Errors
     /// When the directory cannot be created.
@@ -416,7 +418,7 @@ impl Store {
         Ok(log)
     }
 
-    /// The replica is gone; its files are deleted in the background. Nothing happens if it is not here.
+    /// Removes the replica. Its files are deleted in the background. Does nothing if the group is not on this core.
     pub fn remove(&self, group: GroupId) {
         let Some(log) = self.inner.logs.borrow_mut().remove(&group) else { return };
         log.borrow_mut().disk_state.removed = true;
@@ -426,8 +428,7 @@ impl Store {
         self.inner.removals.give();
     }
 
-    /// Waits until the directories of all replicas that were removed have gone, for good: others may be made in their places, also by other
-    /// cores.
+    /// Waits until the directories of all removed replicas are durably gone. Any core may then reuse their paths.
     ///
     /// # Errors
     /// When the disk fails or is full.
@@ -435,27 +436,28 @@ impl Store {
         self.inner.deleter.finish_removals(&self.inner).await
     }
 
-    /// Producers that wrote nothing for this long are forgotten from now on.
+    /// Sets how long an idle producer's state is kept.
     pub fn set_producer_id_expiration(&self, expiration_ms: i64) {
         self.inner.producer_id_expiration_ms.set(expiration_ms);
     }
 
-    /// A write found no space since the last one that succeeded: producers are to be refused.
+    /// Whether the disk is out of space. Produce requests must then be refused.
     pub fn is_disk_full(&self) -> bool {
         self.inner.shared.is_disk_full()
     }
 
-    /// Groups whose entries up to an index are in segments now: Raft need not keep them in memory. Taken once.
+    /// Takes the groups flushed since the last call, each with its flushed index. Raft may drop the entries up to that
+    /// index from memory.
     pub fn take_evictable(&self) -> Vec<(GroupId, RaftIndex)> {
         self.inner.shared.take_evictable()
     }
 
-    /// The last index of this group that segments hold.
+    /// The group's flushed index.
     pub fn evictable_up_to(&self, group: GroupId) -> Option<RaftIndex> {
         self.log(group).map(|log| log.borrow().evictable_up_to())
     }
 
-    /// Bytes of entries that no segment holds yet: part of the memory budget, beside `Wal::gathered_bytes`.
+    /// Bytes of unflushed entries. They count toward the memory budget, together with `Wal::gathered_bytes`.
     pub fn unflushed_bytes(&self) -> usize {
         self.inner.shared.memory.unflushed_bytes.get()
     }
@@ -484,7 +486,7 @@ impl Store {
 }
 
 impl Inner {
-    /// The write-ahead log may need a checkpoint soon.
+    /// Counts appended bytes, and requests a checkpoint or a free-space check when one is due.
     fn note_appended(&self, bytes: usize) {
         let unchecked = self.unchecked_bytes.get() + bytes;
         if unchecked < FILL_CHECK_BYTES {
@@ -504,7 +506,7 @@ impl Inner {
         }
     }
 
-    /// The log goes on as another one.
+    /// Replaces the group's log with `log`.
     fn take_place(&self, group: GroupId, log: PartitionLog) -> LogRef {
         self.shared.damages.forget(group);
         let log = Rc::new(RefCell::new(log));
@@ -528,7 +530,7 @@ impl Inner {
         logs.into_iter().map(|(_, log)| log).collect()
     }
 
-    /// Waits until the record with this sequence is on the device.
+    /// Waits until the record with this sequence is durable.
     async fn wait_durable(&self, sequence: WalSequence) -> Result<(), StorageError> {
         if sequence > self.wal.durable() {
             self.wal.flush_all();

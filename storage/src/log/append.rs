@@ -1,4 +1,4 @@
-//! Entries at the log's end: appended, and taken back while Raft has not committed them.
+//! Appends entries to the log, and truncates uncommitted entries on a conflict.
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, RecordError};
@@ -9,7 +9,8 @@ use super::tail::TailEntry;
 use super::transactions::{Control, Part};
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
-/// Why an entry cannot follow the log's last one. From a live leader that is a bug; from a file it is damage.
+/// Why an entry cannot follow the log's last entry. This means a bug if the entry came from a live leader, and damage
+/// if it came from a file.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AppendError {
     #[error("entry {index} would leave a gap after entry {last}")]
@@ -27,17 +28,19 @@ pub enum AppendError {
 }
 
 impl PartitionLog {
-    /// Appends at the tail; an entry that is there already, and all behind it, are replaced (a Raft conflict).
+    /// Appends an entry. If its index is already in the log (a Raft conflict), that entry and all later ones are
+    /// replaced.
     ///
     /// # Panics
-    /// When the entry cannot follow: the leader stamps batches with this log's `next_offset`, so that is a bug.
+    /// When the entry cannot follow the log. That is a bug, because the leader stamps batches with this log's
+    /// `next_offset`.
     pub fn append(&mut self, entry: LogEntry) {
         if let Err(error) = self.try_append(entry) {
             panic!("group {}: {error}", self.group);
         }
     }
 
-    /// As [`Self::append`], for entries from a file. Nothing is changed when it fails.
+    /// Like [`Self::append`], for entries from a file or a peer. A failure leaves the log unchanged.
     ///
     /// # Errors
     /// When the entry cannot follow.
@@ -53,7 +56,7 @@ impl PartitionLog {
         let entry = TailEntry { entry, base_offset, next_offset, undo, part };
         add(&self.shared.memory.unflushed_bytes, entry.size_bytes());
         self.tail.push(entry);
-        // No file tells of Raft-only entries, and of terms only those that have records.
+        // Only batches change the files: they hold no Raft-only entries and no terms without records.
         self.disk_state.incomplete |= is_batch;
         self.assert_order();
         Ok(())
@@ -90,7 +93,7 @@ impl PartitionLog {
         Ok(header)
     }
 
-    /// Forgets the entries from `index` on, none of which is committed.
+    /// Removes the entries from `index` on. They must be uncommitted.
     fn truncate(&mut self, index: RaftIndex) {
         assert!(index > self.commit, "{}: truncating committed entry {index}", self.group);
         if self.last_index() >= index {
@@ -106,7 +109,7 @@ impl PartitionLog {
         self.terms.truncate(index);
     }
 
-    /// The whole tail goes, with the log or because a snapshot replaces it.
+    /// Releases the whole tail and subtracts it from the core's memory use.
     pub(super) fn forget_tail(&mut self) {
         while let Some(entry) = self.tail.pop_back() {
             let memory = &self.shared.memory;
@@ -118,7 +121,7 @@ impl PartitionLog {
     }
 }
 
-/// What a control batch says; `None` for others.
+/// Parses a control batch. Returns `None` for any other entry.
 fn check_control(header: Option<&BatchHeader>, entry: &LogEntry) -> Result<Option<Control>, AppendError> {
     let Some(header) = header else { return Ok(None) };
     Control::of(header, &entry.data).map_err(|source| AppendError::NotABatch { index: entry.index, source })

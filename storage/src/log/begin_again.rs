@@ -1,4 +1,4 @@
-//! A log that is replaced by a snapshot: empty, it goes on from a later place.
+//! Replaces a log with an empty one, after a snapshot or after damage.
 
 use std::rc::Rc;
 
@@ -10,9 +10,9 @@ use super::{LogDescriptor, LogPoint, PartitionLog, ProducerState};
 use crate::types::{HardState, RaftIndex, Term};
 
 impl PartitionLog {
-    /// Where this log begins for Raft and for readers alike, and who belonged to the group there: what a replica that is
-    /// further behind may begin with. `None` for a log with its whole history, and where compaction left records that are
-    /// no entries of Raft's any more.
+    /// The point at which the log starts for both Raft and consumers, with the membership at that point. A replica that
+    /// is further behind can start from it. `None` if the log has its whole history, or if compaction left records
+    /// before Raft's first entry.
     pub fn beginning(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
         let start = self.compacted;
         (start.index > RaftIndex::ZERO && !self.has_records_before_entries())
@@ -38,8 +38,9 @@ impl PartitionLog {
         self.segments.front().is_some_and(|segment| segment.base_offset < self.compacted.next_offset)
     }
 
-    /// The log that takes this one's place, in the same directory. This one is over: its files go before the first segment of
-    /// the new one is written, which only writes what is behind the snapshot's record on the device.
+    /// Returns an empty log that starts after the snapshot at `start`, in the same directory, and ends this log. The
+    /// old files are removed before the new log writes its first segment. That write happens only after the snapshot's
+    /// record is durable.
     pub(crate) fn begin_again(&mut self, start: LogPoint, members: Bytes) -> Self {
         let descriptor = LogDescriptor { start, ..self.descriptor.as_ref().clone() };
         let mut log = Self::new(self.group, descriptor, Rc::clone(&self.config), Rc::clone(&self.shared));
@@ -49,7 +50,8 @@ impl PartitionLog {
         log
     }
 
-    /// The log that takes this one's place when its files are damaged: empty, to be read again from the group. Term and vote stay.
+    /// Returns an empty log that replaces this damaged one and is refilled by replication. It keeps the term and the
+    /// vote.
     pub(crate) fn begin_anew(&mut self, descriptor: LogDescriptor) -> Self {
         let mut log = Self::new(self.group, descriptor, Rc::clone(&self.config), Rc::clone(&self.shared));
         log.hard_state = HardState { commit: RaftIndex::ZERO, ..self.hard_state };
@@ -57,15 +59,18 @@ impl PartitionLog {
         log
     }
 
-    /// What a log that begins anew says of itself. It remembers how far this one went, or the one before it where this one had not read as
-    /// much again: until it has, it votes for nobody who has less. What an earlier replica promised it cannot know.
+    /// The descriptor of the empty log that replaces this one. It records this log's last entry, or that of an earlier
+    /// lost log if this one had not caught up with it. Until the new log reaches that entry, the replica refuses to
+    /// vote for a candidate with a shorter log. The term stays zero if the limit came from an earlier replica on this
+    /// node, whose log is unknown.
     pub(crate) fn descriptor_anew(&self) -> LogDescriptor {
         let old = &self.descriptor;
         let (last, last_term) = (self.last_index(), self.term_at(self.last_index()).unwrap_or(Term::ZERO));
         let (remembers, votes_from) = if self.commit >= old.votes_from {
             (last_term, last)
         } else if old.remembers > Term::ZERO {
-            // Both of one log: a later term with an earlier index is further, and no log may ever have the later one of each.
+            // Compare term and index as a pair, as Raft does. The highest term combined with the highest index may name
+            // an entry that no log ever has.
             (last_term, last).max((old.remembers, old.votes_from))
         } else {
             (Term::ZERO, last.max(old.votes_from))
@@ -73,19 +78,19 @@ impl PartitionLog {
         LogDescriptor { start: LogPoint::default(), votes_from, remembers, ..old.as_ref().clone() }
     }
 
-    /// `log` goes on in this one's directory.
+    /// Hands this log's directory over to `log`, and ends this log.
     pub(super) fn give_way(&mut self, log: &mut Self) {
-        // A flush of the old one that is under way ends first.
+        // The shared gate makes the new log wait for a running flush of the old one.
         log.writing = self.writing.clone();
         log.direct.allowed = self.direct.allowed;
         log.disk_state.incomplete = true;
         self.end();
     }
 
-    /// Nothing is read or written through this log any more. Its files stay.
+    /// Ends all reads and writes through this log. Its files stay.
     pub(crate) fn end(&mut self) {
         self.disk_state.removed = true;
-        // Whoever waits for the disk to read the old one must leave nothing of it in the caches.
+        // Reads in flight must not put the old log's data back into the caches.
         self.segments.iter().for_each(|segment| segment.identity.retire(Files::Over));
         let dir = &self.descriptor.dir;
         self.shared.files.close_matching(|open| open.starts_with(dir));

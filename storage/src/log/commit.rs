@@ -1,4 +1,4 @@
-//! What Raft has committed becomes visible, may be flushed, and can no longer be taken back.
+//! Commits entries. A committed entry is visible to consumers, may be flushed, and is never truncated.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
@@ -17,7 +17,8 @@ pub struct LogStartError {
 }
 
 impl PartitionLog {
-    /// Entries up to `index` are committed. Gives the high watermark; an index that is committed already changes nothing.
+    /// Commits the entries up to `index` and returns the high watermark. An index that is already committed has no
+    /// effect.
     ///
     /// # Panics
     /// When there is no such entry.
@@ -64,7 +65,7 @@ impl PartitionLog {
         self.replicated_start
     }
 
-    /// DeleteRecords: nothing before `offset` can be read any more. False if that is so already.
+    /// Advances the log start to `offset` (`DeleteRecords`). Returns false if the log already starts there or later.
     ///
     /// # Errors
     /// When the offset is beyond the high watermark.
@@ -87,7 +88,7 @@ impl PartitionLog {
         self.flushed_producers.expire(now, expiration_ms);
     }
 
-    /// Producers as of the commit index: what is appended behind it is recorded again at recovery.
+    /// The producer state at the commit index. Recovery applies the uncommitted entries to it again.
     pub(crate) fn committed_producers(&self) -> ProducerState {
         let mut producers = self.producers.clone();
         let uncommitted: Vec<_> = self.tail.from(self.commit.next()).filter_map(|entry| entry.undo.clone()).collect();
@@ -95,8 +96,7 @@ impl PartitionLog {
         producers
     }
 
-    /// Gives memory back: entries that segments hold as well, the oldest first, until `bytes` are free. Says how many
-    /// were freed.
+    /// Evicts flushed entries from memory, oldest first, until `bytes` are freed. Returns the number of bytes freed.
     pub(crate) fn evict(&mut self, bytes: usize) -> usize {
         let mut freed = 0;
         while freed < bytes && self.tail.front().is_some_and(|entry| entry.entry.index <= self.flushed.index) {
@@ -107,7 +107,7 @@ impl PartitionLog {
         freed
     }
 
-    /// Gives back the entries up to `index`, which segments hold in another form.
+    /// Evicts the flushed entries up to `index`, so that readers get the segments' version of them.
     pub(super) fn evict_up_to(&mut self, index: RaftIndex) {
         let evictable = index.min(self.flushed.index);
         let mut freed = 0;

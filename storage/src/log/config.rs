@@ -1,13 +1,13 @@
-//! The topic settings that a partition's log obeys, under Kafka's names with the unit last.
+//! The topic settings of a partition's log, named as in Kafka with the unit last.
 
-/// Per topic; replaced at any time with `PartitionLog::set_config`.
+/// The settings of one topic. `PartitionLog::set_config` can replace them at any time.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LogConfig {
     /// `segment.bytes`
     pub segment_bytes: u64,
     /// `segment.ms`
     pub segment_ms: i64,
-    /// This segment's share of `segment.jitter.ms`, drawn by the caller: this crate draws nothing.
+    /// The jitter drawn from `segment.jitter.ms`. The caller draws it, because this crate uses no randomness.
     pub segment_jitter_ms: i64,
     /// `index.interval.bytes`
     pub index_interval_bytes: u64,
@@ -56,7 +56,7 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
-    /// `segment.ms`, or what lets `max.compaction.lag.ms` be kept: only what is sealed is compacted
+    /// `segment.ms`, capped by `max.compaction.lag.ms` on compacted topics because only sealed segments are compacted
     /// (`LogConfig.maxSegmentMs`).
     pub(super) fn segment_age_max_ms(&self) -> i64 {
         let lag_ms = if self.compact_enabled { self.max_compaction_lag_ms } else { i64::MAX };

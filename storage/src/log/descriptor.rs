@@ -1,4 +1,4 @@
-//! What a partition replica is: written once into the write-ahead log when it is created, and into every checkpoint.
+//! The descriptor of a partition replica. It is written to the write-ahead log at creation, and into every checkpoint.
 
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ const WITH_VOTES_FROM: u16 = 2;
 const WITH_LOST_LOG_TERM: u16 = 3;
 const WITH_INCARNATION: u16 = 4;
 
-/// Identity and place of one partition replica. Format: `docs/formats/checkpoint.md`.
+/// The identity and location of one partition replica. Format: `docs/formats/checkpoint.md`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogDescriptor {
     pub topic_id: [u8; 16],
@@ -24,21 +24,22 @@ pub struct LogDescriptor {
     pub partition: PartitionIndex,
     /// The partition's own directory, `<log.dir>/<topic>-<partition>`.
     pub dir: PathBuf,
-    /// Raft ids of the group's first voters.
+    /// The Raft ids of the group's initial voters.
     pub voters: Vec<u64>,
     pub created: TimestampMs,
-    /// Where the log begins: the last entry that a snapshot replaced. Zeros for a log with its whole history.
+    /// The last entry that a snapshot replaced. The log starts after it. All zeros for a log with its whole history.
     pub start: LogPoint,
-    /// The entry up to which a replica that came to its group later must have read before it votes: an earlier replica on
-    /// the same node may have promised what this one knows nothing of. Zero for one that was there from the beginning.
+    /// The index that a replica added later must reach before it votes, because an earlier replica on the same node may
+    /// have voted or acknowledged entries. Zero for an initial member of the group.
     pub votes_from: RaftIndex,
-    /// The term of that entry, where this very replica had it and began anew: it can tell whose log goes as far. Else zero.
+    /// The term of the entry at `votes_from`, if this replica held that entry before it discarded its log. The replica
+    /// can then tell whether a candidate's log is as up to date as the lost one. Otherwise zero.
     pub remembers: Term,
     /// The history of the partition that this log belongs to.
     pub incarnation: Incarnation,
 }
 
-/// The end of a prefix of the log: its last entry, and the offset of the first record behind it.
+/// The end of a prefix of the log: its last entry, and the offset of the first record after it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogPoint {
     pub index: RaftIndex,

@@ -1,31 +1,31 @@
-//! How a log's files stand to what the log says.
+//! The state of a log's files relative to its state in memory.
 
 use thalweg_protocol::KafkaOffset;
 
 use super::copy::Moving;
 
-/// What is not on the device yet although the files have it, or is to be checked before the first write.
+/// Tracks unsynced writes, pending deletions, and the conditions that must be checked before a write.
 #[derive(Default)]
 pub(crate) struct DiskState {
-    /// The directory exists and holds no files of segments that this log does not know.
+    /// The directory exists and holds no segment files that are unknown to this log.
     pub(crate) tidy: bool,
     pub(crate) unsynced: Unsynced,
-    /// Changed since the files were last completed by a clean shutdown.
+    /// The log has changed since a clean shutdown last completed its files.
     pub(crate) incomplete: bool,
-    /// Segments that are no longer part of the log, and whose files are still there; with the generation of those that
-    /// compaction wrote and that have not got their places.
+    /// Segments that were dropped from the log and whose files await deletion. The generation is set if compaction
+    /// rewrote the segment and its files still have their temporary names.
     pub(crate) doomed: Vec<(KafkaOffset, Option<u32>)>,
-    /// The replica was removed: nothing may be written any more.
+    /// The replica was removed or the log was replaced. No further writes are allowed.
     pub(crate) removed: bool,
-    /// Its drive is dead: its files are left alone.
+    /// The log's drive has failed. Its files are not accessed.
     pub(crate) lost: bool,
-    /// What is committed could not be written into segments, for a reason that is this log's own: it takes no more.
+    /// A flush failed for a reason specific to this log. The log accepts no writes until a flush succeeds.
     pub(crate) unwritable: bool,
-    /// Its files are being copied to another directory.
+    /// Set while the log's files are being copied to another directory.
     pub(crate) moving: Option<Moving>,
 }
 
-/// What was written since the last checkpoint, and is perhaps not on the device.
+/// Writes that have not been synced yet.
 #[derive(Default)]
 pub(crate) struct Unsynced {
     /// Base offsets of segments.

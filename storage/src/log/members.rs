@@ -1,39 +1,42 @@
-//! Who belongs to a log's Raft group. What the bytes say is Raft's; this knows only from which entry on they hold.
+//! The membership history of a log's Raft group. The encoding belongs to Raft: storage knows only the index at which
+//! each membership takes effect.
 
 use bytes::Bytes;
 
 use super::PartitionLog;
 use crate::types::{EntryKind, LogEntry, RaftIndex};
 
-/// The members of a group, each set from the entry that made it on.
+/// The memberships of a group, each with the index of the entry that established it.
 ///
-/// Raft begins again behind what segments hold, with the members of that place; a replica that has less than all of the log
-/// begins with those of the log's own beginning. So the newest set from there or before is kept, and every one behind it.
+/// After a restart, Raft resumes at the flushed index and needs the membership there. A replica that starts from a
+/// snapshot needs the membership at the start of the log. The list therefore keeps the membership in effect at the
+/// start of the log, and all later ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Members {
-    /// In order of their entries.
+    /// Ordered by index.
     known: Vec<(RaftIndex, Bytes)>,
 }
 
 impl Members {
-    /// `None` when the entries do not rise.
+    /// Returns `None` unless the indexes strictly increase.
     pub(crate) fn from_known(known: Vec<(RaftIndex, Bytes)>) -> Option<Self> {
         let rise = known.iter().zip(known.iter().skip(1)).all(|(before, after)| before.0 < after.0);
         rise.then_some(Self { known })
     }
 
-    /// What is needed to begin again behind `index`.
+    /// The membership in effect at `index`, and all later ones.
     pub(crate) fn needed_from(&self, index: RaftIndex) -> &[(RaftIndex, Bytes)] {
         let later = self.known.partition_point(|(from, _)| *from <= index);
         self.known.get(later.saturating_sub(1)..).unwrap_or_default()
     }
 
-    /// The last entry that changed the members, as far as that was noted.
+    /// The index of the last recorded membership.
     fn newest(&self) -> RaftIndex {
         self.known.last().map_or(RaftIndex::ZERO, |(from, _)| *from)
     }
 
-    /// A replay meets again what a checkpoint has: nothing but a later entry changes anything.
+    /// Ignores an index that is not above the last recorded one, because replay repeats memberships that the checkpoint
+    /// holds.
     fn note(&mut self, from: RaftIndex, members: Bytes) {
         if from > self.newest() || self.known.is_empty() {
             self.known.push((from, members));
@@ -42,26 +45,26 @@ impl Members {
 }
 
 impl PartitionLog {
-    /// The members from this entry on. Of earlier ones only those are kept that a start may need.
+    /// Records the membership that takes effect at `from`, and drops those superseded at the start of the log.
     pub(crate) fn note_members(&mut self, from: RaftIndex, members: Bytes) {
         self.members.note(from, members);
         self.members = Members { known: self.members.needed_from(self.compacted.index).to_vec() };
     }
 
-    /// The members as they were behind `index`, and the entry that made them; `None` where nobody noted any yet. Entries
-    /// behind that one may have changed them: [`Self::membership_changes`].
+    /// The last recorded membership at or before `index`, with its index. `None` if there is none. Later entries may
+    /// hold changes that are not recorded yet: see [`Self::membership_changes`].
     pub fn members_at(&self, index: RaftIndex) -> Option<(RaftIndex, Bytes)> {
         let (from, members) = self.members.needed_from(index).first().filter(|(from, _)| *from <= index)?;
         Some((*from, members.clone()))
     }
 
-    /// Changes of the members behind entry `from`, up to and with entry `to`, which segments must have.
+    /// The membership entries after `from`, up to and including `to`. The entries up to `to` must be flushed.
     pub fn membership_changes(&self, from: RaftIndex, to: RaftIndex) -> impl Iterator<Item = &LogEntry> {
         let entries = self.offset_map.entries().map(|held| &held.entry);
         entries.filter(move |entry| entry.kind == EntryKind::Membership && entry.index > from && entry.index <= to)
     }
 
-    /// Raft's view begins at `index` from now on. A change of members whose outcome was not noted outlives that.
+    /// Drops the Raft-only entries before `index`, except membership changes whose result is not recorded yet.
     pub(super) fn forget_raft_only_before(&mut self, index: RaftIndex) {
         self.offset_map.compact(index, self.members.newest());
     }

@@ -1,6 +1,7 @@
-//! Kafka offsets beside Raft indexes: entries that are not batches take an index and no offset.
+//! Maps Raft indexes to Kafka offsets. A Raft-only entry takes an index but no offset.
 //!
-//! They are few (one per leader, one per membership change) and are kept whole, so that segments hold batches only.
+//! Such entries are few (new leaders, membership changes and log starts). They are kept here in full, so that segments
+//! hold only batches.
 
 use std::collections::VecDeque;
 
@@ -8,14 +9,14 @@ use thalweg_protocol::KafkaOffset;
 
 use crate::types::{EntryKind, LogEntry, RaftIndex};
 
-/// A Raft-only entry, and the offset of the first record behind it.
+/// A Raft-only entry, and the offset of the first record after it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct RaftOnly {
     pub(crate) entry: LogEntry,
     pub(crate) offset: KafkaOffset,
 }
 
-/// The Raft-only entries among what is in segments, in order.
+/// The Raft-only entries up to the flushed index, in order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct OffsetMap {
     raft_only: VecDeque<RaftOnly>,
@@ -40,7 +41,8 @@ impl OffsetMap {
         self.raft_only.get(at)
     }
 
-    /// Entries before `index` can no longer be read. Changes of members behind `noted` stay: nobody knows yet what they made.
+    /// Drops the entries before `index`. Membership changes after `noted` stay, because their result is not recorded
+    /// yet.
     pub(super) fn compact(&mut self, index: RaftIndex, noted: RaftIndex) {
         let stays = |entry: &LogEntry| entry.kind == EntryKind::Membership && entry.index > noted;
         self.raft_only.retain(|held| held.entry.index >= index || stays(&held.entry));

@@ -1,4 +1,4 @@
-//! What all logs of one core share: the disk, open files, caches, memory accounting, and the wish to be flushed.
+//! State shared by all logs of one core: the disk, open files, caches, memory accounting and flush requests.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -16,20 +16,20 @@ use crate::event::Signal;
 use crate::io::Disk;
 use crate::types::{GroupId, RaftIndex};
 
-/// Budgets of one core, in bytes unless they say otherwise.
+/// The budgets of one core.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CoreLimits {
-    /// Files kept open.
+    /// The limit on open files.
     pub open_files_max: usize,
-    /// Committed data that makes a log worth flushing.
+    /// A log is flushed once it has this many committed, unflushed bytes.
     pub flush_bytes: usize,
-    /// Entries kept in memory although segments hold them.
+    /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
-    /// Pieces of segments that were read.
+    /// Memory for data read from segments.
     pub read_cache_bytes: usize,
-    /// Indexes of segments that were searched lately.
+    /// Memory for recently searched segment indexes.
     pub index_cache_bytes: usize,
-    /// The largest piece read ahead of a sequential reader.
+    /// The largest read-ahead for a sequential reader.
     pub read_ahead_bytes: usize,
 }
 
@@ -78,32 +78,32 @@ pub(crate) struct CoreShared {
     pub(crate) windows: ReadCache,
     pub(crate) memory: MemoryUse,
     pub(crate) upkeep: RefCell<UpkeepStats>,
-    /// Something for the background: a log to flush, memory to give back, files to delete.
+    /// Wakes the background task, for example to flush a log or to evict cached entries.
     pub(crate) work: Signal,
     flush_wanted: RefCell<BTreeSet<GroupId>>,
     retention_wanted: RefCell<BTreeSet<GroupId>>,
     /// Log starts move through Raft entries, so retention only reports what has expired.
     pub(crate) replicates_log_starts: Cell<bool>,
-    /// Logs in the order in which their caches were filled, the longest ago first. May name logs that are gone.
+    /// Logs in the order in which their caches were filled, oldest first. May include removed logs.
     cached: RefCell<VecDeque<GroupId>>,
     evictable: RefCell<Vec<(GroupId, RaftIndex)>>,
     now: Cell<TimestampMs>,
-    /// Bytes that a log's copy into another directory takes in a second.
+    /// The rate limit for copying a log to another directory, in bytes per second.
     pub(crate) move_rate: Cell<f64>,
     disk_full: Cell<bool>,
     pub(crate) damages: Damages,
     /// Whether states are encoded with the checksums of their segments.
     pub(crate) writes_checksums: Cell<bool>,
-    /// What ended the trust in this core's files.
+    /// The first failure after which this core's files can no longer be assumed durable.
     failure: RefCell<Option<StorageError>>,
 }
 
 /// Bytes in the tails of all logs.
 #[derive(Default)]
 pub(crate) struct MemoryUse {
-    /// Not in segments yet: must stay.
+    /// Unflushed entries, which cannot be evicted.
     pub(crate) unflushed_bytes: Cell<usize>,
-    /// In segments as well: may go.
+    /// Flushed entries, which can be evicted.
     pub(crate) cached_bytes: Cell<usize>,
 }
 
@@ -160,12 +160,13 @@ impl CoreShared {
         }
     }
 
-    /// From here on no checkpoint is taken: the next start recovers from the write-ahead log.
+    /// Records the failure. No further checkpoint is taken, so the next start recovers from the write-ahead log.
     pub(crate) fn fail(&self, error: &StorageError) {
         self.failure.borrow_mut().get_or_insert_with(|| error.clone());
     }
 
-    /// Whether what was synced may be relied on.
+    /// Returns the recorded failure, if any. After a failure, a successful sync does not prove that the data is
+    /// durable.
     pub(crate) fn check_trust(&self) -> Result<(), StorageError> {
         self.failure.borrow().clone().map_or(Ok(()), Err)
     }
@@ -189,7 +190,8 @@ impl CoreShared {
         self.flush_wanted.take()
     }
 
-    /// Segments hold the log up to `index` now: Raft may forget these entries, and this core may, if memory is short.
+    /// Records a flush up to `index`. Raft may now drop these entries, and the core may evict them when memory is
+    /// short.
     pub(super) fn flushed(&self, group: GroupId, index: RaftIndex) {
         self.evictable.borrow_mut().push((group, index));
         self.cached.borrow_mut().push_back(group);

@@ -1,4 +1,4 @@
-//! The newest entries of a log, in memory: what is not yet in a segment, and behind it what still serves readers.
+//! The newest entries of a log, in memory: the unflushed entries, preceded by flushed ones that are cached for readers.
 
 use std::collections::VecDeque;
 
@@ -14,9 +14,9 @@ pub(super) struct TailEntry {
     pub(super) entry: LogEntry,
     pub(super) base_offset: KafkaOffset,
     pub(super) next_offset: KafkaOffset,
-    /// How to forget its producer's batch, while the entry may still be replaced.
+    /// Reverts the entry's change to the producer state if the entry is truncated. Cleared at commit.
     pub(super) undo: Option<ProducerUndo>,
-    /// What it is to a transaction.
+    /// The entry's role in a transaction, if any.
     pub(super) part: Option<Part>,
 }
 
@@ -25,7 +25,7 @@ impl TailEntry {
         self.entry.kind == EntryKind::Batch
     }
 
-    /// Memory that the entry holds, roughly.
+    /// The approximate memory that the entry uses.
     pub(super) fn size_bytes(&self) -> usize {
         size_of::<Self>() + self.entry.data.len()
     }
@@ -54,7 +54,7 @@ impl Tail {
         self.entries.back()
     }
 
-    /// How many there are from `index` on.
+    /// The number of entries from `index` on.
     pub(super) fn len_from(&self, index: RaftIndex) -> usize {
         self.first_index().map_or(0, |first| {
             let skip = usize::try_from(index.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
@@ -76,7 +76,7 @@ impl Tail {
         self.entries.get_mut(slot)
     }
 
-    /// Entries from `index` on, as far as they are here.
+    /// The entries from `index` on that are in memory.
     pub(super) fn from(&self, index: RaftIndex) -> impl Iterator<Item = &TailEntry> {
         let first = self.first_index().unwrap_or(index);
         let skip = usize::try_from(index.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
@@ -95,20 +95,21 @@ impl Tail {
         self.entries.pop_front()
     }
 
-    /// Gives memory back once a burst is over: ten thousand quiet partitions must stay small.
+    /// Releases spare capacity after a burst, so that thousands of idle partitions use little memory.
     pub(super) fn shrink(&mut self) {
         if self.entries.capacity() > 16 && self.entries.len() * 4 < self.entries.capacity() {
             self.entries.shrink_to(self.entries.len() * 2);
         }
     }
 
-    /// Whether the batch that contains `offset` is here.
+    /// Whether the tail holds the batch that contains `offset`.
     pub(super) fn covers(&self, offset: KafkaOffset) -> bool {
         self.front().is_some_and(|front| front.base_offset <= offset)
             && self.back().is_some_and(|back| offset < back.next_offset)
     }
 
-    /// Whole batches from the one that contains `from`, before `up_to`: at least one, then as many as fit.
+    /// Returns whole batches, from the one that contains `from` until `up_to`. The first batch may exceed
+    /// `size_max_bytes`.
     pub(super) fn read(&self, from: KafkaOffset, up_to: KafkaOffset, size_max_bytes: usize) -> Vec<Bytes> {
         let start = self.entries.partition_point(|entry| entry.next_offset <= from);
         let mut batches = Vec::new();

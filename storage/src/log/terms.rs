@@ -1,6 +1,6 @@
-//! Which Raft term each entry is of, and from it Kafka's leader epochs.
+//! The Raft term of each entry, and the Kafka leader epochs derived from the terms.
 //!
-//! One short list serves both: a term begins at a Raft index and at the Kafka offset of the first record behind it.
+//! One list serves both. Each term starts at a Raft index and at the Kafka offset of the next record.
 
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
@@ -11,7 +11,7 @@ use crate::types::{RaftIndex, Term};
 pub struct TermStart {
     pub term: Term,
     pub index: RaftIndex,
-    /// Of the entry if it is a batch, of the next batch otherwise.
+    /// The entry's base offset if it is a batch, otherwise that of the next batch.
     pub offset: KafkaOffset,
 }
 
@@ -30,7 +30,7 @@ impl Terms {
         &self.starts
     }
 
-    /// An entry was appended.
+    /// Records the term of an appended entry.
     pub(super) fn note(&mut self, term: Term, index: RaftIndex, offset: KafkaOffset) {
         match self.starts.last() {
             Some(last) if last.term == term => {}
@@ -42,7 +42,7 @@ impl Terms {
         }
     }
 
-    /// The term of the entry at `index`, if that is not before the first known.
+    /// The term of the entry at `index`. `None` before the first known term.
     pub(super) fn at(&self, index: RaftIndex) -> Option<Term> {
         let after = self.starts.partition_point(|start| start.index <= index);
         self.starts.get(after.checked_sub(1)?).map(|start| start.term)
@@ -52,19 +52,19 @@ impl Terms {
         self.starts.last().map(|start| start.term)
     }
 
-    /// Entries from `index` on are gone.
+    /// Drops the terms that start at or after `index`.
     pub(super) fn truncate(&mut self, index: RaftIndex) {
         self.starts.retain(|start| start.index < index);
     }
 
-    /// Entries before `index` are gone; the term it is in stays known.
+    /// Drops the terms before the one that contains `index`.
     pub(super) fn compact(&mut self, index: RaftIndex) {
         let after = self.starts.partition_point(|start| start.index <= index);
         self.starts.drain(..after.saturating_sub(1));
     }
 
-    /// Kafka's view, as its `leader-epoch-checkpoint` has it: an epoch in which nothing was written is left out, unless
-    /// it is the latest (`LeaderEpochFileCache.assign` removes earlier epochs with the same start offset).
+    /// The epochs as in Kafka's `leader-epoch-checkpoint`. An epoch without records is omitted unless it is the latest
+    /// (`LeaderEpochFileCache.assign` removes earlier epochs with the same start offset).
     pub(super) fn epochs(&self, log_start: KafkaOffset) -> Vec<(LeaderEpoch, KafkaOffset)> {
         let next_offsets = self.starts.iter().skip(1).map(|next| Some(next.offset)).chain([None]);
         let written = self.starts.iter().zip(next_offsets);
@@ -74,8 +74,8 @@ impl Terms {
             .collect()
     }
 
-    /// The end of an epoch as a follower or consumer asks for it (`LeaderEpochFileCache.endOffsetFor`): the largest
-    /// epoch not above `epoch`, and where the next one begins.
+    /// Returns the largest epoch not above `epoch`, and the start offset of the next epoch
+    /// (`LeaderEpochFileCache.endOffsetFor`).
     pub(super) fn end_offset_for(
         &self,
         epoch: LeaderEpoch,
