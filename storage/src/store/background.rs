@@ -1,4 +1,4 @@
-//! What a store does while nobody asks: flushing, checkpoints, retention, deletion, giving memory back.
+//! The store's background tasks: flushes, checkpoints, retention, deletion and cache eviction.
 
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -17,11 +17,11 @@ use crate::log::{FlushMode, LogRef};
 const TICK: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// The background loop; spawned once beside `Wal::run`. Ends after [`Store::close`].
+    /// Runs the background tasks until [`Store::close`]. Spawn it once, together with `Wal::run`.
     ///
     /// # Errors
-    /// When the disk fails: nothing written since the last checkpoint may be relied on, the process must stop. A full
-    /// disk is not an error, see [`Store::is_disk_full`].
+    /// When the disk fails. Segment writes since the last checkpoint may then be lost, so the process must stop. A full
+    /// disk is not an error: see [`Store::is_disk_full`].
     pub async fn run(&self) -> Result<(), StorageError> {
         let scrub = async {
             self.run_scrub().await;
@@ -40,14 +40,16 @@ impl Store {
         .inspect_err(|error| self.inner.shared.fail(error))
     }
 
-    /// Waits for nothing that only itself could bring about: with a full write-ahead log, a checkpoint is what makes room.
+    /// Flushes logs and takes checkpoints. This task must never wait for the write-ahead log: only its checkpoints free
+    /// a full one.
     async fn run_writing(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         let mut ticks = pin!(ticks(inner));
         while let Some(ticked) = next(inner, &inner.shared.work, ticks.as_mut()).await {
             if ticked {
                 inner.shared.set_now(inner.shared.disk.wall_clock());
-                // Hints that found no company; and the last block is then known to have been durable.
+                // Writes the hints that no other record has carried to disk, and records that the last block was
+                // durable.
                 inner.wal.flush_all();
             }
             inner.write_out().await?;
@@ -55,7 +57,8 @@ impl Store {
         Ok(())
     }
 
-    /// Beside the writing, which takes long on a busy core: records are refused when the room of the last look is used up.
+    /// Checks the free space. It is a separate task because flushes take long on a busy core, and writes are refused
+    /// once the space granted by the last check is used up.
     async fn run_looking(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         let mut ticks = pin!(ticks(inner));
@@ -65,7 +68,7 @@ impl Store {
         Ok(())
     }
 
-    /// What is deleted goes when that is on the device.
+    /// Runs retention and deletes files. A deletion waits until its record in the write-ahead log is durable.
     async fn run_tidying(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         inner.look_for_missing_files().await;
@@ -80,8 +83,8 @@ impl Store {
         Ok(())
     }
 
-    /// Does what is wanted now: flushes logs with much to write, takes a checkpoint if the write-ahead log is half full,
-    /// finishes removals, and evicts what is cached beyond the budget.
+    /// Does the pending work: flushes the logs that requested it, takes a checkpoint if the write-ahead log is half
+    /// full, finishes removals, and evicts cached entries above the budget.
     ///
     /// # Errors
     /// As [`Store::run`].
@@ -91,7 +94,8 @@ impl Store {
         inner.tolerate_full_disk(inner.deleter.finish_removals(inner).await)
     }
 
-    /// Time has passed: [`Store::work`], and now and then retention, expiry and deletion.
+    /// Advances the clock and runs [`Store::work`]. Also runs retention, producer expiration and deletions when they
+    /// are due.
     ///
     /// # Errors
     /// As [`Store::run`].
@@ -118,7 +122,7 @@ impl Store {
     }
 }
 
-/// One for each [`TICK`] that passes.
+/// Yields one item per [`TICK`].
 fn ticks(inner: &Inner) -> impl Stream<Item = ()> + '_ {
     futures::stream::unfold((), move |()| async move {
         inner.shared.disk.sleep(TICK).await;
@@ -126,7 +130,7 @@ fn ticks(inner: &Inner) -> impl Stream<Item = ()> + '_ {
     })
 }
 
-/// Waits until there is something to do; whether that is because time has passed. `None` when the store closes.
+/// Waits for the signal or the next tick, and returns true for a tick. Returns `None` when the store closes.
 async fn next(inner: &Inner, wanted: &Signal, mut ticks: Pin<&mut impl Stream<Item = ()>>) -> Option<bool> {
     if inner.closing.get() {
         return None;
@@ -167,7 +171,7 @@ impl Inner {
         }
     }
 
-    /// Logs whose caches were filled longest ago give memory back first.
+    /// Evicts cached entries above the budget, starting with the logs whose caches were filled first.
     fn evict(&self) {
         let memory = &self.shared.memory;
         while let Some(excess) = memory.cached_bytes.get().checked_sub(self.shared.limits.tail_cache_bytes) {

@@ -99,7 +99,7 @@ impl Inner {
 
 struct Draft {
     file: CheckpointWriter,
-    /// Compacted segments that may take their places once the file is durable.
+    /// Compacted segments whose files may be renamed once the checkpoint is durable.
     swaps: Vec<(LogRef, Swaps)>,
 }
 

@@ -1,5 +1,5 @@
-//! A clean shutdown: everything committed is in segments, the checkpoint is at the write-ahead log's end, and the files
-//! are complete for other programs.
+//! Clean shutdown. Afterwards all committed entries are in segments, the checkpoint covers the whole write-ahead log,
+//! and other programs can read the segment files in full.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ use crate::log::FlushMode;
 use crate::types::WalSequence;
 
 impl Store {
-    /// Closes the store and its write-ahead log. `Wal::run` must still be running, and ends with this; so does
-    /// [`Store::run`]. Nothing may be appended any more.
+    /// Closes the store and its write-ahead log, which ends `Wal::run` and [`Store::run`]. `Wal::run` must still be
+    /// running, and the caller must have stopped appending.
     ///
     /// # Errors
     /// When the disk fails or is full: the next start then recovers from the write-ahead log.
@@ -36,22 +36,23 @@ impl Store {
     async fn finish(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         if inner.wal.is_full() {
-            // Nothing can be waited for before that.
+            // A full write-ahead log makes no record durable until a checkpoint frees it.
             inner.checkpoint().await?;
         }
         inner.deleter.finish_removals(inner).await?;
         inner.wait_durable(inner.wal.last_appended()).await?;
         let covered = inner.wal.durable();
         inner.checkpoint().await?;
-        // Only now: the fragments are safe in the checkpoint while their blocks are written over.
+        // This must follow the checkpoint, which keeps the fragments safe while their blocks are overwritten.
         flush_all(&inner.all_logs(), FlushMode::Shutdown).await?;
         inner.config.note_files_complete(inner.shared.disk.as_ref(), covered).await;
         inner.deleter.sweep(inner, TimestampMs(i64::MAX)).await
     }
 }
 
-/// Beside the checkpoint, as text: the files of all logs are complete as of a checkpoint that covers this sequence. Spares
-/// the next clean shutdown the logs that nobody wrote to, and says nothing to recovery.
+/// The `files-complete` file, next to the checkpoint, holds a sequence as text. The files of all logs were complete at
+/// the checkpoint that covers this sequence. The next clean shutdown can therefore skip unchanged logs. Recovery does
+/// not depend on the file.
 impl StoreConfig {
     fn completion_path(&self) -> PathBuf {
         self.wal.dir.with_file_name("files-complete")

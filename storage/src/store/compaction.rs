@@ -1,4 +1,4 @@
-//! Compaction over all logs of a core: the dirtiest first, one at a time, beside everything else.
+//! Compacts the logs of a core in the background, one at a time and the dirtiest first.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -14,18 +14,18 @@ use crate::event::{Gate, Signal};
 use crate::log::{Cleanable, CompactionBudget, FlushMode, LogRef, compact, contain, flush};
 use crate::types::GroupId;
 
-/// Between two looks over all logs, whatever the setting says.
+/// The minimum time between two searches for logs to compact, regardless of `log.cleaner.backoff.ms`.
 const BACKOFF_LEAST: Duration = Duration::from_millis(100);
 
-/// What compaction did on this core since the start, and how much there is to do.
+/// The compaction totals of this core since startup, and its backlog.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct CompactionStats {
     pub passes: u64,
     pub read_bytes: u64,
     pub written_bytes: u64,
-    /// From the beginning of each pass to its end, waiting included.
+    /// The total duration of all passes, including waits.
     pub time: Duration,
-    /// Of all compacted logs, as of the last look.
+    /// The highest dirty ratio among the compacted logs at the last search.
     pub max_dirty_ratio: f64,
     /// Compacted logs that are skipped until their damage is repaired.
     pub uncleanable_logs: u64,
@@ -49,7 +49,7 @@ impl Compactor {
         self.closing.give();
     }
 
-    /// No log is compacted while this is held.
+    /// Waits for the running round, and blocks compaction until the result is dropped.
     pub(super) async fn pause(&self) -> crate::event::Passage {
         self.gate.pass().await
     }
@@ -62,7 +62,7 @@ impl Compactor {
 }
 
 impl Store {
-    /// Counts from the next pass on.
+    /// Takes effect with the next pass.
     pub fn set_compaction_budget(&self, budget: CompactionBudget) {
         self.inner.compactor.budget.set(budget);
     }
@@ -73,7 +73,7 @@ impl Store {
         CompactionStats { uncleanable_logs, ..self.inner.compactor.stats.get() }
     }
 
-    /// Looks for logs to compact every now and then, until the store is closed.
+    /// Periodically compacts the logs that are due, until the store is closed.
     pub(super) async fn run_compaction(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         while !inner.closing.get() {
@@ -119,7 +119,7 @@ impl Store {
 }
 
 impl Inner {
-    /// What is committed may be what fills a segment, and lets it be compacted.
+    /// Flushes the compacted logs. Their committed entries may roll a segment, which makes it eligible for compaction.
     async fn flush_compacted(&self) -> Result<(), StorageError> {
         for log in self.all_logs() {
             let has_work = {
@@ -133,7 +133,7 @@ impl Inner {
         Ok(())
     }
 
-    /// The log with the largest dirty share of those that are due.
+    /// The log with the highest dirty ratio among those that are due.
     fn dirtiest(&self, now: TimestampMs, tried: &HashSet<GroupId>) -> Option<LogRef> {
         let (mut found, mut max_dirty_ratio): (Option<(LogRef, Cleanable)>, f64) = (None, 0.0);
         for (group, log) in self.logs.borrow().iter() {
@@ -150,10 +150,10 @@ impl Inner {
         found.map(|(log, _)| log)
     }
 
-    /// Whether anything changed.
+    /// Runs one pass, and returns whether the log changed.
     async fn compact_log(&self, log: &LogRef, now: TimestampMs) -> Result<bool, StorageError> {
         let (group, begun) = (log.borrow().group(), Instant::now());
-        // Before files of a log that this one replaced are tidied up.
+        // If this log replaced another, that record must be durable before the pass removes the old log's files.
         self.wait_durable(self.wal.last_appended()).await?;
         let result = compact(log, now, &self.compactor.budget.get(), &self.closing).await;
         match result {
@@ -168,7 +168,7 @@ impl Inner {
                 });
                 Ok(true)
             }
-            // Retention or a removal came first, or the store is being closed.
+            // Retention or a removal interrupted the pass, or the store is closing.
             Ok(None)
             | Err(
                 StorageError::SegmentReplaced { .. }

@@ -234,7 +234,7 @@ impl Deleter {
             let twin = found.iter().find(|path| path.file_name() == Some(name) && !own.contains(*path))?;
             Some((twin.clone(), log.group()))
         };
-        // The twin of a damaged log may hold the last intact copy of a batch.
+        // The other copy of a damaged log may hold the last intact version of a batch.
         logs.retain(|log| !inner.shared.damages.has(log.borrow().group()));
         logs.iter().filter_map(twin).collect()
     }

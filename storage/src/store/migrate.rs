@@ -48,8 +48,8 @@ impl Store {
     /// As [`Store::run`].
     pub async fn park(&self, group: GroupId) -> Result<Option<ParkedLog>, StorageError> {
         let state = self.try_park(group).await?;
-        // A reopened Raft group takes its whole log for durable, and acknowledges it. And if the log returns to this
-        // core later, the checkpoint that takes it must cover all its earlier records here.
+        // A reopened Raft group treats its whole log as durable, and acknowledges it. Also, if the log later returns to
+        // this core, the checkpoint that adopts it must cover all its earlier records here.
         self.inner.wait_durable(self.inner.wal.last_appended()).await?;
         Ok(state)
     }

@@ -1,11 +1,11 @@
-//! A replica moves to another of the data directories while it serves (KIP-113).
+//! Moves a replica to another data directory while it stays in service (KIP-113).
 //!
-//! Its files are copied beside ever new records, under a name that ends in `-future` as Kafka's does. Then nothing is
-//! written for as long as the last few bytes take, the copy gets the replica's name, and the log goes on there. A
-//! checkpoint makes that final: until it is durable, recovery finds the old directory, which has all that it needs, and
-//! from then on the new one. Whichever the checkpoint does not name is removed, at the latest by the next start.
+//! The files are copied while appends continue, into a directory whose name ends in `-future`, as in Kafka. Flushes
+//! then pause while the remainder is copied, the copy is renamed to the replica's name, and the log switches to it. A
+//! checkpoint makes the move final. Until that is durable, recovery uses the old directory, which has everything it
+//! needs. The directory that the checkpoint does not name is removed, at the next start at the latest.
 //!
-//! The copy's directory is also what says that a replica is to move: a start that finds one removes it and begins the move anew.
+//! The `-future` directory is also the only record of a pending move. Startup removes it and restarts the move.
 
 use std::path::{Path, PathBuf};
 
@@ -14,25 +14,25 @@ use crate::error::StorageError;
 use crate::log::{LogCopy, LogRef, Moving, remove_dir};
 use crate::types::GroupId;
 
-/// How the names of unfinished copies end (`UnifiedLog.FUTURE_DIR_SUFFIX`).
+/// The suffix of unfinished copies (`UnifiedLog.FUTURE_DIR_SUFFIX`).
 pub(super) const FUTURE_SUFFIX: &str = "-future";
 
-/// A rest so small is copied while nothing is written.
+/// Once a pass copies at most this much, flushes pause and the remainder is copied.
 const REST_SIZE_MAX_BYTES: u64 = 4 << 20;
-/// A log that grows faster than it is copied is held up at last.
+/// After this many passes flushes pause anyway, because the log may grow faster than it is copied.
 const PASSES_MAX: usize = 16;
 
-/// What the directory of an unfinished copy tells: which replica was on its way, and where to.
+/// An interrupted move, parsed from its directory's name: the replica and its destination.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct UnfinishedMove {
-    /// The later of two counts.
+    /// Orders the moves. If a replica has two, the one with the higher token wins.
     token: u64,
     pub(super) group: GroupId,
     log_dir: PathBuf,
 }
 
 impl UnfinishedMove {
-    /// Reads what [`future_dir`] writes.
+    /// Parses a name that [`future_dir`] produced.
     pub(super) fn parse(log_dir: &Path, name: &str) -> Option<Self> {
         let (_, unique) = name.strip_suffix(FUTURE_SUFFIX)?.rsplit_once('.')?;
         let (group, token) = unique.split_at_checked(16).filter(|(_, token)| token.len() == 16)?;
@@ -41,24 +41,24 @@ impl UnfinishedMove {
     }
 }
 
-/// What asking for a move came to.
+/// The result of [`Store::ask_move`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MoveAsked {
-    /// [`Store::carry_out_move`] is to be run, with this token.
+    /// The caller must run [`Store::carry_out_move`] with this token.
     Begun(u64),
-    /// It is there, or on its way there.
+    /// The replica is already in that directory, or is being moved there.
     Nothing,
     /// There is no such replica on this core.
     UnknownGroup,
 }
 
 impl Store {
-    /// Bytes per second that moves take on this core, from the next piece on.
+    /// Sets the rate limit for moves on this core. It takes effect with the next chunk.
     pub fn set_move_rate(&self, bytes_per_second: f64) {
         self.inner.shared.move_rate.set(bytes_per_second);
     }
 
-    /// Asks for a replica to be in `log_dir`. A move to somewhere else that is under way is called off.
+    /// Requests that a replica be moved to `log_dir`. Cancels a running move to another directory.
     pub fn ask_move(&self, group: GroupId, log_dir: &Path) -> MoveAsked {
         let Some(log) = self.log(group) else { return MoveAsked::UnknownGroup };
         let mut log = log.borrow_mut();
@@ -78,8 +78,8 @@ impl Store {
         MoveAsked::Begun(token)
     }
 
-    /// Copies and changes over, or leaves everything as it was: when the move is called off, when the disk refuses. True if the
-    /// replica has moved. What the end of the store cuts short is taken up by the next one.
+    /// Copies the replica and switches to the copy. Returns true if the replica has moved. If the move is cancelled or
+    /// the copy fails, the replica stays in place. A move that a shutdown interrupts restarts at the next start.
     ///
     /// # Errors
     /// As [`Store::run`]: when the checkpoint fails.
@@ -102,7 +102,7 @@ impl Store {
             return Ok(false);
         }
         if inner.shared.is_disk_full() {
-            // The last checkpoint may still name the directory that this replica left, and is to come back to.
+            // The replica may be returning to a directory that the last checkpoint still names.
             match inner.checkpoint().await {
                 Err(error) if error.is_disk_full() => {
                     inner.give_up_move(&log, &future, token, &error).await;
@@ -122,7 +122,7 @@ impl Store {
         }
         tracing::info!(%group, from = %old.display(), to = %dir.display(), "a replica moved to another directory");
         if inner.closing.get() {
-            // The checkpoint of the end says where it is, and the next start removes the old directory.
+            // The shutdown's checkpoint records the new directory, and the next start removes the old one.
             return Ok(true);
         }
         inner.tolerate_full_disk(inner.checkpoint().await)?;
@@ -132,14 +132,14 @@ impl Store {
         Ok(true)
     }
 
-    /// Goes on with what the last stop cut short, one after the other.
+    /// Restarts the moves that the last shutdown or crash interrupted, one at a time.
     ///
     /// # Errors
     /// As [`Self::carry_out_move`].
     pub(super) async fn take_up_moves(&self) -> Result<(), StorageError> {
         let mut unfinished = self.inner.unfinished_moves.take();
         unfinished.sort();
-        // No new copy has the name of one that is being removed.
+        // New tokens must be higher, so that no new copy gets the name of one that is being removed.
         let last = unfinished.last().map_or(0, |last| last.token);
         self.inner.moves.set(self.inner.moves.get().max(last));
         let asked = unfinished.iter().map(|it| (it.group, self.ask_move(it.group, &it.log_dir)));
@@ -154,7 +154,7 @@ impl Store {
 }
 
 impl Inner {
-    /// Makes the copy's directory, before its turn has come: the next start will find it.
+    /// Creates the copy's directory durably before the move waits for its turn, so that a restart finds the move.
     async fn note_move(&self, future: &Path) -> Result<(), StorageError> {
         let (disk, log_dir) = (self.shared.disk.as_ref(), future.parent().unwrap_or(future));
         disk.create_dir_all(future).await.map_err(StorageError::io("create", future))?;
@@ -168,7 +168,8 @@ impl Inner {
         future: &Path,
         token: u64,
     ) -> Result<bool, StorageError> {
-        // Direct appends have stopped. The checkpoint that names the new directory must cover their references to the old one.
+        // Direct appends have stopped. The checkpoint that names the new directory must cover their references to the
+        // old one.
         self.wait_durable(self.wal.last_required()).await?;
         let mut copy = LogCopy::begin(LogRef::clone(log), future.to_path_buf(), token).await?;
         for _ in 0..PASSES_MAX {
@@ -184,10 +185,11 @@ impl Inner {
                 break;
             }
         }
-        // In the order in which compaction and checkpoints pass these gates.
+        // Compaction and checkpoints take these gates in the same order.
         let _compaction = self.compactor.pause().await;
         let _checkpoints = self.checkpointing.pass().await;
-        // Left behind by a move that was cut short, or by a topic of this name that is gone. The deleter passes a log's gate behind its own.
+        // An interrupted move or a deleted topic may have left a directory at the destination. Remove it before taking
+        // the log's gate, because the deleter takes its own gate first and a log's gate second.
         let group = log.borrow().group();
         self.deleter.remove_directory(self, dir, group).await?;
         let writing = log.borrow().writing.clone();

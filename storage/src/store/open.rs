@@ -385,7 +385,7 @@ mod tests {
         WalRecord::Entry { group: GROUP, entry }
     }
 
-    /// As after a checkpoint that has the entries 1 and 2 as committed, of these terms.
+    /// A replay that starts from a checkpoint in which entries 1 and 2 are committed, with these terms.
     fn from_checkpoint(terms: [u64; 2]) -> Replay {
         let shared = CoreShared::new(SimDisk::new(1).disk(), CoreLimits::default());
         let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
@@ -416,7 +416,8 @@ mod tests {
 
     #[test]
     fn entries_that_were_replaced_before_the_checkpoint_are_skipped() {
-        // A leader of term 1 wrote 2 to 5; one of term 4 replaced 2, which was committed, and wrote on.
+        // The leader of term 1 wrote entries 2 to 5. The leader of term 4 replaced entry 2, committed it and appended
+        // more.
         let old = [(2, 1), (3, 1), (4, 1), (5, 1)];
         assert_eq!(terms_after(from_checkpoint([1, 4]), &old).unwrap(), Vec::<u64>::new());
         let then = [&old[..], &[(2, 4), (3, 4), (4, 6)]].concat();
@@ -441,7 +442,8 @@ mod tests {
             behind.start_from(logs);
             terms_after(behind, records)
         };
-        // 3 to 6 were of term 1: the checkpoint's sequence lies behind 4, its log was cut before it was written.
+        // Entries 3 to 6 had term 1. The checkpoint's sequence follows entry 4, and its log was truncated before it was
+        // encoded.
         assert_eq!(again(&[(5, 1), (6, 1)]).unwrap(), Vec::<u64>::new());
         assert_eq!(again(&[(5, 1), (6, 1), (3, 2), (4, 2)]).unwrap(), [2, 2]);
         assert!(again(&[(3, 2), (5, 2)]).is_err(), "a hole behind what hangs together");

@@ -1,4 +1,4 @@
-//! Retention over all logs of a core: the new starts are recorded, then files are deleted.
+//! Applies retention to all logs of a core. A new log start is made durable before any file is deleted.
 
 use thalweg_protocol::TimestampMs;
 
@@ -17,7 +17,7 @@ impl Store {
         }
     }
 
-    /// Deletes what retention lets go, in every log.
+    /// Applies retention to every log.
     ///
     /// # Errors
     /// As [`Store::run`].
@@ -76,7 +76,7 @@ impl Store {
             self.inner.wal.append(&WalRecord::LogStart { group, log_start_offset });
         }
         if has_doomed {
-            // Covers also a start that DeleteRecords moved.
+            // This also covers a log start that `DeleteRecords` advanced.
             self.inner.wait_durable(self.inner.wal.last_appended()).await?;
             self.inner.deleter.delete_segments(&self.inner, log).await?;
         }

@@ -1,5 +1,6 @@
-//! A drive that the node did without comes back with what its cores knew. That counts no more, but for replicas that no other node has: the
-//! broker knows which, and has the next start take them over.
+//! Handles a drive that returns after the node has run without it. The core state on that drive is stale and is set
+//! aside. It is still needed for replicas that no other node has. The broker selects those, and the next start adopts
+//! them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,14 +17,14 @@ use crate::io::Disk;
 use crate::log::{LogRef, remove_dir};
 use crate::types::GroupId;
 
-/// The groups to take over, a line each.
+/// The file that lists the groups to adopt, one per line.
 const WANTED: &str = "wanted";
 
 fn aside(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join("returned")
 }
 
-/// Puts aside what cores knew in a directory that is behind the others.
+/// Sets aside the core state in a data directory that is older than the others.
 ///
 /// # Errors
 /// When the disk fails.
@@ -51,7 +52,7 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
     }
 }
 
-/// Directories with something that was put aside.
+/// The data directories that hold state which was set aside.
 ///
 /// # Errors
 /// When the disk fails.
@@ -70,7 +71,7 @@ pub async fn with_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<V
     Ok(with)
 }
 
-/// Has the next [`super::rehome`] take over these groups.
+/// Marks these groups for adoption by the next [`super::rehome`].
 ///
 /// # Errors
 /// When the disk fails.
@@ -82,7 +83,7 @@ pub async fn want_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], groups: &[G
     Ok(())
 }
 
-/// Nobody needs what is aside any more.
+/// Deletes the state that was set aside.
 ///
 /// # Errors
 /// When the disk fails.
@@ -93,7 +94,8 @@ pub async fn forget_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result
     Ok(())
 }
 
-/// Forgets the rest where something was taken over: others have that.
+/// Deletes the state that was set aside in each directory from which groups were adopted. Other nodes have the
+/// remaining groups.
 pub(super) async fn forget_taken(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     for log_dir in log_dirs {
         if disk.read_file(&aside(log_dir).join(WANTED)).await.is_ok() {
@@ -103,7 +105,7 @@ pub(super) async fn forget_taken(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Re
     Ok(())
 }
 
-/// Logs of the groups that are wanted.
+/// Recovers the logs of the groups that are marked for adoption.
 pub(super) async fn take_wanted(
     disk: &Rc<dyn Disk>,
     log_dirs: &[PathBuf],

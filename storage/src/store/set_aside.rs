@@ -1,4 +1,5 @@
-//! Replicas that nobody wants any more, and whose records may be the only ones that are left: their files stay, under another name.
+//! Sets aside a replica that is no longer assigned but may hold the only copy of its records. Its files are kept in a
+//! `-stray` directory.
 
 use std::path::{Path, PathBuf};
 
@@ -12,12 +13,13 @@ use crate::types::GroupId;
 const MODE: OpenMode = OpenMode { write: true, create_new: false, durable_writes: false };
 
 impl Store {
-    /// Takes a replica out of the store as [`Self::remove`] does, and gives the directory in which its records are then, as files that other programs
-    /// can read: all of them, as it cannot be known any more which were committed. `None` where it has none, or is not here. Nothing may be
-    /// appended to it any more.
+    /// Removes a replica like [`Self::remove`], but keeps its files and returns their new directory. Other programs can
+    /// read them. They include the uncommitted records, because it is no longer known which of those the group
+    /// committed. Returns `None` if the replica has no records or is not on this core. The caller must have stopped
+    /// appending to it.
     ///
     /// # Errors
-    /// When the disk fails or is full: the replica is still here.
+    /// When the disk fails or is full. The replica then stays in the store.
     pub async fn set_aside(&self, group: GroupId) -> Result<Option<PathBuf>, StorageError> {
         let Some(log) = self.log(group) else { return Ok(None) };
         let (dir, is_empty, gate) = {
@@ -32,7 +34,7 @@ impl Store {
             self.remove(group);
             return Ok(None);
         }
-        // What completes the files is written over blocks that must be safe in a checkpoint.
+        // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
         self.inner.checkpoint().await?;
         flush(&log, FlushMode::Shutdown).await?;
         self.sync_all_files(&dir).await?;
@@ -47,7 +49,7 @@ impl Store {
         Ok(Some(aside))
     }
 
-    /// No checkpoint will have what completes them.
+    /// Syncs all files in `dir`, because later checkpoints will not hold their fragments.
     async fn sync_all_files(&self, dir: &Path) -> Result<(), StorageError> {
         let disk = &self.inner.shared.disk;
         for name in disk.read_dir(dir).await.map_err(StorageError::io("list", dir))? {

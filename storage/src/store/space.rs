@@ -1,29 +1,33 @@
-//! Room on the drives. Records are refused before the last of it is used: what makes room again has to write, too.
+//! Checks the free space on the drives. Writes are refused before a drive is full, because freeing space also needs
+//! writes.
 
 use super::Inner;
 use crate::error::StorageError;
 
-/// The part of a drive that is for the store itself: flushing what was taken, checkpoints, the starts of logs that retention moved.
+/// One part in this many of a drive is reserved for the store: flushes of accepted entries, checkpoints, and the log
+/// starts that retention records.
 const RESERVE_SHARE: u64 = 20;
 const RESERVE_MAX_BYTES: u64 = 256 << 20;
 
-/// All cores may write as much between two looks, twice each byte.
+/// Between two checks, all cores together append about one part in this many of the reserve. Each byte may be written
+/// twice: to the write-ahead log and to a segment.
 const LOOKS_PER_RESERVE: u64 = 8;
 
 impl Inner {
-    /// Much was appended since the last look.
+    /// Whether enough was appended since the last check to require another.
     pub(super) fn wants_look_for_space(&self) -> bool {
         self.unlooked_bytes.get() >= self.look_after_bytes.get()
     }
 
-    /// Looks whether records may be taken. Once they were refused there must be room for more than a moment.
+    /// Checks whether there is room for more writes. Once writes are refused, they resume only with twice the reserve
+    /// free, so that the state does not flap.
     pub(super) async fn look_for_space(&self) -> Result<(), StorageError> {
         self.unlooked_bytes.set(0);
         let was_full = self.shared.is_disk_full();
         let cores = self.config.cores.max(1) as u64;
-        // Taken, and still to be written to segments.
+        // The space still needed to zero the write-ahead log's files and to flush the accepted entries.
         let owed_bytes = self.wal.claimed_bytes() + self.shared.memory.unflushed_bytes.get() as u64;
-        // Until the next look each core may begin one more.
+        // Each core may start one more write-ahead log file before the next check.
         let wal_files = cores * self.config.wal.file_size_bytes;
         let (mut is_low, mut has_room_for_wal, mut look_after, mut room) = (false, true, u64::MAX, u64::MAX);
         for dir in &self.config.log_dirs {
@@ -45,12 +49,12 @@ impl Inner {
         if !was_full {
             return Ok(());
         }
-        // Whoever deletes may be waiting for room in the write-ahead log.
+        // The task that normally deletes files may be waiting for room in the write-ahead log.
         self.deleter.sweep(self, self.shared.disk.wall_clock()).await?;
         if is_low {
             return Ok(());
         }
-        // One that goes through says that there is room again.
+        // A successful checkpoint clears the disk-full state.
         self.tolerate_full_disk(self.checkpoint().await)
     }
 }

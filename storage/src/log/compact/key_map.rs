@@ -1,29 +1,29 @@
-//! The newest offset of each key, in bounded memory: hashes instead of keys (Kafka's `SkimpyOffsetMap`).
+//! Maps each key to its newest offset. It stores hashes instead of keys to bound memory (Kafka's `SkimpyOffsetMap`).
 //!
-//! Two keys with one hash would be taken for one, and the older lost. A hash has 128 bits and is keyed anew in each map,
-//! so that neither chance nor a producer finds such keys.
+//! A hash collision would lose the older key's record. Hashes have 128 bits and each map uses new random hash keys, so
+//! a collision is infeasible both by chance and by a producer's design.
 
 use std::hash::{BuildHasher as _, RandomState};
 
 use thalweg_protocol::KafkaOffset;
 
-/// Slots are searched in a row from where the hash points; beyond this fill the rows become long.
+/// The map uses linear probing, whose probe sequences grow long above this load factor.
 const LOAD_FACTOR_MAX: f64 = 0.9;
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 struct Slot {
     hash: (u64, u64),
-    /// One more than the offset; 0 for a free slot.
+    /// The offset plus one, or 0 for a free slot.
     offset_plus_one: u64,
 }
 
-/// Keys of one pass.
+/// The key map of one compaction pass.
 pub(super) struct KeyMap {
     slots: Vec<Slot>,
     used: usize,
     used_max: usize,
     hashers: (RandomState, RandomState),
-    /// The pass looked at every record before here.
+    /// The map covers every dirty record before this offset.
     up_to: KafkaOffset,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct KeyMap {
 pub(super) struct Full;
 
 impl KeyMap {
-    /// For so many keys, or as many as fit the memory if those are fewer; always for one.
+    /// Sizes the map for the given number of keys, within the memory limit. It always has room for one key.
     pub(super) fn new(keys: u64, memory_bytes: usize, load_factor: f64) -> Self {
         let load_factor = load_factor.clamp(0.01, LOAD_FACTOR_MAX);
         let wanted = (keys.max(1) as f64 / load_factor) as usize + 2;
@@ -47,7 +47,7 @@ impl KeyMap {
         }
     }
 
-    /// The newest record of this key so far. Offsets come in order.
+    /// Records the newest offset of a key. Offsets must arrive in increasing order.
     pub(super) fn put(&mut self, key: &[u8], offset: KafkaOffset) -> Result<(), Full> {
         let hash = self.hash(key);
         let at = self.find(hash);
@@ -73,7 +73,7 @@ impl KeyMap {
         self.up_to = offset;
     }
 
-    /// Of records from here on, nothing is known.
+    /// The end of the map. It covers no record from this offset on.
     pub(super) fn up_to(&self) -> KafkaOffset {
         self.up_to
     }
@@ -82,7 +82,7 @@ impl KeyMap {
         (self.hashers.0.hash_one(key), self.hashers.1.hash_one(key))
     }
 
-    /// The slot of this hash, or the free one that it would get: there is always one.
+    /// The slot that holds this hash, or the free slot in which it belongs. The map always has a free slot.
     fn find(&self, hash: (u64, u64)) -> usize {
         let count = self.slots.len();
         let mut at = (hash.0 % count as u64) as usize;

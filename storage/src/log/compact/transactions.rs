@@ -1,4 +1,5 @@
-//! How transactions ended, read from the log itself, and when their markers may go (`CleanedTransactionMetadata`).
+//! Derives the outcomes of transactions from the log, and decides when their markers may be removed
+//! (`CleanedTransactionMetadata`).
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,12 +8,12 @@ use thalweg_protocol::{KafkaOffset, ProducerId};
 
 use crate::log::transactions::Control;
 
-/// Which transactions were aborted, from a look at all batches in order.
+/// The aborted transactions, found by a scan of all batches in order.
 #[derive(Default)]
 pub(super) struct Decisions {
-    /// First offset of each transaction that has not ended yet.
+    /// The first offset of each open transaction.
     open: HashMap<ProducerId, KafkaOffset>,
-    /// First offsets, and those of the markers.
+    /// The first offset and the marker offset of each aborted transaction.
     aborted: HashMap<ProducerId, Vec<(KafkaOffset, KafkaOffset)>>,
 }
 
@@ -41,17 +42,17 @@ impl Decisions {
         let at = header.base_offset;
         header.attributes.is_transactional()
             && self.aborted.get(&header.producer_id).is_some_and(|ranges| {
-                // A producer's transactions follow one another.
+                // A producer's transactions never overlap.
                 let begun = ranges.partition_point(|(first, _)| *first <= at);
                 begun.checked_sub(1).and_then(|last| ranges.get(last)).is_some_and(|(_, marker)| at < *marker)
             })
     }
 }
 
-/// Walks the batches that are there in order, and says of each marker whether it still ends anything.
+/// Follows the batches in order, and determines for each marker whether its transaction still has batches.
 ///
-/// A batch counts also if this very pass removes it: until the pass is durable, and for readers that are in the middle of
-/// it, the marker must be there.
+/// A batch counts even if the current pass removes it. The marker must stay until the pass is durable, and for readers
+/// that are in the middle of the transaction.
 #[derive(Default)]
 pub(super) struct MarkerWalk {
     seen: HashSet<ProducerId>,
@@ -64,7 +65,7 @@ impl MarkerWalk {
         }
     }
 
-    /// Whether nothing of the transaction is left.
+    /// Whether the transaction has no batches left.
     pub(super) fn ends_nothing(&mut self, header: &BatchHeader, control: Control) -> bool {
         match control {
             Control::End { .. } => !self.seen.remove(&header.producer_id),
