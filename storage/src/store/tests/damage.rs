@@ -1,4 +1,5 @@
-//! Files go missing or bad: the log says so, everything else goes on, and it begins anew to be read again from its group.
+//! Missing and corrupt files. The log reports its damage, other logs keep working, and the damaged log can be emptied
+//! and refilled by replication.
 
 use super::*;
 use crate::log::{FileKind, file_path, read_entries};
@@ -6,7 +7,7 @@ use crate::log::{FileKind, file_path, read_entries};
 const GROUP: GroupId = GroupId(1);
 const BATCHES: u64 = 200;
 
-/// Everything is in segments, and a second log beside it.
+/// A log with all its entries in segments, and a second log in the same store.
 fn flushed(sim: &SimDisk) -> Running {
     let mut running = Running::open(sim);
     running.filled(2, 20);
@@ -29,7 +30,7 @@ fn a_directory_that_went_missing_is_noticed_at_the_start_and_ends_nothing() {
     let store = running.store.clone();
     running.begin(1000, async {});
     assert_eq!(damaged(&store), [GROUP]);
-    // More is written to both, and flushed where that is possible.
+    // Append to both logs, and flush where possible.
     for group in [1, 2] {
         let log = store.log(GroupId(group)).unwrap();
         for _ in 0..100 {
@@ -84,7 +85,7 @@ fn a_log_that_begins_anew_is_the_old_one_or_mute_after_a_crash() {
         }
         let writing = store.clone();
         running.begin(seed % 20, async move {
-            // Nothing is known to be committed before it is on the device.
+            // Raft commits only durable entries.
             writing.inner.wait_durable(writing.wal().last_appended()).await.unwrap();
             log.borrow_mut().commit(RaftIndex(seed));
             let _may_fail = writing.checkpoint().await;
@@ -119,13 +120,15 @@ fn a_log_that_begins_anew_is_the_old_one_or_mute_after_a_crash() {
     assert!(old > 0 && new > 0, "{old} times the old log, {new} times the new one");
 }
 
-/// A voter waits for a log that goes as far as it says: one that nobody ever had would silence it for good.
+/// A voter refuses candidates whose logs end before its recorded end. If no log ever had that end, it would never vote
+/// again.
 #[test]
 fn a_log_that_begins_anew_twice_remembers_an_end_that_there_was() {
     let mut running = Running::open(&SimDisk::new(1));
     running.create(1);
     let (store, mut ends) = (running.store.clone(), Vec::new());
-    // The first one is lost at 9 of term 2. The next reads less of that, and the one after it follows a leader of term 3, who never had it.
+    // The first log is lost at index 9 of term 2. The second gets only part of it. The third follows a leader of term
+    // 3, which never had that entry.
     for (term, entries) in [(2, 9), (2, 4), (3, 5)] {
         let log = store.log(GROUP).unwrap();
         for _ in 0..entries {

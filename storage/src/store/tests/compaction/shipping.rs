@@ -1,4 +1,4 @@
-//! A compacted log is shipped to another store, which then has all that a leader needs.
+//! Shipments of a compacted log to another store, which then has all the state that a leader needs.
 
 use std::rc::Rc;
 
@@ -17,7 +17,7 @@ struct Pair {
 }
 
 impl Pair {
-    /// The follower has the beginning; what came then, twice so many `steps`, was compacted.
+    /// The follower has the start of the log. The leader then ran twice `steps` more steps, and compacted its log.
     fn begin(seed: u64, steps: u64) -> Self {
         let follower_disk = SimDisk::new(seed ^ 1);
         let mut pair = Self {
@@ -34,7 +34,7 @@ impl Pair {
         pair.replicate();
         let store = pair.follower.store.clone();
         if seed.is_multiple_of(3) {
-            // Its files are in the way of those with the same names.
+            // The follower's files have the same names as some shipped files.
             pair.follower.run(store.compact(pair.history.now)).unwrap();
         }
         for _ in 0..2 {
@@ -66,7 +66,7 @@ impl Pair {
         self.leader.run(flush(&log, FlushMode::FullBlocks)).unwrap();
     }
 
-    /// As Raft does it: entry by entry, from where the follower's log ends.
+    /// Replicates like Raft: entry by entry, from the end of the follower's log.
     fn replicate(&mut self) {
         let (from, to) = (self.leader_log(), self.log());
         let (low, high) = (to.borrow().last_index().next(), from.borrow().last_index().next());
@@ -85,7 +85,7 @@ impl Pair {
         self.leader.run(store.ship(GroupId(1))).unwrap().unwrap()
     }
 
-    /// It has what the leader has, not only for readers.
+    /// Checks that the follower has the leader's whole state, not only its readable records.
     fn verify(&mut self) {
         let (log, leader) = (self.log(), self.leader_log());
         self.history.verify(&mut self.follower, &log, &mut self.random);
@@ -126,7 +126,7 @@ fn a_replica_that_was_behind_what_is_compacted_has_all_that_a_leader_has() {
     for seed in 0..12 {
         let mut pair = Pair::begin(seed, 100);
         let shipment = pair.ship();
-        // The leader goes on, and its segments are given up under the transfer.
+        // The leader continues, and drops its segments during the transfer.
         pair.write(30);
         let store = pair.follower.store.clone();
         if seed % 2 == 0 {
@@ -146,7 +146,7 @@ fn a_replica_that_was_behind_what_is_compacted_has_all_that_a_leader_has() {
         let last = pair.log().borrow().last_index();
         pair.log().borrow_mut().commit(last);
         pair.verify();
-        // It is a log as any other: written, compacted, checkpointed, and found again.
+        // The installed log supports appends, compaction, checkpoints and recovery.
         drop(shipment);
         pair.write(60);
         pair.replicate();
@@ -164,22 +164,23 @@ fn a_replica_that_was_behind_what_is_compacted_has_all_that_a_leader_has() {
     }
 }
 
-/// How far a delivery is when the clock of the power cut starts.
+/// The stage of a delivery at which the countdown to the power cut starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum From {
     ItsBeginning,
-    /// All files are there: it is installed, and a checkpoint makes that final.
+    /// All files have arrived. The installation and its checkpoint follow.
     ItsArrival,
 }
 
-/// The power of the follower goes after so many turns. Whether that was the end, and whether the new log was found.
+/// Cuts the follower's power after the given number of turns. Returns whether the work had finished, and whether
+/// recovery found the new log.
 fn cut_after(turns: u64, from: From) -> (bool, bool) {
     let mut pair = Pair::begin(6, 30);
     let log = pair.log();
     let before = pair.follower.run(read_all(&log));
     let commit = log.borrow().commit_index();
     drop(log);
-    // What was known to be committed is so again after the crash.
+    // Persist the commit index, so that it survives the crash.
     let term = pair.log().borrow().last_term();
     pair.follower.store.persist_hard_state(GroupId(1), HardState { term, vote: 1, commit });
     pair.follower.settle();
@@ -270,7 +271,7 @@ fn what_another_node_says_is_not_believed() {
     for at in 0..shipment.contents.len() {
         let mut bytes = shipment.contents.to_vec();
         bytes[at] ^= 0x55;
-        // Refused, or harmless: nothing panics.
+        // The input is either refused or harmless. It must not cause a panic.
         refused += u32::from(pair.follower.run(store.receive(GroupId(1), bytes.into())).is_err());
         assert!(pair.follower.run(store.receive(GroupId(1), shipment.contents.slice(..at))).is_err(), "cut at {at}");
     }
@@ -282,7 +283,7 @@ fn what_is_read_while_the_log_is_replaced_is_not_taken_for_the_new_one() {
     let mut replaced = 0;
     for turns in 0..8 {
         let mut pair = Pair::begin(3, 100);
-        // What a checkpoint has is not in memory after a restart.
+        // A restart after a checkpoint leaves no entries in memory.
         let store = pair.follower.store.clone();
         pair.follower.run(store.checkpoint()).unwrap();
         drop(store);

@@ -1,5 +1,6 @@
-//! Direct appends beside all that cuts, moves or deletes a segment's file, with crashes between any two operations of the disk.
-//! Recovery must find no damage, every durable entry, and only entries that were written.
+//! Direct appends, concurrent with every operation that truncates, moves or deletes a segment's file, and with crashes
+//! between any two disk operations. Recovery must find no damage, every durable entry, and only entries that were
+//! written.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::*;
 
 struct Model {
     random: SimRandom,
-    /// Rises with each start and each conflict, so that index and term name an entry.
+    /// Increases with each start and each conflict, so that index and term identify an entry.
     term: u64,
     committed: u64,
     written: BTreeMap<(RaftIndex, Term), LogEntry>,
@@ -77,7 +78,7 @@ impl Model {
         running.begin(self.random.below(20), async {});
     }
 
-    /// `entries` has the durable ones. Takes over what else was recovered.
+    /// Checks the recovered log against `entries`, which holds the durable entries, and adds the other recovered ones.
     fn check_recovered(&mut self, running: &mut Running, log: &LogRef) {
         assert!(running.store.damaged().is_empty(), "{:?}", running.store.damaged());
         let (first, last) = (log.borrow().first_index(), log.borrow().last_index());
@@ -93,7 +94,7 @@ impl Model {
     }
 }
 
-/// Gives the bytes of direct appends that recoveries read back.
+/// Returns the bytes of direct appends that recoveries read back.
 fn simulate(seed: u64) -> u64 {
     let sim = SimDisk::new(seed);
     let mut model =
