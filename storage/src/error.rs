@@ -59,8 +59,8 @@ pub enum StorageError {
     #[error("group {group} cannot be recovered from the write-ahead log: {problem}")]
     ReplayFailed { group: GroupId, problem: String },
 
-    /// A sync must not be retried: Linux reports a lost write once, and the next sync succeeds without the data. The process
-    /// must stop. The write-ahead log still has the data.
+    /// A sync must not be retried: Linux reports a lost write once, and the next sync succeeds without the data. The
+    /// process must stop. The write-ahead log still has the data.
     #[error("cannot sync {}: {source}", path.display())]
     SyncFailed { path: PathBuf, source: Arc<io::Error> },
 

@@ -107,7 +107,8 @@ impl PartitionLog {
         self.disk_state.lost
     }
 
-    /// Whether committed entries cannot be flushed. The log must then accept no more, because they would stay in memory.
+    /// Whether committed entries cannot be flushed. The log must then accept no more, because they would stay in
+    /// memory.
     pub const fn is_unwritable(&self) -> bool {
         self.disk_state.unwritable
     }

@@ -1,7 +1,7 @@
 //! Verifies a whole segment: its batches, and its indexes against their checksums or the batches.
 //!
-//! Damaged batches become findings of the log. A damaged index is rebuilt, and is no damage of the log. A segment without
-//! checksums gets them once it has passed.
+//! Damaged batches become findings of the log. A damaged index is rebuilt, and is no damage of the log. A segment
+//! without checksums gets them once it has passed.
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
@@ -205,7 +205,8 @@ async fn restore_length(log: &LogRef, view: &SegmentView) -> Result<(), StorageE
     Ok(())
 }
 
-/// Keeps or replaces the offset and time indexes, given those derived from the batches. The caller holds the log's gate.
+/// Keeps or replaces the offset and time indexes, given those derived from the batches. The caller holds the log's
+/// gate.
 async fn settle_indexes(
     log: &LogRef,
     base: KafkaOffset,

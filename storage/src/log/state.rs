@@ -36,8 +36,8 @@ const ACTIVE: u8 = 1;
 const REWRITTEN: u8 = 2;
 /// Rewritten, and the log is fully compacted up to the segment's end.
 const CLEANED: u8 = 3;
-/// A flag in the segment's kind: the integrity fields follow. Each segment has its own flag, so a checkpoint can include
-/// a state that another core encoded in another version.
+/// A flag in the segment's kind: the integrity fields follow. Each segment has its own flag, so a checkpoint can
+/// include a state that another core encoded in another version.
 const WITH_INTEGRITY: u8 = 0x80;
 
 /// The flags of the integrity fields.

@@ -1,7 +1,7 @@
 //! Takes a checkpoint, after which the write-ahead log is needed only from a later record on.
 //!
-//! Logs accept entries meanwhile, so each one is encoded at a different moment. Replay over a newer state gives the same
-//! result: it skips committed entries, and repeats the records that replaced other entries.
+//! Logs accept entries meanwhile, so each one is encoded at a different moment. Replay over a newer state gives the
+//! same result: it skips committed entries, and repeats the records that replaced other entries.
 
 use std::cell::RefCell;
 use std::time::Instant;
@@ -25,8 +25,8 @@ const SHUTDOWN_IN_FLIGHT_MAX: usize = 32;
 const LOGS_PER_TURN: usize = 16;
 
 impl Store {
-    /// Lets checkpoints, install records and shipments include the checksums of segments. Releases before cluster level 5
-    /// cannot read them.
+    /// Lets checkpoints, install records and shipments include the checksums of segments. Releases before cluster level
+    /// 5 cannot read them.
     pub fn allow_checksums(&self) {
         self.inner.shared.writes_checksums.set(true);
     }
@@ -60,7 +60,8 @@ impl Inner {
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
         let _passage = self.checkpointing.pass().await;
         let began = Instant::now();
-        // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees it.
+        // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
+        // it.
         let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();

@@ -25,8 +25,9 @@ impl Store {
         self.inner.end_repair_step(&log, ranges, Vec::new())
     }
 
-    /// Reads the first verified batches of a range that another replica lacks. The answer holds at most `size_max_bytes`
-    /// and 1 MiB, but at least one batch. It skips a part that this replica has deleted or finds damaged.
+    /// Reads the first verified batches of a range that another replica lacks. The answer holds at most
+    /// `size_max_bytes` and 1 MiB, but at least one batch. It skips a part that this replica has deleted or finds
+    /// damaged.
     ///
     /// # Errors
     /// When the disk fails for a reason other than damage.
@@ -42,7 +43,8 @@ impl Store {
         }
     }
 
-    /// Verifies a peer's answer and stores the part that this log lacks. Successive answers may come from different peers.
+    /// Verifies a peer's answer and stores the part that this log lacks. Successive answers may come from different
+    /// peers.
     ///
     /// # Errors
     /// [`StorageError::FileDamaged`] for an invalid answer. Otherwise as [`Self::damaged_ranges`].

@@ -33,7 +33,8 @@ pub enum WalRecord {
     Members { group: GroupId, from: RaftIndex, members: Bytes },
     /// A shipment replaced the log. `state` is a version and the log's state, in the checkpoint's encoding.
     Installed { group: GroupId, state: Bytes },
-    /// This replica starts an incarnation of its group: `entry` is appended, and is committed with all entries before it.
+    /// This replica starts an incarnation of its group: `entry` is appended, and is committed with all entries before
+    /// it.
     Incarnation { group: GroupId, incarnation: Incarnation, entry: LogEntry },
 }
 

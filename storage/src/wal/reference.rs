@@ -1,4 +1,5 @@
-//! A batch whose whole blocks are in its segment's file, as the write-ahead log records it. Format: `docs/formats/wal.md`.
+//! A batch whose whole blocks are in its segment's file, as the write-ahead log records it. Format:
+//! `docs/formats/wal.md`.
 
 use std::ops::Range;
 

@@ -1,11 +1,12 @@
 //! Log compaction keeps only the newest record of each key, as Kafka does (`LogCleaner`, `Cleaner`).
 //!
-//! A pass reads the dirty segments into a bounded map of each key's newest offset. It then rewrites all segments up to the
-//! map's end through a pure [`filter`]. The next pass continues from there. Offsets never change, so removed records leave
-//! gaps.
+//! A pass reads the dirty segments into a bounded map of each key's newest offset. It then rewrites all segments up to
+//! the map's end through a pure [`filter`]. The next pass continues from there. Offsets never change, so removed
+//! records leave gaps.
 //!
 //! - **Invariant:** the newest segment is never compacted.
-//! - **Invariant:** only transactions whose end is in the log are compacted, or aborted records would replace earlier ones.
+//! - **Invariant:** only transactions whose end is in the log are compacted, or aborted records would replace earlier
+//!   ones.
 //! - **Invariant:** segments are replaced oldest first, so a tombstone outlasts the records that it deletes.
 
 use std::cell::Cell;
@@ -229,8 +230,8 @@ impl Group {
 }
 
 impl super::PartitionLog {
-    /// Groups the segments that fit into one (`Cleaner.groupSegmentsBySize`). The segment in which the key map ends stays
-    /// alone, because the next pass rewrites it again.
+    /// Groups the segments that fit into one (`Cleaner.groupSegmentsBySize`). The segment in which the key map ends
+    /// stays alone, because the next pass rewrites it again.
     fn groups_before(&self, up_to: KafkaOffset) -> Vec<Group> {
         let mut groups: Vec<Group> = Vec::new();
         let last = self.segments.len().saturating_sub(1);

@@ -20,8 +20,8 @@ pub(crate) struct Cleanable {
 }
 
 impl PartitionLog {
-    /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver needs
-    /// the Raft entries after the shipment.
+    /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver
+    /// needs the Raft entries after the shipment.
     pub(crate) fn cleanable(&self, now: TimestampMs) -> Option<Cleanable> {
         if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() {
             return None;

@@ -100,8 +100,8 @@ impl PartitionLog {
         self.compaction.mapped_up_to = KafkaOffset::ZERO;
     }
 
-    /// Moves Raft's first index past `last`, because rewritten batches are not Raft's entries. A replica that lacks them
-    /// needs a shipment. They are evicted too, so that memory serves the same records as the segments.
+    /// Moves Raft's first index past `last`, because rewritten batches are not Raft's entries. A replica that lacks
+    /// them needs a shipment. They are evicted too, so that memory serves the same records as the segments.
     pub(in crate::log) fn forget_entries_before(&mut self, last: crate::types::RaftIndex, next_offset: KafkaOffset) {
         if last > self.compacted.index {
             let term = self.term_at(last).unwrap_or(Term::ZERO);

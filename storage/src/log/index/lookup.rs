@@ -33,8 +33,8 @@ pub async fn offset_before(log: &LogRef, base: KafkaOffset, at: TimestampMs) -> 
     Ok(TimeIndex { base, bytes }.offset_before(at))
 }
 
-/// The boundary from which to scan for the batch that contains `offset`, past any known damage before it. Also gives the
-/// view the index that verifies offsets after gaps.
+/// The boundary from which to scan for the batch that contains `offset`, past any known damage before it. Also gives
+/// the view the index that verifies offsets after gaps.
 ///
 /// # Errors
 /// When the disk fails, the segment was replaced, or `offset` is known to be damaged.

@@ -124,8 +124,8 @@ pub async fn read(
 
 /// Returns `None` when no batch of the segment reaches the wanted offset.
 ///
-/// After a failure the segment is surveyed and the read is repeated once. The cause may be a damaged index, or a damaged
-/// batch near the wanted one.
+/// After a failure the segment is surveyed and the read is repeated once. The cause may be a damaged index, or a
+/// damaged batch near the wanted one.
 pub(super) async fn read_segment(
     log: &LogRef,
     segment: &mut SegmentView,

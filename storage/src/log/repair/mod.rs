@@ -1,6 +1,7 @@
 //! Restores a log's damaged batches from other replicas. The log keeps its Raft state and all intact batches.
 //!
-//! A [`survey`] finds the damaged extents of each suspect segment. Any peer can [`serve`] their offsets, piece by piece.
+//! A [`survey`] finds the damaged extents of each suspect segment. Any peer can [`serve`] their offsets, piece by
+//! piece.
 //!
 //! | the peer's batches | method |
 //! |---|---|

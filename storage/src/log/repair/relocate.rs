@@ -35,8 +35,8 @@ async fn create_durably(shared: &CoreShared, dir: &Path) -> Result<(), StorageEr
     shared.disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
 }
 
-/// Fills a missing or truncated active file with zeros, so that flushes can continue after the damage. A checkpoint must
-/// already list the segment as a suspect, because the next start would take the file for complete.
+/// Fills a missing or truncated active file with zeros, so that flushes can continue after the damage. A checkpoint
+/// must already list the segment as a suspect, because the next start would take the file for complete.
 pub(super) async fn extend_active_file(log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _passage = gate.pass().await;

@@ -1,7 +1,8 @@
 //! Rewrites damaged segments from their own intact batches and a peer's, where compaction has made the replicas differ.
 //!
-//! The output is a sequence of stretches, each from one replica's log. A replica that has purged a tombstone or a marker
-//! relies on the records before it being gone. A stretch from another, less compacted replica would bring those back.
+//! The output is a sequence of stretches, each from one replica's log. A replica that has purged a tombstone or a
+//! marker relies on the records before it being gone. A stretch from another, less compacted replica would bring those
+//! back.
 //!
 //! **Invariant:** a stretch is admitted only if every earlier stretch from another log is compacted up to the offset
 //! that the stretch's purges rely on. The segments before and after the output count as stretches of this log.

@@ -20,8 +20,8 @@ pub struct ShippedFile {
     pub size_bytes: u64,
 }
 
-/// Encodes the file list, then the log's state, which starts with its version. A peer that reads the checksums in a state
-/// also reads the table's checksum.
+/// Encodes the file list, then the log's state, which starts with its version. A peer that reads the checksums in a
+/// state also reads the table's checksum.
 pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a ShippedFile>, state: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(6 + files.len() * FILE_BYTES + state.len());
     let has_checksum = state.first_chunk().is_some_and(|version| u16::from_le_bytes(*version) >= WITH_CHECKSUMS);

@@ -17,7 +17,8 @@ fn ship(sender: &mut Replica) -> Shipment {
     sender.running.run(sender.store().ship(GROUP)).unwrap().unwrap()
 }
 
-/// Transfers the files that the receiver lacks, each through `change`. Returns the names of the `.log` files among them.
+/// Transfers the files that the receiver lacks, each through `change`. Returns the names of the `.log` files among
+/// them.
 fn transfer(
     receiver: &mut Replica,
     shipment: &Shipment,
