@@ -16,7 +16,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use thalweg_model::config::{Config, ShellSyntax};
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{BEGIN_ANEW, LostCores, missing_cores};
-use thalweg_storage::{StorageError, is_of_drive};
+use thalweg_storage::{StorageError, is_drive_error};
 
 use self::mounts::Mounts;
 use crate::cores::run_alone;
@@ -62,7 +62,7 @@ pub fn leave_dead_ones(config: &mut Config) {
     for dir in &config.log_dirs {
         let problem = match before.missing(dir) {
             Some(mount) => Some(format!("nothing is mounted on {}", mount.display())),
-            None => probe(dir).err().filter(is_of_drive).map(|error| error.to_string()),
+            None => probe(dir).err().filter(is_drive_error).map(|error| error.to_string()),
         };
         match problem {
             Some(problem) => {
@@ -102,7 +102,7 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
 }
 
 /// Recovery advice for a core with damaged state. Empty for an I/O error or a newer release's format.
-pub fn way_on_without(config: &Config, core: usize, error: &StorageError) -> String {
+pub fn failure_advice(config: &Config, core: usize, error: &StorageError) -> String {
     if error.path().is_some() || matches!(error, StorageError::NewerVersion { .. }) {
         return String::new();
     }
@@ -139,7 +139,7 @@ pub fn restart_without(config: &Config, dir: &Path) {
         return;
     }
     match probe(log_dir) {
-        Err(error) if is_of_drive(&error) => restart(log_dir, &error),
+        Err(error) if is_drive_error(&error) => restart(log_dir, &error),
         _ => {}
     }
 }

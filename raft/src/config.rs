@@ -30,7 +30,7 @@ pub struct RaftConfig {
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
     /// The number of idle ticks after which a leader asks its followers to quiesce.
-    pub rest_ticks: usize,
+    pub quiesce_ticks: usize,
     /// The limit on the entries in one append message. A larger entry is sent alone.
     pub message_size_max_bytes: usize,
     /// The limit on append messages in flight to one follower.
@@ -47,7 +47,7 @@ impl RaftConfig {
             seed,
             election_ticks: 10,
             heartbeat_ticks: 2,
-            rest_ticks: 10,
+            quiesce_ticks: 10,
             message_size_max_bytes: 1 << 20,
             inflight_messages_max: 64,
             uncommitted_size_max_bytes: 64 << 20,

@@ -16,7 +16,7 @@
 //!    4. Apply `committed` in order, before the next turn. `membership` reports each membership change, later than its
 //!       entry. A checkpoint stores the membership as of its index, which must not exceed [`GroupStatus::applied`].
 //!    5. Start background work for `read_entries` and `snapshot_wanted`, and finish it with `entries_read` and
-//!       `snapshot_made`. Report the success or failure of a snapshot's transfer with
+//!       `set_snapshot`. Report the success or failure of a snapshot's transfer with
 //!       [`snapshot_sent`](MultiRaft::snapshot_sent): replication to that follower is paused until then.
 //! 3. Start the write. Once it is durable, call `persisted(group, number)` for each ready with `must_persist`, in the
 //!    order they were taken. The call does nothing for other readies. Then take readies again.

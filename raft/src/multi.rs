@@ -94,7 +94,7 @@ impl MultiRaft {
     /// Makes this replica the only voter, because the other members are permanently lost. Returns those members, or
     /// `None` if the call must be retried. Remove them with [`Self::propose_membership`] as soon as this node leads, or
     /// they are members again after a restart.
-    pub fn go_on_alone(&mut self, group: GroupId, beyond: Term) -> Result<Option<Vec<u64>>, RaftError> {
+    pub fn force_sole_voter(&mut self, group: GroupId, beyond: Term) -> Result<Option<Vec<u64>>, RaftError> {
         self.with(group, |it| it.force_sole_voter(beyond))
     }
 
@@ -208,12 +208,12 @@ impl MultiRaft {
     }
 
     /// The number of groups that need ticks.
-    pub fn awake(&self) -> usize {
+    pub fn ticking_count(&self) -> usize {
         self.ticking.len()
     }
 
     /// Whether this replica is quiescent: it neither ticks nor sends until an event wakes it.
-    pub fn rests(&self, group: GroupId) -> bool {
+    pub fn is_quiescent(&self, group: GroupId) -> bool {
         self.groups.get(&group).is_some_and(|it| it.is_quiescent())
     }
 
@@ -282,7 +282,7 @@ impl MultiRaft {
     /// Completes [`GroupReady::snapshot_wanted`] with a snapshot of all entries up to `index`. That index must be
     /// applied, not compacted, and not before the last membership change. The snapshot is offered until the log is
     /// compacted past it.
-    pub fn snapshot_made(&mut self, group: GroupId, index: RaftIndex, data: Bytes) -> Result<(), RaftError> {
+    pub fn set_snapshot(&mut self, group: GroupId, index: RaftIndex, data: Bytes) -> Result<(), RaftError> {
         self.with(group, |it| {
             let (low, high) = it.snapshot_range();
             let term = it.node.store().term_at(index.0);
@@ -297,10 +297,10 @@ impl MultiRaft {
         })?
     }
 
-    /// Like [`Self::snapshot_made`], for a snapshot at the log's start, which may precede membership changes.
+    /// Like [`Self::set_snapshot`], for a snapshot at the log's start, which may precede membership changes.
     /// `membership` is as of `index`. A follower that joined later is added to it as a learner, and reaches its current
     /// role by applying the log.
-    pub fn snapshot_of_beginning(
+    pub fn snapshot_at_log_start(
         &mut self,
         group: GroupId,
         index: RaftIndex,
@@ -320,7 +320,7 @@ impl MultiRaft {
     }
 
     /// Discards a snapshot that is no longer available. The next follower that needs one causes another request.
-    pub fn forget_snapshot(&mut self, group: GroupId) {
+    pub fn discard_snapshot(&mut self, group: GroupId) {
         let _closed_meanwhile = self.with(group, |it| it.node.mut_store().drop_snapshot());
     }
 
@@ -393,7 +393,7 @@ impl MultiRaft {
         let it = self.groups.get_mut(&group).ok_or(RaftError::UnknownGroup(group))?;
         let result = act(it);
         it.restore_invariants(self.timeouts);
-        it.update_quiescence(&self.up, self.config.rest_ticks);
+        it.update_quiescence(&self.up, self.config.quiesce_ticks);
         if it.needs_ticks() {
             self.ticking.insert(group);
         } else {

@@ -96,7 +96,7 @@ impl StorageError {
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::SegmentDamaged { .. } => true,
-            Self::Io { source, .. } => source.kind() == io::ErrorKind::NotFound || is_of_drive(source),
+            Self::Io { source, .. } => source.kind() == io::ErrorKind::NotFound || is_drive_error(source),
             _ => false,
         }
     }
@@ -110,10 +110,10 @@ impl StorageError {
     }
 
     /// Whether a drive or its file system has failed.
-    pub fn is_of_drive(&self) -> bool {
+    pub fn is_drive_error(&self) -> bool {
         match self {
             Self::Io { source, .. } | Self::SyncFailed { source, .. } | Self::WalPoisoned { source } => {
-                is_of_drive(source)
+                is_drive_error(source)
             }
             _ => false,
         }
@@ -131,8 +131,8 @@ impl StorageError {
 /// Linux's errors for a failed drive or file system: EIO, ENXIO, ENODEV, EROFS, ENODATA, EBADMSG, EUCLEAN.
 const LOST: [i32; 7] = [5, 6, 19, 30, 61, 74, 117];
 
-/// See [`StorageError::is_of_drive`].
-pub fn is_of_drive(error: &io::Error) -> bool {
+/// See [`StorageError::is_drive_error`].
+pub fn is_drive_error(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| LOST.contains(&code))
 }
 

@@ -12,4 +12,4 @@ pub mod store;
 pub mod types;
 pub mod wal;
 
-pub use error::{StorageError, is_of_drive};
+pub use error::{StorageError, is_drive_error};

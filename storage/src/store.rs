@@ -164,13 +164,13 @@ struct Inner {
     /// Bytes appended since the write-ahead log's usage was last checked.
     unchecked_bytes: Cell<usize>,
     /// Bytes appended since the last free-space check.
-    unlooked_bytes: Cell<u64>,
+    bytes_since_space_check: Cell<u64>,
     /// The result of the last free-space check.
     is_low_on_space: Cell<bool>,
     /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
     room_bytes: Cell<u64>,
-    look_after_bytes: Cell<u64>,
-    look_wanted: Signal,
+    space_check_interval_bytes: Cell<u64>,
+    space_check_wanted: Signal,
     producer_id_expiration_ms: Cell<i64>,
     /// The times of the next producer expiration and the next retention check.
     producers_due: Cell<TimestampMs>,
@@ -293,7 +293,7 @@ impl Store {
             WalRecord::Installed { group, state: encode_installed(&log) }
         };
         self.inner.wal.append(&record);
-        self.inner.take_place(group, log)
+        self.inner.replace_log(group, log)
     }
 
     /// Continues the group from this log alone. One record makes that durable. It holds the incarnation's first entry,
@@ -327,13 +327,13 @@ impl Store {
     /// When there is no such group.
     pub fn begin_anew(&self, group: GroupId, dir: Option<PathBuf>) -> LogRef {
         let old = self.existing(group);
-        let mut descriptor = old.borrow().descriptor_anew();
+        let mut descriptor = old.borrow().descriptor_after_reset();
         descriptor.dir = dir.unwrap_or(descriptor.dir);
         let encoded = descriptor.encode();
         let log = old.borrow_mut().begin_anew(descriptor);
         let (index, members) = (RaftIndex::ZERO, Bytes::new());
         self.inner.wal.append(&WalRecord::Snapshot { group, index, members, descriptor: encoded });
-        self.inner.take_place(group, log)
+        self.inner.replace_log(group, log)
     }
 
     /// Packs the log's segments for a replica that needs entries before Raft's first index. Returns `None` if there is
@@ -367,7 +367,7 @@ impl Store {
     pub fn install(&self, group: GroupId, delivery: Delivery, members: Bytes) -> LogRef {
         let log = delivery.install(members);
         self.inner.wal.append(&WalRecord::Installed { group, state: encode_installed(&log) });
-        self.inner.take_place(group, log)
+        self.inner.replace_log(group, log)
     }
 
     /// Advances the log start to `offset` (`DeleteRecords`). Returns the sequence of the record that makes it durable,
@@ -493,21 +493,21 @@ impl Inner {
             return self.unchecked_bytes.set(unchecked);
         }
         self.unchecked_bytes.set(0);
-        self.unlooked_bytes.set(self.unlooked_bytes.get() + unchecked as u64);
-        if self.unlooked_bytes.get() > self.room_bytes.get() {
+        self.bytes_since_space_check.set(self.bytes_since_space_check.get() + unchecked as u64);
+        if self.bytes_since_space_check.get() > self.room_bytes.get() {
             self.is_low_on_space.set(true);
             self.shared.set_disk_full(true);
         }
         if self.wants_checkpoint() {
             self.shared.work.give();
         }
-        if self.wants_look_for_space() {
-            self.look_wanted.give();
+        if self.wants_space_check() {
+            self.space_check_wanted.give();
         }
     }
 
     /// Replaces the group's log with `log`.
-    fn take_place(&self, group: GroupId, log: PartitionLog) -> LogRef {
+    fn replace_log(&self, group: GroupId, log: PartitionLog) -> LogRef {
         self.shared.damages.forget(group);
         let log = Rc::new(RefCell::new(log));
         self.logs.borrow_mut().insert(group, Rc::clone(&log));

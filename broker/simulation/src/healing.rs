@@ -44,7 +44,7 @@ impl Run {
         self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
         self.check_logs()?;
         self.until("idle groups do not quiesce", |run| {
-            Ok(run.cores().all(|core| core.replicas.raft.borrow().awake() == 0))
+            Ok(run.cores().all(|core| core.replicas.raft.borrow().ticking_count() == 0))
         })
     }
 

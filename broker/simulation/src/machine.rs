@@ -80,8 +80,8 @@ impl Machine {
         self.disk = SimDisk::new(random.below(u64::MAX));
         (self.room, self.was_full_in) = (Room::Plenty, None);
         self.disk.change_faults(|faults| {
-            faults.believes_syncs = self.fault == Fault::BelievedSyncs;
-            faults.awaits_nothing = self.fault == Fault::LateWrites;
+            faults.ignores_sync_errors = self.fault == Fault::BelievedSyncs;
+            faults.ignores_late_writes = self.fault == Fault::LateWrites;
             faults.late_by_writes = LATE_BY_WRITES;
         });
         self.slow_down(6);

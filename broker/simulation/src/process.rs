@@ -153,7 +153,7 @@ impl Node {
             Ok(value) => return Some(value),
             Err(error) => error,
         };
-        let is_expected = error.is_of_drive() || matches!(error, StorageError::SyncFailed { .. });
+        let is_expected = error.is_drive_error() || matches!(error, StorageError::SyncFailed { .. });
         assert!(is_expected || self.has_failed(), "host {}: {error}", self.birth.node);
         self.failure.borrow_mut().get_or_insert(error);
         None

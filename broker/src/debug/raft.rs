@@ -50,7 +50,7 @@ fn replica(core: &Core, group: GroupId) -> Option<Value> {
         "role": format!("{:?}", status.role),
         "term": status.term.0,
         "leader": status.leader.and_then(node),
-        "resting": raft.rests(group),
+        "resting": raft.is_quiescent(group),
         "voters": nodes(&members.voters),
         "voters_outgoing": nodes(&members.voters_outgoing),
         "learners": nodes(&members.learners),

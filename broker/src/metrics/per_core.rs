@@ -53,7 +53,7 @@ fn report_load(series: &mut Series, core: &Core, id: &[Label]) {
     series.add(Metric::core_busy_seconds_total, id, load.busy);
     series.add(Metric::core_longest_turn_seconds, id, load.longest_turn);
     series.add(Metric::core_hops_total, id, core.hops());
-    series.add(Metric::raft_awake_groups, id, core.replicas.raft.borrow().awake());
+    series.add(Metric::raft_awake_groups, id, core.replicas.raft.borrow().ticking_count());
     series.add(Metric::connections, id, core.clients.connections.count());
     series.add(Metric::requests_in_flight, &[], core.clients.connections.requests_in_flight());
 }

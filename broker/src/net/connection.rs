@@ -26,7 +26,7 @@ use super::placement::Placement;
 use super::request_memory::RequestMemory;
 use super::session::Session;
 use super::transport::{Secured, Transport};
-use super::{Client, Luggage, Software};
+use super::{Client, ConnectionState, Software};
 use crate::cores::Core;
 use crate::dispatch::{self, Answer, Started, Starting};
 use crate::metrics::Recorder;
@@ -70,7 +70,7 @@ pub struct Arrival {
     received: BytesMut,
     /// The TLS session of a moved connection.
     session: Option<Box<Session>>,
-    luggage: Luggage,
+    carried_state: ConnectionState,
 }
 
 impl Arrival {
@@ -78,7 +78,7 @@ impl Arrival {
         // With Nagle's algorithm, a small response would wait for the TCP acknowledgement of the previous one.
         let _ = stream.set_nodelay(true);
         let principal = Arc::new(Principal::anonymous());
-        let luggage = Luggage {
+        let carried_state = ConnectionState {
             name: None,
             principal,
             sasl: None,
@@ -86,7 +86,7 @@ impl Arrival {
             share_session: None,
             usage: OnceCell::new(),
         };
-        Self { stream, address, listener, moves: 0, received: BytesMut::new(), session: None, luggage }
+        Self { stream, address, listener, moves: 0, received: BytesMut::new(), session: None, carried_state }
     }
 }
 
@@ -104,15 +104,15 @@ enum Left {
 
 /// Serves a connection until either side ends it, or it moves to another core.
 pub async fn serve(core: Rc<Core>, arrival: Arrival) {
-    let Arrival { stream, address, listener, moves, received, session, mut luggage } = arrival;
+    let Arrival { stream, address, listener, moves, received, session, mut carried_state } = arrival;
     if moves == 0 && core.shared.config.sasl.of(listener).is_some() {
-        luggage.sasl = Some(sasl::Session::new(Instant::now()));
+        carried_state.sasl = Some(sasl::Session::new(Instant::now()));
     }
     let transport = Transport::new(Stream::new(stream), core.shared.tls.is_for(listener), session);
     let secured = transport.secured().map(Rc::clone);
     let (abort, registration) = futures::future::AbortHandle::new_pair();
     let placement = Placement::new(core.id, moves);
-    let client = core.clients.connections.open(address, listener, placement, luggage, abort);
+    let client = core.clients.connections.open(address, listener, placement, carried_state, abort);
     let metrics = &core.shared.metrics;
     if moves == 0 { &metrics.connections_opened } else { &metrics.connections_moved }.add(1);
     let both = run(Rc::clone(&core), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);
@@ -122,8 +122,8 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
         Ok(Ok(Left::Moves { to, stream, session, received })) => {
             core.shared.admission.move_to(core.id.0, to.0);
             let moves = client.placement.moves_after();
-            let luggage = client.luggage();
-            let arrival = Arrival { stream, address, listener, moves, received, session, luggage };
+            let carried_state = client.carried_state();
+            let arrival = Arrival { stream, address, listener, moves, received, session, carried_state };
             core.tell(to, move |core| thalweg_reactor::spawn(serve(core, arrival)).detach());
             return;
         }
@@ -135,7 +135,7 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     if let Some(secured) = secured {
         secured.say_goodbye().await;
     }
-    if let Some(member) = client.luggage().share_session {
+    if let Some(member) = client.carried_state().share_session {
         core.end_share_session(member, client.name);
     }
     core.shared.admission.release(core.id.0, address.ip());

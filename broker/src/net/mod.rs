@@ -101,7 +101,7 @@ impl Default for Software {
 }
 
 /// The state that moves with a connection to another core.
-struct Luggage {
+struct ConnectionState {
     name: Option<ConnectionName>,
     principal: Arc<Principal>,
     sasl: Option<Session>,
@@ -116,28 +116,28 @@ impl Connections {
         address: SocketAddr,
         listener: usize,
         placement: Placement,
-        luggage: Luggage,
+        carried_state: ConnectionState,
         abort: AbortHandle,
     ) -> Rc<Client> {
         let id = self.next_id.get();
         self.next_id.set(id + 1);
         let client = Rc::new(Client {
             id,
-            name: luggage.name.unwrap_or(ConnectionName(placement.here(), id)),
+            name: carried_state.name.unwrap_or(ConnectionName(placement.here(), id)),
             address,
             listener,
             active: Cell::new(Instant::now()),
-            principal: RefCell::new(luggage.principal),
-            sasl: luggage.sasl.map(RefCell::new),
-            software: RefCell::new(luggage.software),
-            share_session: RefCell::new(luggage.share_session),
+            principal: RefCell::new(carried_state.principal),
+            sasl: carried_state.sasl.map(RefCell::new),
+            software: RefCell::new(carried_state.software),
+            share_session: RefCell::new(carried_state.share_session),
             frame_began: Cell::new(None),
             sending: Cell::new(None),
             requests_in_flight: Cell::new(0),
             looks: Signal::default(),
             pause: Cell::default(),
             quotas: RefCell::default(),
-            usage: luggage.usage,
+            usage: carried_state.usage,
             placement,
             abort,
         });
@@ -277,8 +277,8 @@ impl Client {
         self.pause.take()
     }
 
-    fn luggage(&self) -> Luggage {
-        Luggage {
+    fn carried_state(&self) -> ConnectionState {
+        ConnectionState {
             name: Some(self.name),
             principal: self.principal(),
             sasl: self.sasl.as_ref().map(|session| session.borrow().clone()),

@@ -145,7 +145,7 @@ impl Core {
     fn refuse(&self, address: SocketAddr, refusal: Refusal) -> Answer {
         match refusal {
             Refusal::Wrong(why) => {
-                if self.peers.inner.said.is_news(&why, Instant::now()) {
+                if self.peers.inner.recent_lines.is_news(&why, Instant::now()) {
                     tracing::error!(from = %address.ip(), "refusing a node: {why}");
                 }
                 Answer::Refused(why)
@@ -160,7 +160,7 @@ impl Core {
     fn turned_away(&self, address: SocketAddr, why: &str) {
         self.shared.metrics.peer_refused.add(1);
         let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
-        if self.peers.inner.said.is_news(&line, Instant::now()) {
+        if self.peers.inner.recent_lines.is_news(&line, Instant::now()) {
             tracing::warn!("{line}");
         }
     }

@@ -174,7 +174,7 @@ async fn reach(peers: &Inner, lane: &Lane) -> Result<(Wire, Facts), CallError> {
 impl Lane {
     fn reached(&self, peers: &Inner, facts: &Facts) {
         if let Some(complaint) = self.complaint.borrow_mut().take() {
-            peers.said.forget(&complaint);
+            peers.recent_lines.forget(&complaint);
         }
         self.incarnation.set(facts.incarnation);
         peers.note_cores(self.node, facts.cores);
@@ -199,7 +199,7 @@ impl Lane {
             peers.note(Event::Gone(self.node));
         }
         let complaint = format!("node {} is unreachable: {error}", self.node);
-        if error.is_lasting() && peers.said.is_news(&complaint, Instant::now()) {
+        if error.is_lasting() && peers.recent_lines.is_news(&complaint, Instant::now()) {
             tracing::error!("{complaint}");
         }
         self.complaint.replace(Some(complaint));

@@ -24,8 +24,8 @@ mod liveness;
 mod outbox;
 mod pulse;
 mod questions;
+mod recent_lines;
 mod request;
-mod said;
 mod secret;
 mod secure;
 mod serve;
@@ -57,8 +57,8 @@ pub use self::incoming::Asker;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
+use self::recent_lines::RecentLines;
 pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
-use self::said::Said;
 pub use self::secret::NodeSecrets;
 pub use self::traffic::Traffic;
 use crate::cores::Shared;
@@ -90,7 +90,7 @@ struct Inner {
     callers: Callers,
     /// The budget for receiving large frames.
     memory: Budget,
-    said: Said,
+    recent_lines: RecentLines,
     /// On the first core.
     liveness: RefCell<Liveness>,
     /// On the first core: each peer's incarnation and supported cluster levels.
@@ -133,7 +133,7 @@ impl Peers {
                 raised: Signal::default(),
                 callers: Callers::default(),
                 memory: Budget::new(PEER_RECEIVE_MEMORY_BYTES),
-                said: Said::default(),
+                recent_lines: RecentLines::default(),
                 liveness: RefCell::default(),
                 levels: RefCell::default(),
                 turns: secure::Turns::default(),

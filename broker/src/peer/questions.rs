@@ -168,7 +168,7 @@ impl super::Peers {
         if !error.is_lasting() {
             return AskError::Unreached(error.to_string());
         }
-        if self.inner.said.is_news(&line, std::time::Instant::now()) {
+        if self.inner.recent_lines.is_news(&line, std::time::Instant::now()) {
             tracing::error!("{line}");
         }
         AskError::Refused(error.to_string())

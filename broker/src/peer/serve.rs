@@ -87,7 +87,7 @@ pub(super) async fn serve(core: Rc<Core>, arrival: Arrival) {
     };
     if !matches!(closed, Closed::Ended(Ended::Closed | Ended::Midway | Ended::Io(_))) {
         let line = format!("closing a connection from node {} at {}: {closed}", caller.facts.node, address.ip());
-        if core.peers.inner.said.is_news(&line, Instant::now()) {
+        if core.peers.inner.recent_lines.is_news(&line, Instant::now()) {
             tracing::warn!("{line}");
         }
     }

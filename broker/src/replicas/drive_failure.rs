@@ -17,7 +17,7 @@ impl Core {
     /// Exits the process, or restarts it without the drive if that has failed. Blocks the core, so that none of its
     /// tasks runs meanwhile.
     pub(crate) fn storage_failed(&self, error: &StorageError) -> ! {
-        if error.is_of_drive() {
+        if error.is_drive_error() {
             // Only WAL errors lack a path.
             let path = error.path().map_or_else(|| self.shared.config.core_dir(self.id.0), Path::to_path_buf);
             let (shared, (done, probed)) = (Arc::clone(&self.shared), mpsc::channel::<()>());

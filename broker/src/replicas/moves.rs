@@ -19,7 +19,7 @@ impl Core {
                 let core = Rc::clone(self);
                 // This task ends with the store, which abandons unfinished copies when it closes.
                 spawn(async move {
-                    if let Err(error) = core.store.carry_out_move(group, token).await
+                    if let Err(error) = core.store.execute_move(group, token).await
                         && !core.shared.is_stopping()
                     {
                         core.storage_failed(&error);

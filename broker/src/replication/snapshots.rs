@@ -119,7 +119,7 @@ pub(super) fn offer(
         Some(Err(error)) => fatal(&format!("invalid membership of group {group}: {error}")),
         None => host.first_members(group, log.borrow().descriptor()).0,
     };
-    let offered = host.replicas().raft.borrow_mut().snapshot_of_beginning(group, place.index, members, data);
+    let offered = host.replicas().raft.borrow_mut().snapshot_at_log_start(group, place.index, members, data);
     host.replicas().turn.raise();
     offered.inspect_err(|error| tracing::debug!(%group, %error, "cannot offer a snapshot")).is_ok()
 }

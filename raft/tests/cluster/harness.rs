@@ -111,7 +111,7 @@ impl Cluster {
         let mut config = RaftConfig::new(NodeId(i32::try_from(id).unwrap() - 1), self.seed);
         config.message_size_max_bytes = 200;
         config.inflight_messages_max = 4;
-        config.rest_ticks = 1 + usize::try_from(self.seed % 4).unwrap();
+        config.quiesce_ticks = 1 + usize::try_from(self.seed % 4).unwrap();
         let mut raft = MultiRaft::new(config);
         let node = self.nodes.get_mut(&id).unwrap();
         node.applied = (node.disk.durable.base, node.disk.durable.base_hash);
@@ -216,7 +216,7 @@ impl Cluster {
             let data = Bytes::copy_from_slice(&hash.to_le_bytes());
             // This fails while Raft's applied index lags the state machine's, waiting for a write. Raft then requests
             // the snapshot again.
-            let _later = node.raft.as_mut().unwrap().snapshot_made(GROUP, index, data);
+            let _later = node.raft.as_mut().unwrap().set_snapshot(GROUP, index, data);
         }
         if self.fault == Fault::SkippedFsync && ready.must_persist {
             node.raft.as_mut().unwrap().persisted(GROUP, ready.number);

@@ -81,7 +81,7 @@ impl Cluster {
 
     fn is_quiescent(&self, id: u64) -> bool {
         let node = &self.nodes[&id];
-        node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.rests(GROUP))
+        node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.is_quiescent(GROUP))
     }
 
     /// Checks that each quiescent member under a quiescent leader knows the whole log to be committed.
@@ -186,7 +186,7 @@ impl Run {
         let all_quiescent = |run: &Self| {
             members.iter().all(|id| {
                 let node = &run.cluster.nodes[id];
-                node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.awake() == 0)
+                node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.ticking_count() == 0)
             })
         };
         for _ in 0..ROUNDS_MAX {

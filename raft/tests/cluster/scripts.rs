@@ -116,7 +116,7 @@ fn status(cluster: &Cluster) -> String {
         if !members.voters_outgoing.is_empty() {
             let _ = write!(out, " outgoing={:?}", members.voters_outgoing);
         }
-        if raft.rests(GROUP) {
+        if raft.is_quiescent(GROUP) {
             out.push_str(" quiescent");
         }
         out.push('\n');

@@ -55,9 +55,9 @@ pub struct SimFaults {
     /// Delays a killed process's writes by this many further writes, on average.
     pub late_by_writes: u64,
     /// A planted bug that tests must detect: a failed sync is treated as successful.
-    pub believes_syncs: bool,
+    pub ignores_sync_errors: bool,
     /// A planted bug: [`DiskFile::await_earlier_writes`] does not wait.
-    pub awaits_nothing: bool,
+    pub ignores_late_writes: bool,
 }
 
 /// The simulated disk. Clones are the same disk.

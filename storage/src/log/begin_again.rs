@@ -63,7 +63,7 @@ impl PartitionLog {
     /// lost log if this one had not caught up with it. Until the new log reaches that entry, the replica refuses to
     /// vote for a candidate with a shorter log. The term stays zero if the limit came from an earlier replica on this
     /// node, whose log is unknown.
-    pub(crate) fn descriptor_anew(&self) -> LogDescriptor {
+    pub(crate) fn descriptor_after_reset(&self) -> LogDescriptor {
         let old = &self.descriptor;
         let (last, last_term) = (self.last_index(), self.term_at(self.last_index()).unwrap_or(Term::ZERO));
         let (remembers, votes_from) = if self.commit >= old.votes_from {

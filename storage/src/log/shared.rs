@@ -167,7 +167,7 @@ impl CoreShared {
 
     /// Returns the recorded failure, if any. After a failure, a successful sync does not prove that the data is
     /// durable.
-    pub(crate) fn check_trust(&self) -> Result<(), StorageError> {
+    pub(crate) fn check_no_failure(&self) -> Result<(), StorageError> {
         self.failure.borrow().clone().map_or(Ok(()), Err)
     }
 

@@ -30,10 +30,10 @@ impl Store {
         futures::try_join!(
             self.run_direct_appends(),
             self.run_writing(),
-            self.run_looking(),
+            self.run_space_checks(),
             self.run_tidying(),
             self.run_compaction(),
-            self.take_up_moves(),
+            self.resume_moves(),
             scrub
         )
         .map(|_| ())
@@ -59,11 +59,11 @@ impl Store {
 
     /// Checks the free space. It is a separate task because flushes take long on a busy core, and writes are refused
     /// once the space granted by the last check is used up.
-    async fn run_looking(&self) -> Result<(), StorageError> {
+    async fn run_space_checks(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         let mut ticks = pin!(ticks(inner));
-        while next(inner, &inner.look_wanted, ticks.as_mut()).await.is_some() {
-            inner.look_for_space().await?;
+        while next(inner, &inner.space_check_wanted, ticks.as_mut()).await.is_some() {
+            inner.check_free_space().await?;
         }
         Ok(())
     }
@@ -104,7 +104,7 @@ impl Store {
         self.inner.wal.flush_all();
         self.work().await?;
         self.tidy(now).await?;
-        self.inner.look_for_space().await
+        self.inner.check_free_space().await
     }
 
     async fn tidy(&self, now: TimestampMs) -> Result<(), StorageError> {

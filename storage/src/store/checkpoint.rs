@@ -77,7 +77,7 @@ impl Inner {
         let file = file.finish();
         let path = self.config.checkpoint_path();
         let size_bytes = file.len();
-        self.shared.check_trust()?;
+        self.shared.check_no_failure()?;
         self.shared.disk.replace_file(&path, file).await.map_err(StorageError::io("write", &path))?;
         self.wal.trim(sequence);
         self.direct.covered_bytes.set(direct_bytes);

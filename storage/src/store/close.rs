@@ -25,7 +25,7 @@ impl Store {
         inner.shared.work.give();
         inner.direct.wanted.give();
         inner.removals.give();
-        inner.look_wanted.give();
+        inner.space_check_wanted.give();
         inner.compactor.wake();
         inner.scrubber.wake();
         let result = self.finish().await;

@@ -98,7 +98,7 @@ impl Inner {
             tracing::debug!(%group, %error, "a direct append failed; writing the batches to the write-ahead log instead");
             Vec::new()
         });
-        self.shared.check_trust()?;
+        self.shared.check_no_failure()?;
         for (sequence, reference) in references {
             self.direct.written_bytes.update(|bytes| bytes + reference.size_bytes() as u64);
             self.wal.replace_held(sequence, &WalRecord::Reference { group, reference });

@@ -95,7 +95,7 @@ impl Store {
             let mut log =
                 log.unwrap_or_else(|error| unreachable!("group {group} was encoded by this process: {error}"));
             (log.direct, log.disk_state.incomplete) = (direct, true);
-            inner.take_place(group, log);
+            inner.replace_log(group, log);
         }
         self.log(group).map(recovered)
     }

@@ -44,7 +44,7 @@ impl UnfinishedMove {
 /// The result of [`Store::ask_move`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MoveAsked {
-    /// The caller must run [`Store::carry_out_move`] with this token.
+    /// The caller must run [`Store::execute_move`] with this token.
     Begun(u64),
     /// The replica is already in that directory, or is being moved there.
     Nothing,
@@ -83,7 +83,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::run`]: when the checkpoint fails.
-    pub async fn carry_out_move(&self, group: GroupId, token: u64) -> Result<bool, StorageError> {
+    pub async fn execute_move(&self, group: GroupId, token: u64) -> Result<bool, StorageError> {
         let inner = &self.inner;
         let Some(log) = self.log(group) else { return Ok(false) };
         let asked = |log: &LogRef| log.borrow().disk_state.moving.clone().filter(|moving| moving.token == token);
@@ -112,7 +112,7 @@ impl Store {
             }
         }
         let old = log.borrow().descriptor.dir.clone();
-        match inner.copy_and_change_over(&log, &dir, &future, token).await {
+        match inner.copy_and_switch(&log, &dir, &future, token).await {
             Ok(false) => return Ok(false),
             Ok(true) => {}
             Err(error) => {
@@ -135,8 +135,8 @@ impl Store {
     /// Restarts the moves that the last shutdown or crash interrupted, one at a time.
     ///
     /// # Errors
-    /// As [`Self::carry_out_move`].
-    pub(super) async fn take_up_moves(&self) -> Result<(), StorageError> {
+    /// As [`Self::execute_move`].
+    pub(super) async fn resume_moves(&self) -> Result<(), StorageError> {
         let mut unfinished = self.inner.unfinished_moves.take();
         unfinished.sort();
         // New tokens must be higher, so that no new copy gets the name of one that is being removed.
@@ -146,7 +146,7 @@ impl Store {
         for (group, asked) in asked.collect::<Vec<_>>() {
             if let MoveAsked::Begun(token) = asked {
                 tracing::info!(%group, "restarting the move of a replica to another directory");
-                self.carry_out_move(group, token).await?;
+                self.execute_move(group, token).await?;
             }
         }
         Ok(())
@@ -161,13 +161,7 @@ impl Inner {
         disk.sync_dir(log_dir).await.map_err(StorageError::sync(log_dir))
     }
 
-    async fn copy_and_change_over(
-        &self,
-        log: &LogRef,
-        dir: &Path,
-        future: &Path,
-        token: u64,
-    ) -> Result<bool, StorageError> {
+    async fn copy_and_switch(&self, log: &LogRef, dir: &Path, future: &Path, token: u64) -> Result<bool, StorageError> {
         // Direct appends have stopped. The checkpoint that names the new directory must cover their references to the
         // old one.
         self.wait_durable(self.wal.last_required()).await?;

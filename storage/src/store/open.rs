@@ -56,11 +56,11 @@ impl Store {
         let now = shared.now();
         let inner = Inner {
             compactor: Compactor::new(config.compaction),
-            unlooked_bytes: Cell::new(0),
+            bytes_since_space_check: Cell::new(0),
             is_low_on_space: Cell::new(false),
             room_bytes: Cell::new(u64::MAX),
-            look_after_bytes: Cell::new(0),
-            look_wanted: Signal::default(),
+            space_check_interval_bytes: Cell::new(0),
+            space_check_wanted: Signal::default(),
             producer_id_expiration_ms: Cell::new(config.producer_id_expiration_ms),
             producers_due: Cell::new(after(now, config.producer_id_expiration_check_interval_ms)),
             retention_due: Cell::new(after(now, config.initial_task_delay_ms)),

@@ -11,18 +11,18 @@ const RESERVE_MAX_BYTES: u64 = 256 << 20;
 
 /// Between two checks, all cores together append about one part in this many of the reserve. Each byte may be written
 /// twice: to the write-ahead log and to a segment.
-const LOOKS_PER_RESERVE: u64 = 8;
+const CHECKS_PER_RESERVE: u64 = 8;
 
 impl Inner {
     /// Whether enough was appended since the last check to require another.
-    pub(super) fn wants_look_for_space(&self) -> bool {
-        self.unlooked_bytes.get() >= self.look_after_bytes.get()
+    pub(super) fn wants_space_check(&self) -> bool {
+        self.bytes_since_space_check.get() >= self.space_check_interval_bytes.get()
     }
 
     /// Checks whether there is room for more writes. Once writes are refused, they resume only with twice the reserve
     /// free, so that the state does not flap.
-    pub(super) async fn look_for_space(&self) -> Result<(), StorageError> {
-        self.unlooked_bytes.set(0);
+    pub(super) async fn check_free_space(&self) -> Result<(), StorageError> {
+        self.bytes_since_space_check.set(0);
         let was_full = self.shared.is_disk_full();
         let cores = self.config.cores.max(1) as u64;
         // The space still needed to zero the write-ahead log's files and to flush the accepted entries.
@@ -36,10 +36,10 @@ impl Inner {
             let reserve = (space.total_bytes / RESERVE_SHARE).min(RESERVE_MAX_BYTES);
             is_low |= free_bytes < if was_full { 2 * reserve } else { reserve };
             has_room_for_wal &= free_bytes >= 2 * reserve + wal_files;
-            look_after = look_after.min(reserve / LOOKS_PER_RESERVE / cores);
+            look_after = look_after.min(reserve / CHECKS_PER_RESERVE / cores);
             room = room.min(free_bytes.saturating_sub(reserve) / cores);
         }
-        self.look_after_bytes.set(look_after);
+        self.space_check_interval_bytes.set(look_after);
         self.room_bytes.set(room);
         self.is_low_on_space.set(is_low);
         self.wal.save_space(!has_room_for_wal);

@@ -31,7 +31,7 @@ impl Core {
         }
         let index = snapshot.point.index;
         let offered =
-            self.replicas.raft.borrow_mut().snapshot_of_beginning(GROUP, index, self.members_at(index), bytes);
+            self.replicas.raft.borrow_mut().snapshot_at_log_start(GROUP, index, self.members_at(index), bytes);
         match offered {
             Ok(()) => tracing::info!(node, %index, "sending a snapshot of the cluster's metadata to a peer"),
             Err(error) => tracing::warn!(node, %error, "cannot offer a snapshot of the cluster's metadata"),

@@ -27,7 +27,7 @@ pub(super) async fn keep_replica(host: &impl ReplicaHost, info: &PartitionInfo) 
 /// record their removal yet. `None` means that the caller should retry.
 pub async fn lead_alone(host: &impl ReplicaHost, group: GroupId, known_term: Term) -> Option<Vec<u64>> {
     let replicas = host.replicas();
-    let lost = replicas.raft.borrow_mut().go_on_alone(group, known_term);
+    let lost = replicas.raft.borrow_mut().force_sole_voter(group, known_term);
     let lost =
         lost.inspect_err(|error| tracing::error!(%group, %error, "cannot make this replica the only voter")).ok()??;
     lifecycle::campaign(host, group);

@@ -52,7 +52,7 @@ pub async fn run(host: impl ReplicaHost) {
                 reported.insert(*group);
             }
             let dir = host.store().log(*group).map(|log| log.borrow().descriptor().dir.clone());
-            if let Some(dir) = dir.filter(|_| damage.is_of_drive()) {
+            if let Some(dir) = dir.filter(|_| damage.is_drive_error()) {
                 host.probe_drive(dir).await;
             }
         }

@@ -49,7 +49,7 @@ async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) 
 pub(in crate::replication) fn drop_idle(host: &impl ReplicaHost) {
     let replicas = host.replicas();
     for group in replicas.shipments.outgoing.borrow_mut().drop_idle(host.instant()) {
-        replicas.raft.borrow_mut().forget_snapshot(group);
+        replicas.raft.borrow_mut().discard_snapshot(group);
     }
 }
 
@@ -74,7 +74,7 @@ pub(in crate::replication) async fn read_piece(
     let read = read.map_err(|error| {
         tracing::error!(group = %piece.group, %error, "a segment cannot be shipped");
         outgoing.borrow_mut().failed(piece.shipment, host.instant());
-        replicas.raft.borrow_mut().forget_snapshot(piece.group);
+        replicas.raft.borrow_mut().discard_snapshot(piece.group);
         error.to_string()
     });
     read?.ok_or_else(|| format!("{} of the shipment has no such piece", piece.file))

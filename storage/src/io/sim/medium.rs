@@ -319,7 +319,7 @@ impl Medium {
             Some(0) => {
                 self.faults.syncs_until_loss = None;
                 self.inode(inode)?.mark_clean();
-                return if self.faults.believes_syncs { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) };
+                return if self.faults.ignores_sync_errors { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) };
             }
             Some(left) => *left -= 1,
             None => {}
@@ -389,7 +389,7 @@ impl Medium {
     }
 
     pub(super) fn await_earlier_writes(&mut self, inode: InodeId) -> io::Result<()> {
-        if !self.faults.awaits_nothing {
+        if !self.faults.ignores_late_writes {
             self.land_late_writes(inode);
         }
         self.inode(inode).map(|_| ())

@@ -116,7 +116,7 @@ async fn write_piece(log: &LogRef, mut piece: Piece) -> Result<(), StorageError>
 /// and Linux reports a failure to only one of them.
 pub(crate) async fn sync_files(log: &LogRef) -> Result<(), StorageError> {
     let shared = Rc::clone(&log.borrow().shared);
-    shared.check_trust()?;
+    shared.check_no_failure()?;
     let unsynced = {
         let mut log = log.borrow_mut();
         if log.disk_state.removed { Unsynced::default() } else { std::mem::take(&mut log.disk_state.unsynced) }

@@ -154,7 +154,7 @@ impl WantedIndex {
         for path in self.place.candidates() {
             match self.shared.disk.read_file(path).await {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) if crate::is_of_drive(&error) => break,
+                Err(error) if crate::is_drive_error(&error) => break,
                 read => {
                     let file = read.map_err(StorageError::io("read", path))?;
                     return Ok(self.with_fragment(file).filter(|bytes| self.is_valid(bytes)));

@@ -149,7 +149,7 @@ fn a_moved_log_takes_no_direct_appends_until_a_checkpoint_names_its_directory() 
     let (store, gate) = (running.store.clone(), running.create(2).borrow().writing.clone());
     let stalls_checkpoints = running.run(gate.pass());
     let MoveAsked::Begun(token) = store.ask_move(GROUP, Path::new("/data")) else { panic!("no move") };
-    running.begin(200, async move { assert!(store.carry_out_move(GROUP, token).await.unwrap()) });
+    running.begin(200, async move { assert!(store.execute_move(GROUP, token).await.unwrap()) });
     assert!(log.borrow().descriptor().dir.starts_with("/data"));
     append(&mut running, &log, 1, 20_000);
     assert_eq!(running.store.direct_bytes(), 0);

@@ -309,7 +309,7 @@ fn appends_between_space_checks_do_not_exceed_the_free_space() {
     let mut running = Running::open(&sim);
     let log = fill(&mut running, 1, 10, 500);
     let store = running.store.clone();
-    running.run(store.inner.look_for_space()).unwrap();
+    running.run(store.inner.check_free_space()).unwrap();
     let mut taken = 0;
     while !store.is_disk_full() {
         store.persist_entry(GroupId(1), batch(&log, 1, 1, 16 << 10));
@@ -319,7 +319,7 @@ fn appends_between_space_checks_do_not_exceed_the_free_space() {
         assert!(taken < capacity, "appends exceed the capacity without a space check");
     }
     running.run(store.inner.checkpoint()).unwrap();
-    running.run(store.inner.look_for_space()).unwrap();
+    running.run(store.inner.check_free_space()).unwrap();
     assert!(store.is_disk_full());
 }
 
@@ -330,7 +330,7 @@ fn space_freed_during_a_long_flush_is_noticed() {
     let log = fill(&mut running, 1, 10, 500);
     let store = running.store.clone();
     sim.set_faults(SimFaults { capacity_bytes: Some(sim.used_bytes() + (1 << 20)), ..SimFaults::default() });
-    running.run(store.inner.look_for_space()).unwrap();
+    running.run(store.inner.check_free_space()).unwrap();
     sim.set_faults(SimFaults::default());
     let gate = log.borrow().writing.clone();
     let _flushing = running.run(gate.pass());
@@ -357,7 +357,7 @@ fn the_write_ahead_log_does_not_grow_into_the_reserve() {
     while running.run(store.inner.shared.disk.space(Path::new("/data"))).unwrap().free_bytes > 3 * capacity / 20 {
         fill(&mut running, 1, 4, 16 << 10);
     }
-    running.run(store.inner.look_for_space()).unwrap();
+    running.run(store.inner.check_free_space()).unwrap();
     assert!(!store.is_disk_full(), "records are still accepted");
     assert!(store.wal().capacity_bytes() < 8 * file_bytes, "another WAL file would use the reserve");
     running.run(store.checkpoint()).unwrap();

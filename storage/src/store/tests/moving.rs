@@ -44,7 +44,7 @@ fn append_some(running: &mut Running, log: &LogRef, count: usize) {
 pub(super) fn move_to(running: &mut Running, dir: &str) -> bool {
     let store = running.store.clone();
     match store.ask_move(GroupId(1), Path::new(dir)) {
-        MoveAsked::Begun(token) => running.run(store.carry_out_move(GroupId(1), token)).unwrap(),
+        MoveAsked::Begun(token) => running.run(store.execute_move(GroupId(1), token)).unwrap(),
         MoveAsked::Nothing => false,
         MoveAsked::UnknownGroup => panic!("no such group"),
     }
@@ -104,7 +104,7 @@ fn an_interrupted_move_resumes_after_a_restart() {
         let store = running.store.clone();
         let MoveAsked::Begun(token) = store.ask_move(GroupId(1), Path::new("/more")) else { panic!("not begun") };
         sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
-        running.begin(60, async move { drop(store.carry_out_move(GroupId(1), token).await) });
+        running.begin(60, async move { drop(store.execute_move(GroupId(1), token).await) });
         assert!(log.borrow().moving().is_some(), "the move is in progress");
         sim.set_faults(SimFaults::default());
         if kill {
@@ -132,7 +132,7 @@ fn another_request_or_a_removal_cancels_a_move() {
     let MoveAsked::Begun(token) = store.ask_move(GroupId(1), Path::new("/more")) else { panic!("not begun") };
     assert_eq!(store.ask_move(GroupId(1), Path::new("/more")), MoveAsked::Nothing);
     assert_eq!(store.ask_move(GroupId(1), Path::new("/data")), MoveAsked::Nothing);
-    assert!(!running.run(store.carry_out_move(GroupId(1), token)).unwrap());
+    assert!(!running.run(store.execute_move(GroupId(1), token)).unwrap());
     assert_eq!((dir_of(&log), running.run(read_all(&log))), (PathBuf::from("/data/t-1"), bytes));
     assert_eq!(names(&sim, "/more"), Vec::<String>::new());
 
@@ -140,7 +140,7 @@ fn another_request_or_a_removal_cancels_a_move() {
     sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
     let (mover, done) = (store.clone(), Rc::new(Cell::new(None)));
     let ended = Rc::clone(&done);
-    running.begin(30, async move { ended.set(Some(mover.carry_out_move(GroupId(1), token).await.unwrap())) });
+    running.begin(30, async move { ended.set(Some(mover.execute_move(GroupId(1), token).await.unwrap())) });
     assert!(done.get().is_none() && log.borrow().moving().is_some(), "the move is in progress");
     store.remove(GroupId(1));
     running.begin(5000, async {});
@@ -172,7 +172,7 @@ fn cut_after(turns: u64, seed: u64) -> bool {
     let (mover, done) = (store.clone(), Rc::new(Cell::new(false)));
     let ended = Rc::clone(&done);
     running.begin(turns / 2, async move {
-        mover.carry_out_move(GroupId(1), token).await.unwrap_or_default();
+        mover.execute_move(GroupId(1), token).await.unwrap_or_default();
         ended.set(true);
     });
     let mut appended = bytes.clone();

@@ -125,7 +125,7 @@ impl History {
         } else {
             let shipped = log.borrow_mut().begin_again(start, members);
             store.wal().append(&WalRecord::Installed { group, state: encode_installed(&shipped) });
-            store.inner.take_place(group, shipped);
+            store.inner.replace_log(group, shipped);
         }
         store.persist_hard_state(group, HardState { term: start.term, vote: 0, commit: index });
     }

@@ -143,7 +143,7 @@ fn a_replica_removed_from_a_dead_drive_does_not_prevent_a_start() {
     running.run(store.create(GroupId(1), on_spare, log_config())).unwrap();
     sim.change_faults(|faults| faults.dead = Some("/spare".into()));
     store.remove(GroupId(1));
-    assert!(running.run(store.finish_removals()).unwrap_err().is_of_drive());
+    assert!(running.run(store.finish_removals()).unwrap_err().is_drive_error());
     drop((running, store));
     sim.kill();
     let mut again = Running::try_open(&sim, StoreConfig { lost_dirs: vec!["/spare".into()], ..config() }).unwrap();

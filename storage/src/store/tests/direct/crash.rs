@@ -70,7 +70,7 @@ impl Model {
             57 => {
                 let dir = if self.random.one_in(2) { "/data" } else { "/more" };
                 if let MoveAsked::Begun(token) = store.ask_move(GROUP, Path::new(dir)) {
-                    running.begin(0, async move { store.carry_out_move(GROUP, token).await.map(drop).unwrap() });
+                    running.begin(0, async move { store.execute_move(GROUP, token).await.map(drop).unwrap() });
                 }
             }
             _ => running.begin(0, async move { store.ship(GROUP).await.map(drop).unwrap() }),

@@ -7,7 +7,7 @@ use crate::log::DirectAppends;
 
 fn move_to(replica: &mut Replica, log_dir: &str) -> bool {
     let MoveAsked::Begun(token) = replica.store().ask_move(GROUP, Path::new(log_dir)) else { panic!("no move") };
-    replica.running.run(replica.store().carry_out_move(GROUP, token)).unwrap()
+    replica.running.run(replica.store().execute_move(GROUP, token)).unwrap()
 }
 
 /// A replica on the second drive whose last three entries are direct appends. The last two are uncommitted.

@@ -13,19 +13,19 @@ const REMEMBERED_MAX: usize = 100;
 
 /// Owned by one core.
 #[derive(Default)]
-pub(super) struct Said {
+pub(super) struct RecentLines {
     at: RefCell<BTreeMap<String, Instant>>,
 }
 
-impl Said {
+impl RecentLines {
     /// Whether to log this line now.
     pub(super) fn is_news(&self, line: &str, now: Instant) -> bool {
         let mut at = self.at.borrow_mut();
-        if at.get(line).is_some_and(|said| now.saturating_duration_since(*said) < REPEAT_AFTER) {
+        if at.get(line).is_some_and(|logged| now.saturating_duration_since(*logged) < REPEAT_AFTER) {
             return false;
         }
         if at.len() >= REMEMBERED_MAX {
-            at.retain(|_, said| now.saturating_duration_since(*said) < REPEAT_AFTER);
+            at.retain(|_, logged| now.saturating_duration_since(*logged) < REPEAT_AFTER);
         }
         if at.len() >= REMEMBERED_MAX {
             return false;
@@ -46,13 +46,13 @@ mod tests {
 
     #[test]
     fn each_line_once_in_a_while_and_only_so_many() {
-        let (said, now) = (Said::default(), Instant::now());
-        assert!(said.is_news("a", now) && !said.is_news("a", now) && said.is_news("b", now));
-        assert!(said.is_news("a", now + REPEAT_AFTER));
-        said.forget("a");
-        assert!(said.is_news("a", now + REPEAT_AFTER));
-        let told = (0..1000).filter(|line| said.is_news(&line.to_string(), now)).count();
+        let (lines, now) = (RecentLines::default(), Instant::now());
+        assert!(lines.is_news("a", now) && !lines.is_news("a", now) && lines.is_news("b", now));
+        assert!(lines.is_news("a", now + REPEAT_AFTER));
+        lines.forget("a");
+        assert!(lines.is_news("a", now + REPEAT_AFTER));
+        let told = (0..1000).filter(|line| lines.is_news(&line.to_string(), now)).count();
         assert_eq!(told, REMEMBERED_MAX - 2);
-        assert!(said.is_news("later", now + REPEAT_AFTER * 2));
+        assert!(lines.is_news("later", now + REPEAT_AFTER * 2));
     }
 }
