@@ -34,6 +34,7 @@ impl Run {
             if user_groups(&self.model.image()).is_empty() {
                 self.operate()?;
             }
+            self.disturb_gently()?;
             (0..CLIENTS).try_for_each(|_| self.client())?;
             (0..TRANSACTORS * 2).try_for_each(|_| self.application())?;
         }

@@ -141,6 +141,19 @@ impl Run {
         }
     }
 
+    /// The steps that need healthy partitions. They seldom find any among the other faults.
+    pub(super) fn disturb_gently(&mut self) -> Verdict {
+        let at = self.below(HOSTS.len());
+        match self.random.below(20) {
+            0..4 => self.migrate(at),
+            4..10 => self.corrupt(at),
+            10..16 => self.fetch(at),
+            16 => self.clean_up(at),
+            17 => self.delete_records(),
+            _ => Ok(()),
+        }
+    }
+
     /// Takes the turn of a host that something was done to, or leaves it for later: that is how batches gather.
     pub(super) fn turn(&mut self, at: usize) -> Verdict {
         self.end_failed(at)?;

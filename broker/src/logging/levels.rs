@@ -28,7 +28,15 @@ const OTHER_MODULES: [&str; 5] = [
 ];
 /// Modules of 0.1.0, and the modules that write their lines.
 const ALIASES: [(&str, &[&str]); 2] = [
-    ("thalweg_broker::reactor", &["thalweg_broker::cores", "thalweg_broker::replicas", "thalweg_broker::coordination"]),
+    (
+        "thalweg_broker::reactor",
+        &[
+            "thalweg_broker::cores",
+            "thalweg_broker::replicas",
+            "thalweg_broker::replication",
+            "thalweg_broker::coordination",
+        ],
+    ),
     ("thalweg_broker::coordinator", &["thalweg_broker::shards"]),
 ];
 

@@ -109,8 +109,8 @@ pub(super) enum HandshakeError {
 }
 
 /// Encodes a handshake message.
-pub(super) fn encode(recent_lines: &impl Serialize) -> Result<Vec<u8>, HandshakeError> {
-    let text = serde_json::to_vec(recent_lines)?;
+pub(super) fn encode(message: &impl Serialize) -> Result<Vec<u8>, HandshakeError> {
+    let text = serde_json::to_vec(message)?;
     let len = u32::try_from(text.len()).map_err(|_| HandshakeError::TooLong(text.len()))?;
     Ok([MAGIC.as_slice(), &len.to_le_bytes(), &crc32c::crc32c(&text).to_le_bytes(), &text].concat())
 }

@@ -65,8 +65,8 @@ impl Wire {
         Self { transport, buffer }
     }
 
-    pub(super) async fn introduce(&self, recent_lines: &impl Serialize) -> Result<(), Ended> {
-        Ok(self.transport.send(vec![Bytes::from(handshake::encode(recent_lines)?)]).await?)
+    pub(super) async fn introduce(&self, message: &impl Serialize) -> Result<(), Ended> {
+        Ok(self.transport.send(vec![Bytes::from(handshake::encode(message)?)]).await?)
     }
 
     pub(super) async fn introduction<T: DeserializeOwned>(&mut self, progress: &Progress) -> Result<T, Ended> {

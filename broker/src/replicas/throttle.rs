@@ -77,7 +77,9 @@ impl Core {
     }
 
     fn follower_throttle(&self, group: GroupId, bytes: usize) -> Duration {
-        if self.with_partition(group, |partition| partition.is_follower_throttled()) != Some(true) {
+        // A restarted node would otherwise catch up at full speed until it learns which replicas are listed.
+        let is_unknown = group != GroupId::CONTROLLER && !self.replicas.is_reconciled();
+        if !is_unknown && self.with_partition(group, |partition| partition.is_follower_throttled()) != Some(true) {
             return Duration::ZERO;
         }
         let (rate, recovery) = (self.config().follower_throttled_bytes_per_second, &self.shared.recovery);

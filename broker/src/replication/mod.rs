@@ -114,6 +114,11 @@ impl ReplicaSet {
         self.with(group, |partition| partition.serves()) == Some(true)
     }
 
+    /// Whether this core has seen the cluster's metadata. Until then its replicas have default settings.
+    pub fn is_reconciled(&self) -> bool {
+        self.level.get().is_some()
+    }
+
     /// Whether all nodes know the formats of cluster level 5.
     fn has_incarnations(&self) -> bool {
         self.level.get() >= Some(ClusterLevel::INCARNATIONS)

@@ -87,7 +87,7 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
         return host.offer_controller_snapshot(follower);
     }
     // The cluster level decides what a snapshot carries. Raft asks again.
-    let Some(log) = host.store().log(group).filter(|_| host.replicas().level.get().is_some()) else { return };
+    let Some(log) = host.store().log(group).filter(|_| host.replicas().is_reconciled()) else { return };
     let Some((start, members)) = log.borrow().beginning() else { return shipments::offer(host, group) };
     host.replicas().raft.borrow_mut().compact(group, start.index);
     let producers = match host.replicas().has_incarnations() {

@@ -32,7 +32,7 @@ impl ClusterLevel {
     /// - incarnations in Raft messages, log descriptors and the write-ahead log;
     /// - log start entries, and producers in Raft snapshots;
     /// - the repair of damaged ranges, and the flag by which a follower reports damage;
-    /// - version 4 of the checkpoint.
+    /// - version 4 of the checkpoint, and version 2 of a shipment's contents.
     pub const INCARNATIONS: Self = Self(5);
 }
 

@@ -266,7 +266,10 @@ impl Model {
     /// The final log has each acknowledged batch once and in order, and each transaction ends as its producer was told.
     pub(super) fn concludes(&mut self, history: History) -> Verdict {
         let Some(facts) = self.histories.get(&history) else { return Ok(()) };
-        facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
+        // The batches of coordinators have no sequences.
+        if !facts.acknowledged.is_empty() {
+            facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
+        }
         // A recovery may lose batches and markers.
         for transaction in self.ended.iter().filter(|_| history.incarnation == Incarnation::ZERO) {
             let told = if transaction.commit { Marker::Commit } else { Marker::Abort };

@@ -84,7 +84,7 @@ impl Balancer {
         self.down.borrow().get(&node).is_some_and(|since| since.elapsed() >= time)
     }
 
-    fn is_quiescent(&self, group: GroupId, kind: Kind) -> bool {
+    fn is_pausing(&self, group: GroupId, kind: Kind) -> bool {
         self.moved.borrow().get(&(group, kind)).is_some_and(|at| at.elapsed() < BALANCE_REST_TIME)
     }
 
@@ -277,9 +277,8 @@ impl Core {
             is_moving: info.is_reassigning(),
             is_stuck: self.leader_of(info).node.is_none(),
             // A recovered partition returns to its former nodes first.
-            replicas_rest: !info.kept_of.is_empty()
-                || self.leadership.balancer.is_quiescent(info.group, Kind::Replicas),
-            leader_rests: self.leadership.balancer.is_quiescent(info.group, Kind::Leader),
+            replicas_rest: !info.kept_of.is_empty() || self.leadership.balancer.is_pausing(info.group, Kind::Replicas),
+            leader_rests: self.leadership.balancer.is_pausing(info.group, Kind::Leader),
             size_bytes,
             work,
         }

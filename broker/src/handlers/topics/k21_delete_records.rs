@@ -1,7 +1,8 @@
 //! DeleteRecords
 //!
 //! Behaviour: advances the log start offset to the given offset, or to the high watermark for -1. Responds once the
-//! change is committed and every in-sync replica has applied it. Space is freed when whole segments are below the log start offset. Internal topics are rejected,
+//! change is committed and every in-sync replica has applied it. Space is freed when whole segments are below the log
+//! start offset. Internal topics are rejected,
 //! because their coordinators decide which records are needed.
 
 use std::rc::Rc;

@@ -79,7 +79,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     match report.problems.len() {
         0 => Ok(()),
         number => Err(Failure::new(format!("{} found", count(number as u64, "problem"))).hint(
-            "do not delete any files; if other replicas exist, the broker rebuilds this one when it reads the \
+            "do not delete any files; if other replicas exist, the broker repairs this one when it reads the \
              damaged data",
         )),
     }
