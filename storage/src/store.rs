@@ -509,6 +509,9 @@ impl Inner {
     /// Replaces the group's log with `log`.
     fn replace_log(&self, group: GroupId, log: PartitionLog) -> LogRef {
         self.shared.damages.forget(group);
+        if let Err(error) = log.check_drive() {
+            log.note_damage(&error);
+        }
         let log = Rc::new(RefCell::new(log));
         self.logs.borrow_mut().insert(group, Rc::clone(&log));
         log

@@ -84,6 +84,7 @@ impl PartitionLog {
         log.writing = self.writing.clone();
         log.direct.allowed = self.direct.allowed;
         log.disk_state.incomplete = true;
+        log.disk_state.lost = self.disk_state.lost && log.descriptor.dir == self.descriptor.dir;
         self.end();
     }
 
