@@ -125,9 +125,10 @@ pub fn restore_of(
     first: Membership,
     votes_from: RaftIndex,
 ) -> Result<GroupRestore, MessageError> {
-    let entries: Vec<_> = log.entries_in_memory().cloned().collect();
-    let on_disk = entries.first().map_or(log.last_index(), |entry| entry.index.previous());
     let first_index = log.first_index();
+    // A log that is reopened may still cache entries whose segments retention has deleted.
+    let entries: Vec<_> = log.entries_in_memory().filter(|entry| entry.index >= first_index).cloned().collect();
+    let on_disk = entries.first().map_or(log.last_index(), |entry| entry.index.previous());
     let starts = log.term_starts().iter().filter(|start| start.index >= first_index && start.index <= on_disk);
     let (noted, members) = match log.members_at(on_disk) {
         Some((noted, members)) => (noted, Membership::decode(&members)?),
