@@ -282,7 +282,7 @@ impl SimCore {
     pub(super) fn write_marker(&self, from: NodeId, order: MarkerOrder) {
         let MarkerOrder { id, group, end, marker } = order;
         let Some(partition) = self.partition(group).filter(|partition| partition.borrow().serves()) else { return };
-        if self.internal(OFFSETS_TOPIC) == Some(group) {
+        if partition.borrow().log.borrow().descriptor().topic == OFFSETS_TOPIC {
             return self.write_offsets_marker(from, order);
         }
         let appended = partition.borrow_mut().end_transaction(self, &end, marker, self.clock.get().wall);

@@ -16,7 +16,7 @@ use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
-use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogDescriptor, ProducerState};
 use thalweg_storage::store::Store;
@@ -193,7 +193,7 @@ impl ReplicaHost for SimCore {
             Event::Applied { committed, .. } => self.note_applied(group, committed),
             Event::NoticeChanged => drop(self.notices.borrow_mut().insert(group)),
             Event::Configured => {}
-            Event::Closed => self.drop_shards(group),
+            Event::Closed => self.note_closed(group),
         }
     }
 }
@@ -229,6 +229,16 @@ impl SimCore {
         {
             info.leadership.set_in_sync(&info.replicas);
         }
+    }
+
+    fn note_closed(&self, group: GroupId) {
+        self.drop_shards(group);
+        let Some(log) = self.store.log(group) else { return };
+        let log = log.borrow();
+        let uncommitted =
+            log.entries_in_memory().filter(|entry| entry.index > log.commit_index() && entry.kind == EntryKind::Batch);
+        let batches = uncommitted.map(|entry| entry.data.clone()).collect();
+        self.observe(Observation::Closed(History::of(&log), log.high_watermark().0, batches));
     }
 
     fn note_applied(&self, group: GroupId, committed: &[LogEntry]) {

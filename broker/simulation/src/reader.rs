@@ -37,6 +37,7 @@ impl SimCore {
     ) -> Result<Option<KafkaOffset>, StorageError> {
         let (history, end) = (History::of(&log.borrow()), log.borrow().high_watermark());
         let last_stable = log.borrow().last_stable_offset().max(from);
+        let was_open = self.partition(history.group).is_some();
         let mut batches = Vec::new();
         for mut slice in read(log, from, end, size_max_bytes).await?.batches {
             while !slice.is_empty() {
@@ -46,8 +47,9 @@ impl SimCore {
         }
         let aborted = aborted_transactions(log, from, last_stable).await?;
         let next = batches.last().map(|batch| BatchView::first(batch).unwrap().header.last_offset().plus(1));
-        let is_current = self.store.log(history.group).is_some_and(|current| Rc::ptr_eq(&current, log));
-        if is_current && from >= log.borrow().log_start_offset() {
+        let is_current =
+            self.partition(history.group).is_some_and(|partition| Rc::ptr_eq(&partition.borrow().log, log));
+        if was_open && is_current && History::of(&log.borrow()) == history && from >= log.borrow().log_start_offset() {
             let read = Read { from: from.0, batches, aborted, last_stable_offset: last_stable.0 };
             self.observe(Observation::Read(history, read));
         }

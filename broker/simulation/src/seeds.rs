@@ -44,7 +44,7 @@ fn many_runs_keep_every_promise() {
         None => Duration::from_secs(number("SIMULATION_SECONDS").unwrap_or(SECONDS)),
     };
     if std::env::var_os("SIMULATION_TRACE").is_some() {
-        tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).without_time().init();
+        tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).without_time().with_ansi(false).init();
     }
     let (began, next) = (Instant::now(), AtomicU64::new(seeds.as_ref().map_or(0, |seeds| seeds.start)));
     let end = seeds.as_ref().map_or(u64::MAX / 2, |seeds| seeds.end);

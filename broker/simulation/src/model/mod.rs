@@ -9,14 +9,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::PartitionLog;
 
+use self::records::Records;
 pub(super) use self::records::{BatchName, Read, name};
-use self::records::{Records, offsets};
 pub(super) use self::view::View;
 use super::operator::Cleanup;
 use super::seen::{Count, Seen};
@@ -40,6 +41,8 @@ impl History {
 pub(super) enum Observation {
     /// Entries that were applied together, and the high watermark after them.
     Committed(History, Vec<LogEntry>, i64),
+    /// A replica was closed with this high watermark and these uncommitted batches. A recovery commits them.
+    Closed(History, i64, Vec<Bytes>),
     /// DeleteRecords with this offset was requested.
     Deleting(History, i64),
     /// DeleteRecords was answered with this log start.
@@ -78,6 +81,7 @@ pub(super) struct Model {
     histories: BTreeMap<History, Facts>,
     /// The last known history and high watermark of each replica.
     replicas: BTreeMap<(NodeId, GroupId), (History, i64)>,
+    uncommitted: BTreeMap<(NodeId, GroupId), Vec<Bytes>>,
     leaders: BTreeMap<(GroupId, LeaderEpoch), NodeId>,
     ended: Vec<Transaction>,
     /// The controller's images, by version.
@@ -91,7 +95,11 @@ impl Model {
         match observation {
             Observation::Committed(history, entries, end) => return self.commits(host, history, entries, end),
             Observation::Read(history, read) => return self.reads(host, history, &read),
-            Observation::Deleting(history, offset) => raise(&mut self.facts(history).requested_start, offset),
+            Observation::Closed(history, high_watermark, uncommitted) => {
+                self.advance(host, history, high_watermark);
+                self.uncommitted.insert((host, history.group), uncommitted);
+            }
+            Observation::Deleting(history, offset) => raise(&mut self.enter(host, history).requested_start, offset),
             Observation::Deleted(history, offset) => {
                 raise(&mut self.facts(history).answered_start, offset);
                 self.seen.note(Count::Deletions);
@@ -105,15 +113,27 @@ impl Model {
         self.histories.entry(history).or_default()
     }
 
-    /// Records a replica's high watermark. The first replica of a later incarnation is the survivor of a recovery, and
-    /// must keep all that it had committed.
+    /// Records a replica's high watermark.
     fn advance(&mut self, host: NodeId, history: History, high_watermark: i64) -> &mut Facts {
-        let before = self.replicas.insert((host, history.group), (history, high_watermark));
+        self.enter(host, history);
+        self.replicas.insert((host, history.group), (history, high_watermark));
+        self.facts(history)
+    }
+
+    /// The first replica of a later incarnation is the survivor of a recovery. It must keep all that it had committed.
+    fn enter(&mut self, host: NodeId, history: History) -> &mut Facts {
+        let before = self.replicas.get(&(host, history.group)).copied();
         if let Some((earlier, committed)) = before.filter(|_| !self.histories.contains_key(&history)) {
             let earlier = &self.histories[&earlier];
             let kept = earlier.acknowledged.iter().filter(|(_, offset)| **offset < committed);
+            let mut records = earlier.records.before(committed);
+            self.uncommitted
+                .remove(&(host, history.group))
+                .into_iter()
+                .flatten()
+                .for_each(|batch| records.insert(batch));
             let facts = Facts {
-                records: earlier.records.before(high_watermark),
+                records,
                 acknowledged: kept.map(|(batch, offset)| (*batch, *offset)).collect(),
                 acknowledged_end: earlier.acknowledged_end.min(committed),
                 requested_start: earlier.requested_start,
@@ -127,8 +147,7 @@ impl Model {
 
     /// A committed entry never changes.
     fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>, high_watermark: i64) -> Verdict {
-        let first_batch = entries.iter().find(|entry| entry.kind == EntryKind::Batch);
-        let facts = self.advance(host, history, first_batch.map_or(high_watermark, |entry| offsets(&entry.data).start));
+        let facts = self.advance(host, history, high_watermark);
         for entry in entries {
             if *facts.entries.entry(entry.index).or_insert_with(|| entry.clone()) != entry {
                 return Err(format!("host {host} commits something else at {} of {history:?}", entry.index));
@@ -143,7 +162,7 @@ impl Model {
     /// A read returns the committed records, and names exactly the aborted ones.
     fn reads(&mut self, host: NodeId, history: History, read: &Read) -> Verdict {
         let is_compacted = self.cleanup(history.group) == Cleanup::Compaction;
-        let checked = self.facts(history).records.check(read, is_compacted);
+        let checked = self.enter(host, history).records.check(read, is_compacted);
         let has_skipped = checked.map_err(|what| format!("host {host} serves {what}, in {history:?}"))?;
         self.seen.note(Count::Reads);
         self.seen.add(Count::CompactedReads, has_skipped);

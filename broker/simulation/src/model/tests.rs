@@ -1,10 +1,10 @@
-use bytes::Bytes;
 use thalweg_model::metadata::Command;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::records::control::marker_batch;
 use thalweg_protocol::{KafkaOffset, ProducerEpoch};
 use thalweg_storage::log::AbortedTransaction;
 
+use super::records::offsets;
 use super::*;
 use crate::clock::BEGIN;
 
