@@ -4,9 +4,9 @@
 use bytes::{Bytes, BytesMut};
 use thalweg_raft::{
     Member, MemberChange, Membership, MembershipChange, MessageError, MessageLimits, PeerMessage, PeerMessageKind,
-    PeerSnapshot, decode_message, encode_message,
+    PeerSnapshot, SoleVoter, decode_message, encode_message,
 };
-use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
 
 const LIMITS: MessageLimits = MessageLimits { entries_max: 8, entry_size_max_bytes: 64, snapshot_size_max_bytes: 64 };
 
@@ -90,6 +90,16 @@ fn encoding_matches_the_golden_bytes() {
     let change = MembershipChange { changes: changes.to_vec() };
     assert_eq!(hex(&change.encode()), "0102000400000000000000010200000000000000");
     assert_eq!(MembershipChange::decode(&change.encode()).unwrap(), change);
+}
+
+#[test]
+fn the_fields_of_cluster_level_5_match_the_golden_bytes() {
+    let response = PeerMessage { incarnation: Incarnation(9), damaged: true, ..message(PeerMessageKind::Heartbeat) };
+    assert_eq!(hex(&encoded(&response)), format!("d701071041{HEAD}03000000000000000900000000000000"));
+    assert_eq!(decode_message(encoded(&response), &LIMITS).unwrap().1, response);
+    assert_eq!(hex(&SoleVoter(7).encode()), "020700000000000000");
+    assert_eq!(SoleVoter::decode(&SoleVoter(7).encode()), Some(SoleVoter(7)));
+    assert_eq!(SoleVoter::decode(&SoleVoter(0).encode()), None);
 }
 
 #[test]

@@ -158,5 +158,8 @@ mod tests {
                         8e5cf8b010000000000000000000000000000000000000000000000000000";
         let hex: String = descriptor().encode().iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, expected.replace(' ', ""));
+        let recovered = LogDescriptor { incarnation: Incarnation(9), ..descriptor() }.encode();
+        let hex: String = recovered.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, format!("04{}{}0900000000000000", expected.strip_prefix("01").unwrap(), "00".repeat(16)));
     }
 }

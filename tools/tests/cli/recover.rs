@@ -1,4 +1,4 @@
-//! `thalweg cluster recover` where one of two replicas is lost.
+//! `thalweg cluster recover` where most replicas of a partition are lost.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use thalweg_testkit::{Cluster, Options};
 
-use crate::support::{thalweg, thalweg_with_input};
+use crate::support::{eventually, thalweg, thalweg_with_input};
 
 #[test]
 fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
@@ -41,4 +41,37 @@ fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
     let done = run(&["cluster", "recover", "pair:0", "--keep", &keep, "--execute"]);
     assert!(done.ok().contains("went on alone"), "{done}");
     assert_eq!(run(&["consume", "pair", "-e"]).ok(), "a\nb\nc\n");
+}
+
+#[test]
+fn lost_nodes_that_return_with_longer_logs_copy_the_recovered_partition() {
+    // The controller needs three of the five.
+    let mut nodes = Cluster::start::<5>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let bootstrap = nodes.bootstrap();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    let succeed = |arguments: &[&str]| {
+        eventually(|| Some(run(arguments)).filter(|it| it.code == Some(0)).ok_or(format!("{arguments:?}")))
+    };
+    run(&["topic", "create", "t", "--replication-factor", "3", "--config", "min.insync.replicas=3"]).ok();
+    succeed(&["cluster", "health"]);
+    run(&["produce", "t", "before"]).ok();
+    run(&["config", "set", "topic", "t", "min.insync.replicas=1"]).ok();
+    let topic = run(&["topic", "describe", "t", "--json"]).json();
+    let [first, second, kept] =
+        [0, 1, 2].map(|at| topic["topics"][0]["partitions"][0]["replicas"][at].as_i64().unwrap());
+    nodes.node(kept).stop();
+    thalweg_with_input(&bootstrap, &["produce", "t"], b"lost\nlost\nlost\n").ok();
+    [first, second].into_iter().for_each(|lost| nodes.node(lost).kill9());
+    nodes.node(kept).restart();
+
+    succeed(&["cluster", "recover", "t:0", "--keep", &kept.to_string(), "--execute"]);
+    run(&["produce", "t", "after"]).ok();
+    let health = run(&["cluster", "health"]);
+    assert!(health.code == Some(1) && health.text().contains("under-replicated  1 (t-0)"), "{health}");
+
+    [first, second].into_iter().for_each(|lost| nodes.node(lost).restart());
+    succeed(&["cluster", "health"]);
+    nodes.node(kept).stop();
+    run(&["produce", "t", "without the kept node"]).ok();
+    assert_eq!(run(&["consume", "t", "-e"]).ok(), "before\nafter\nwithout the kept node\n");
 }

@@ -1,4 +1,4 @@
-//! Files of a replica go missing or rot: consumers get every record, and the replica is made again by itself, also of a pair.
+//! Files of a replica go missing or rot: consumers get every record, and the replica is repaired, also one of a pair.
 
 use std::fs;
 use std::path::Path;
@@ -80,10 +80,10 @@ pub(crate) fn lead(node: &Broker, bootstrap: &str, topic: &str) {
 }
 
 pub(crate) fn await_repaired(node: &Broker, topic: &str) {
-    let begins = format!("rebuilding a damaged replica topic={topic} ");
+    let begins = format!("it will be repaired from the others topic={topic} ");
     let until = Instant::now() + PATIENCE;
     while node.metric("thalweg_damaged_partitions") > 0 || !node.log().contains(&begins) {
-        assert!(Instant::now() < until, "{topic} is not made again:\n{}", node.log_tail());
+        assert!(Instant::now() < until, "{topic} is not repaired:\n{}", node.log_tail());
         std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -9,6 +9,7 @@ use super::super::checkpoint_file::CheckpointWriter;
 use super::super::open::Replay;
 use super::*;
 use crate::log::{FlushMode, flush};
+use crate::types::Incarnation;
 
 const GROUPS: [u64; 2] = [1, 2];
 const STEPS: usize = 60;
@@ -20,6 +21,7 @@ const CHECKPOINT_STEPS_MAX: usize = 4;
 #[derive(PartialEq, Eq, Debug)]
 struct Summary {
     term_and_vote: (Term, u64),
+    incarnation: Incarnation,
     log_start: KafkaOffset,
     last: (RaftIndex, Term, KafkaOffset),
     members: Option<(RaftIndex, Bytes)>,
@@ -29,6 +31,7 @@ impl Summary {
     fn of(log: &PartitionLog) -> Self {
         Self {
             term_and_vote: (log.hard_state.term, log.hard_state.vote),
+            incarnation: log.descriptor.incarnation,
             log_start: log.log_start,
             last: (log.last_index(), log.last_term(), log.next_offset()),
             members: log.members_at(RaftIndex(u64::MAX)),
@@ -85,6 +88,10 @@ impl History {
                 self.running.run(store.finish_removals()).unwrap();
             }
             33..35 => self.running.run(flush(&log, FlushMode::FullBlocks)).unwrap(),
+            35 => {
+                self.term += 1;
+                store.begin_incarnation(group, Incarnation(self.term), Term(self.term), Bytes::from_static(b"sole"));
+            }
             _ => {
                 // A sole voter wins its election at once, so its first entry precedes its vote.
                 self.term += 1;

@@ -1,7 +1,7 @@
 //! The format's golden bytes. A change here needs another format version.
 
 use super::*;
-use crate::types::HardState;
+use crate::types::{HardState, Incarnation};
 use crate::wal::block::{BlockHeader, HEADER_LEN, NoBlock, check_payload};
 use crate::wal::record::RecordError;
 use thalweg_protocol::KafkaOffset;
@@ -16,7 +16,17 @@ fn golden_records() -> Vec<(WalRecord, &'static str)> {
         LogEntry { index: RaftIndex(3), term: Term(4), kind: EntryKind::Membership, data: Bytes::from_static(b"xy") };
     let state = HardState { term: Term(5), vote: 6, commit: RaftIndex(7) };
     let (descriptor, members) = (Bytes::from_static(b"d"), Bytes::from_static(b"m"));
+    let log_start =
+        LogEntry { kind: EntryKind::LogStart, data: LogEntry::log_start_data(KafkaOffset(9)), ..entry.clone() };
     vec![
+        (
+            WalRecord::Incarnation { group, incarnation: Incarnation(9), entry: entry.clone() },
+            "0b0201000000000000090000000000000003000000000000000400000000000000027879",
+        ),
+        (
+            WalRecord::Entry { group, entry: log_start },
+            "03020100000000000003000000000000000400000000000000040900000000000000",
+        ),
         (WalRecord::Create { group, descriptor: descriptor.clone() }, "01020100000000000064"),
         (WalRecord::Remove { group }, "020201000000000000"),
         (WalRecord::Cleared { group }, "090201000000000000"),
