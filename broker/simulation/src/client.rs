@@ -68,6 +68,11 @@ impl Client {
         }
     }
 
+    /// Whether it can stop without leaving a transaction open.
+    pub(super) fn may_retire(&self) -> bool {
+        !self.transactional || self.written == 0 && self.waits.is_none()
+    }
+
     pub(super) fn has_written(&self) -> bool {
         self.next_sequence > 0
     }

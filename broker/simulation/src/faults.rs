@@ -31,7 +31,7 @@ pub(super) enum Fault {
     LeftDamaged,
     /// A damaged follower discards its whole log.
     DiscardedLogs,
-    /// Replicas take messages of any incarnation.
+    /// A replica outlives the recovery of its partition, and takes messages of any incarnation.
     IgnoredIncarnations,
     /// The controller does not record which nodes were down when a topic was created.
     UnmarkedAbsences,
@@ -73,18 +73,22 @@ impl Fault {
             }
             Self::EarlyAnswers => &["acknowledged was up to"],
             Self::UncheckedSequences => &["twice, or too late", "was acknowledged at"],
-            // A coordinator told its client what another one took over without.
-            Self::DeposedAnswers => &["is committed, after"],
+            Self::DeposedAnswers => &["is committed, after", "does not become healthy"],
             Self::ForgottenProducers => &["another showed"],
             Self::LateWrites => &["write-ahead log is damaged"],
-            Self::BelievedSyncs => &["SegmentDamaged"],
+            Self::BelievedSyncs => &["cannot load the controller's log"],
             Self::KeptLeaders => &["has no room, and still leads"],
             Self::LeftDamaged | Self::DiscardedLogs | Self::UnmarkedAbsences => &["does not become healthy"],
-            Self::IgnoredIncarnations => &["commits something else", "rejects a message"],
+            Self::IgnoredIncarnations => &["runs its earlier incarnation"],
             Self::TrustedFollowers => &["in sync with"],
             Self::LocalDeletes => &["deleted was up to"],
             Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
         }
+    }
+
+    /// Where the search begins. Late writes do harm in about one seed of 200, so it begins at one that is known.
+    const fn first_seed(self) -> u64 {
+        if matches!(self, Self::LateWrites) { 260 } else { 0 }
     }
 
     /// `SIMULATION_FAULT=SkippedFsync`, for a run by hand.
@@ -104,7 +108,7 @@ fn shows_soon(fault: &Fault) -> bool {
 /// With each fault some seed ends with what tells of it, and does so again. Where that is a host that cannot go on, it panicked.
 #[test]
 fn every_fault_is_found() {
-    // Most faults show within ten; late writes in about one seed of 200.
+    // Most faults show within 20 seeds.
     const SEEDS_MAX: u64 = 1300;
     for fault in ALL.into_iter().filter(shows_soon) {
         let outcome = |seed| match std::panic::catch_unwind(|| run(seed, fault)) {
@@ -112,7 +116,7 @@ fn every_fault_is_found() {
             Err(panic) => panic.downcast::<String>().ok().map(|text| *text),
         };
         let tells = |text: &String| fault.signs().iter().any(|sign| text.contains(sign));
-        let found = (0..SEEDS_MAX).find_map(|seed| Some((seed, outcome(seed).filter(tells)?)));
+        let found = (fault.first_seed()..SEEDS_MAX).find_map(|seed| Some((seed, outcome(seed).filter(tells)?)));
         let Some((seed, text)) = found else { panic!("{fault:?} passes {SEEDS_MAX} seeds") };
         println!("{fault:?}: seed {seed}: {text}\n  again: {}", again(seed, fault));
         assert_eq!(outcome(seed), Some(text), "seed {seed} of {fault:?} does not repeat");

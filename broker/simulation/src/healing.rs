@@ -115,7 +115,7 @@ impl Run {
 
     /// The state of every replica, for the message of a failed run.
     pub(super) fn standing(&self) -> String {
-        let mut text = format!("{:?}", self.hazards);
+        let mut text = format!("\n {:?}", self.hazards);
         for core in self.cores() {
             let raft = core.replicas.raft.borrow();
             let versions = (core.image.borrow().version, core.settled.borrow().version);

@@ -69,7 +69,9 @@ impl ReplicaHost for SimCore {
     }
 
     fn owns(&self, group: GroupId) -> bool {
-        self.owners.borrow().of(group, self.birth.cores) == self.id
+        // Reconciliation skips the groups of other cores.
+        let is_skipped = self.birth.fault == Fault::IgnoredIncarnations && self.is_outlived(group);
+        self.owners.borrow().of(group, self.birth.cores) == self.id && !is_skipped
     }
 
     fn place(&self, topic: &str, partition: PartitionIndex) -> PathBuf {
@@ -204,6 +206,15 @@ impl SimCore {
         let (me, joined) = (raft_id(self.birth.node), self.birth.joined_at > RaftIndex::ZERO);
         let voters = FOUNDERS.iter().map(|node| raft_id(*node)).filter(|id| !joined || *id != me).collect();
         Membership { voters, learners: if joined { vec![me] } else { Vec::new() }, ..Membership::default() }
+    }
+
+    /// Whether the partition was recovered without this core's replica.
+    fn is_outlived(&self, group: GroupId) -> bool {
+        let image = self.metadata();
+        image.partition_of_group(group).zip(self.history(group)).is_some_and(|(info, own)| {
+            own.incarnation < info.recovery.incarnation
+                && !info.is_recovered_from(self.birth.node.0, self.birth.directory)
+        })
     }
 
     async fn ask_peer(&self, node: NodeId, question: Question) -> Option<Answer> {

@@ -370,14 +370,13 @@ impl Run {
         (0..HOSTS.len()).try_for_each(|at| self.turn(at))
     }
 
-    /// A producer whose partition was deleted or recovered is replaced.
+    /// A producer whose partition was deleted or recovered is replaced. So are some others: the state of an idle producer
+    /// must outlive its records.
     fn any_client(&mut self) -> Option<usize> {
         let (image, at) = (self.model.image(), self.below(CLIENTS));
-        if self
-            .clients
-            .get(at)
-            .is_none_or(|client| current_history(&image, client.history.group) != Some(client.history))
-        {
+        let retires = self.random.one_in(60);
+        let is_gone = |client: &Client| current_history(&image, client.history.group) != Some(client.history);
+        if self.clients.get(at).is_none_or(|client| is_gone(client) || retires && client.may_retire()) {
             let group = self.any(&user_groups(&image))?;
             let client = self.new_client(current_history(&image, group)?);
             match self.clients.get_mut(at) {

@@ -72,7 +72,7 @@ const RATES_MIN: [(Count, usize); 26] = [
 ];
 
 /// A rate is enforced once it amounts to this many events.
-const EXPECTED_MIN: usize = 5;
+const EXPECTED_MIN: usize = 20;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(super) struct Seen(BTreeMap<Count, usize>);

@@ -34,7 +34,7 @@ metrics! {
         under_replicated_partitions: Gauge[core], "Partitions led with a replica out of sync";
         under_min_isr_partitions: Gauge[core], "Partitions led with fewer replicas in sync than min.insync.replicas";
         refusing_partitions: Gauge[core],
-            "Partitions led that refuse records with acks=all: too few replicas in sync, a full drive, or damage";
+            "Partitions led that refuse or stall acks=all writes: too few replicas in sync, a full drive, or damage";
         leaderless_partitions: Gauge[core], "Partitions of the whole cluster for which this node knows no leader";
         damaged_partitions: Gauge[core], "Replicas with missing or corrupt files";
     }
