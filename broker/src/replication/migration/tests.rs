@@ -257,3 +257,24 @@ fn a_deleted_group_stays_listed_until_all_checkpoints_have_dropped_it() {
         assert_eq!(owners.migrated.len(), listed);
     }
 }
+
+/// A recovery reopens a log without a restart.
+#[test]
+fn raft_reopens_a_log_whose_cached_entries_were_deleted() {
+    let (mut node, _) = Node::with_replica(0);
+    let store = node.stores[node.owner].clone();
+    let log = store.log(GROUP).unwrap();
+    node.pool.run_until(store.sync()).unwrap();
+    let last = log.borrow().last_index();
+    let end = log.borrow_mut().commit(last);
+    node.pool.run_until(store.checkpoint()).unwrap();
+    store.persist_log_start(GROUP, end).unwrap();
+    node.pool.run_until(store.check_retention(TimestampMs(0))).unwrap();
+    let log = log.borrow();
+    assert!(log.entries_in_memory().any(|entry| entry.index < log.first_index()), "{log:?}");
+    let members = thalweg_raft::Membership { voters: vec![1], ..Default::default() };
+    let restore = crate::replication::lifecycle::restore_of(&log, log.hard_state(), members, RaftIndex::ZERO).unwrap();
+    thalweg_raft::MultiRaft::new(thalweg_raft::RaftConfig::new(thalweg_protocol::NodeId(0), 1))
+        .open(GROUP, restore)
+        .unwrap();
+}

@@ -95,6 +95,20 @@ fn a_log_on_a_dead_drive_continues_elsewhere_with_all_its_entries() {
 }
 
 #[test]
+fn a_snapshot_leaves_a_log_on_a_dead_drive_damaged() {
+    let mut victim = with_direct_appends(1);
+    victim.sim.change_faults(|faults| faults.dead = Some("/more".into()));
+    (victim.config.log_dirs, victim.config.lost_dirs) = (vec!["/data".into()], vec!["/more".into()]);
+    victim.cut_power();
+    let start =
+        LogPoint { index: RaftIndex(90), term: victim.log().borrow().last_term(), next_offset: KafkaOffset(900) };
+    victim.store().install_snapshot(GROUP, start, Bytes::from_static(b"members"));
+    assert!(victim.is_damaged() && victim.log().borrow().is_on_dead_drive());
+    victim.running.run(victim.store().continue_log(GROUP, Some("/data/t-1".into()))).unwrap();
+    assert!(victim.missing().is_empty() && !victim.is_damaged());
+}
+
+#[test]
 fn a_log_that_continues_elsewhere_takes_its_readable_blocks_along() {
     let (mut victim, mut peer) = (Replica::filled(1, 100, 48 << 10), Replica::filled(2, 100, 48 << 10));
     let unreadable = Some(Unreadable { path: victim.file(0, FileKind::Log), bytes: 8192..12_288 });
