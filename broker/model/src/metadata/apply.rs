@@ -106,7 +106,7 @@ impl ClusterImage {
                     }
                 })
             }
-            Command::GoOnAlone { generation, voted } => Ok(self.force_sole_voter(generation, &voted)),
+            Command::GoOnAlone { generation, voted } => Ok(self.go_on_alone(generation, &voted)),
             Command::FinishReassignment { id, partition, assigned } => {
                 self.change_partition(id, partition, |info| info.finish(assigned))
             }

@@ -87,7 +87,7 @@ impl ClusterImage {
     }
 
     /// Starts a new generation after the controller lost its majority.
-    pub(super) fn force_sole_voter(&mut self, generation: Generation, voted: &[i32]) -> Outcome {
+    pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32]) -> Outcome {
         if generation > self.generation {
             self.generation = generation;
             self.forks.push(Fork { version: self.version, group: self.next_group });

@@ -22,7 +22,7 @@ impl ClusterLevel {
     /// Adds the command `change_security` and the snapshot record `security`.
     pub const SECURITY: Self = Self(3);
     /// Adds:
-    /// - the commands `set_node_full`, `owe_vote`, `keep_replica` and `force_sole_voter`, and their state in snapshots;
+    /// - the commands `set_node_full`, `owe_vote`, `keep_replica` and `go_on_alone`, and their state in snapshots;
     /// - the exchange of metadata generations, of which nodes adopt the highest;
     /// - the state of records that await their dead letter, and dead-letter writes between nodes;
     /// - static members in streams groups.
