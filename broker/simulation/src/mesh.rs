@@ -1,4 +1,4 @@
-//! What connects a process's cores with each other: images, the order of removals and creations, and migrations.
+//! The coordination of a process's cores: images, the order of removals and creations, and migrations.
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::coordinators::{MarkerFate, MarkerOrder};
 
-/// What the broker's `peer` module carries between nodes.
+/// The messages that the broker's `peer` module carries between nodes.
 #[derive(Clone)]
 pub(super) enum Payload {
     Raft(GroupId, Box<PeerMessage>),

@@ -21,7 +21,7 @@ use crate::seen::Count;
 /// The first byte of a batch that its CRC covers.
 const CRC_COVERS_FROM: usize = 21;
 
-/// What has been corrupted. Every batch must keep an intact copy.
+/// The corruption injected so far. Every batch must keep an intact copy.
 #[derive(Default)]
 pub(crate) struct Corruption {
     /// The base offsets of the batches that were corrupted on some replica.

@@ -13,7 +13,7 @@ const START_ROUNDS_MAX: usize = 40;
 const RELIEF_ROUNDS_MAX: usize = 150;
 
 impl Run {
-    /// Somebody else fills a drive, then leaves nearly enough room, so that the rest is for retention, and then goes.
+    /// Foreign files fill a drive. They then shrink until retention can free the rest, and finally disappear.
     pub(crate) fn fill(&mut self, at: usize) -> Verdict {
         // One at a time: two would hold up every partition that has both.
         let at = self.machines.iter().position(|machine| machine.room != Room::Plenty).unwrap_or(at);
@@ -27,7 +27,7 @@ impl Run {
         self.turn(at)
     }
 
-    /// What storage does by itself: it looks how much room there is, and applies retention.
+    /// Runs storage's periodic work: the check of free space, and retention.
     fn look_for_room(&self, at: usize) {
         self.on_cores(at, async |core| {
             let now = core.timestamp();

@@ -60,7 +60,7 @@ pub(super) struct Transaction {
     pub(super) written: Vec<(GroupId, i64)>,
 }
 
-/// What is known of one history.
+/// The observations of one history.
 #[derive(Default)]
 struct Facts {
     entries: BTreeMap<RaftIndex, LogEntry>,
