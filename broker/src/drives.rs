@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use thalweg_model::config::{Config, ShellSyntax};
 use thalweg_storage::io::direct_disk;
-use thalweg_storage::store::{BEGIN_ANEW, LostCores, missing_cores};
+use thalweg_storage::store::{LostCores, REBUILD_ADVICE, missing_cores};
 use thalweg_storage::{StorageError, is_drive_error};
 
 use self::mounts::Mounts;
@@ -89,7 +89,7 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
     let listed = |dir: &Path| config.log_dirs.iter().chain(&config.lost_dirs).any(|listed| listed == dir);
     if config.lost_dirs.is_empty() && !Mounts::read(&config.log_dirs).are_all(listed) {
         // Perhaps only log.dirs is wrong.
-        return Err(format!("{missing}; {BEGIN_ANEW}"));
+        return Err(format!("{missing}; {REBUILD_ADVICE}"));
     }
     if missing.lost.contains(&0) && config.founds_alone() {
         return Err(format!(

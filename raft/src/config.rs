@@ -87,7 +87,7 @@ pub struct GroupRestore {
     /// The term of the entry at `votes_from`, if this replica itself had that entry and lost its log; otherwise zero.
     /// The replica then votes for candidates whose log is at least as up to date as the lost one, and campaigns once
     /// its own log is.
-    pub remembers: Term,
+    pub lost_log_term: Term,
     /// The last entry whose data this replica has lost. The replica does not campaign until that entry is committed or
     /// replaced, because as leader it could not replicate it.
     pub unreadable: Option<(RaftIndex, Term)>,

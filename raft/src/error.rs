@@ -16,7 +16,7 @@ pub enum RaftError {
     #[error("raft group {group} has log writes in flight")]
     Unpersisted { group: GroupId },
     #[error("this node may have lost its state for raft group {group}, and cannot vote until it catches up")]
-    Mute { group: GroupId },
+    CannotVote { group: GroupId },
     #[error("this node does not lead raft group {group}")]
     NotLeader { group: GroupId },
     #[error("raft group {group}: a snapshot at {index} is outside {low}..={high}")]

@@ -51,7 +51,7 @@ pub(crate) struct Group {
     term_and_vote: (Term, u64),
     /// See [`crate::GroupRestore::votes_from`].
     votes_from: u64,
-    /// See [`crate::GroupRestore::remembers`].
+    /// See [`crate::GroupRestore::lost_log_term`].
     lost_log_term: u64,
     /// See [`crate::GroupRestore::unreadable`].
     unreadable: Option<(RaftIndex, Term)>,

@@ -84,7 +84,7 @@ impl MultiRaft {
                 return Err(RaftError::Unpersisted { group });
             }
             if !it.may_campaign() {
-                return Err(RaftError::Mute { group });
+                return Err(RaftError::CannotVote { group });
             }
             it.node.campaign().map_err(|error| library(group, &error))
         })?;
@@ -351,7 +351,7 @@ impl MultiRaft {
 
     /// Reports that messages from `node` may have been lost. Wakes the quiescent groups that it leads, or in which it
     /// follows this node.
-    pub fn missed(&mut self, node: u64) {
+    pub fn messages_lost(&mut self, node: u64) {
         let involves_node = |it: &Group| it.status().leader == Some(node) || it.is_leader() && it.has_member(node);
         let affected = self.groups.iter().filter(|(_, it)| it.is_quiescent() && involves_node(it));
         let affected: Vec<GroupId> = affected.map(|(group, _)| *group).collect();

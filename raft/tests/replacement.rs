@@ -54,7 +54,7 @@ fn open_replacement(voters: Vec<u64>) -> MultiRaft {
 fn a_replacement_replica_does_not_campaign_in_a_stale_configuration() {
     // Its initial configuration makes it the sole voter, as the earlier replica once was.
     let mut raft = open_replacement(vec![1]);
-    assert_eq!(raft.campaign(GROUP), Err(RaftError::Mute { group: GROUP }));
+    assert_eq!(raft.campaign(GROUP), Err(RaftError::CannotVote { group: GROUP }));
     for _ in 0..100 {
         raft.tick();
     }
@@ -137,13 +137,13 @@ fn a_replica_that_lost_its_log_votes_only_for_a_log_at_least_as_up_to_date() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let restore = GroupRestore {
         votes_from: RaftIndex(9),
-        remembers: Term(2),
+        lost_log_term: Term(2),
         voters: vec![1, 2, 3],
         first_index: RaftIndex(1),
         ..GroupRestore::default()
     };
     raft.open(GROUP, restore).unwrap();
-    assert_eq!(raft.campaign(GROUP), Err(RaftError::Mute { group: GROUP }));
+    assert_eq!(raft.campaign(GROUP), Err(RaftError::CannotVote { group: GROUP }));
     for (term, last, is_granted) in [(4, (2, 8), false), (5, (1, 20), false), (6, (2, 9), true), (7, (3, 4), true)] {
         raft.step(GROUP, vote(term, last)).unwrap();
         let granted = drain_messages(&mut raft).iter().any(|it| it.kind == PeerMessageKind::VoteResponse && !it.reject);
@@ -161,7 +161,7 @@ fn a_replica_that_regained_its_lost_log_campaigns_before_it_is_committed() {
         let restore = GroupRestore {
             hard_state: HardState { term: Term(3), vote: 0, commit: RaftIndex(2) },
             votes_from: RaftIndex(4),
-            remembers: Term(2),
+            lost_log_term: Term(2),
             voters: vec![1, 2],
             first_index: RaftIndex(1),
             entries: (1..=last).map(entry).collect(),
@@ -201,7 +201,7 @@ fn a_replica_that_lost_its_log_grants_pre_votes_once_the_lease_expires() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     let restore = GroupRestore {
         votes_from: RaftIndex(9),
-        remembers: Term(2),
+        lost_log_term: Term(2),
         voters: vec![1, 2],
         first_index: RaftIndex(1),
         ..GroupRestore::default()

@@ -6,16 +6,16 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// Wakes the waiting tasks. A signal given while no task waits is kept for the next wait.
+/// Wakes the waiting tasks. A signal raised while no task waits is kept for the next wait.
 #[derive(Default)]
 pub(crate) struct Signal {
-    given: Cell<bool>,
+    raised: Cell<bool>,
     waiting: RefCell<Vec<Waker>>,
 }
 
 impl Signal {
-    pub(crate) fn give(&self) {
-        self.given.set(true);
+    pub(crate) fn raise(&self) {
+        self.raised.set(true);
         for waker in self.waiting.take() {
             waker.wake();
         }
@@ -23,7 +23,7 @@ impl Signal {
 
     pub(crate) async fn wait(&self) {
         poll_fn(|context| {
-            if self.given.replace(false) {
+            if self.raised.replace(false) {
                 return Poll::Ready(());
             }
             let mut waiting = self.waiting.borrow_mut();
@@ -51,16 +51,16 @@ struct GateState {
 }
 
 /// A task's place in the queue. Once [`Gate::pass`] has returned it, it holds the gate until it is dropped.
-pub(crate) struct Passage {
+pub(crate) struct GateGuard {
     gate: Rc<GateState>,
     ticket: u64,
 }
 
 impl Gate {
-    pub(crate) async fn pass(&self) -> Passage {
+    pub(crate) async fn pass(&self) -> GateGuard {
         let ticket = self.inner.next_ticket.replace(self.inner.next_ticket.get() + 1);
         self.inner.queue.borrow_mut().push_back((ticket, None));
-        let passage = Passage { gate: Rc::clone(&self.inner), ticket };
+        let guard = GateGuard { gate: Rc::clone(&self.inner), ticket };
         poll_fn(|context| {
             let mut queue = self.inner.queue.borrow_mut();
             let Some((_, waker)) = queue.iter_mut().skip(1).find(|(waiting, _)| *waiting == ticket) else {
@@ -70,11 +70,11 @@ impl Gate {
             Poll::Pending
         })
         .await;
-        passage
+        guard
     }
 }
 
-impl Drop for Passage {
+impl Drop for GateGuard {
     fn drop(&mut self) {
         let mut queue = self.gate.queue.borrow_mut();
         queue.retain(|(ticket, _)| *ticket != self.ticket);
@@ -92,9 +92,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signal_given_early_is_not_lost() {
+    fn a_signal_raised_early_is_not_lost() {
         let signal = Signal::default();
-        signal.give();
+        signal.raise();
         block_on(signal.wait());
         assert!(signal.wait().now_or_never().is_none());
     }

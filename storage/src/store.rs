@@ -43,7 +43,7 @@ mod tests;
 
 pub use self::checkpoint_file::{CheckpointHead, inspect_checkpoint};
 pub use self::compaction::CompactionStats;
-pub use self::cores::{BEGIN_ANEW, LostCores};
+pub use self::cores::{LostCores, REBUILD_ADVICE};
 pub use self::migrate::ParkedLog;
 pub use self::move_log::MoveAsked;
 use self::move_log::UnfinishedMove;
@@ -285,7 +285,7 @@ impl Store {
             "group {group} has already committed snapshot index {}",
             start.index
         );
-        let mut log = old.borrow_mut().begin_again(start, members.clone());
+        let mut log = old.borrow_mut().restart_at_snapshot(start, members.clone());
         let record = if producers.is_empty() {
             WalRecord::Snapshot { group, index: start.index, members, descriptor: log.descriptor.encode() }
         } else {
@@ -325,12 +325,12 @@ impl Store {
     ///
     /// # Panics
     /// When there is no such group.
-    pub fn begin_anew(&self, group: GroupId, dir: Option<PathBuf>) -> LogRef {
+    pub fn reset_log(&self, group: GroupId, dir: Option<PathBuf>) -> LogRef {
         let old = self.existing(group);
         let mut descriptor = old.borrow().descriptor_after_reset();
         descriptor.dir = dir.unwrap_or(descriptor.dir);
         let encoded = descriptor.encode();
-        let log = old.borrow_mut().begin_anew(descriptor);
+        let log = old.borrow_mut().reset_log(descriptor);
         let (index, members) = (RaftIndex::ZERO, Bytes::new());
         self.inner.wal.append(&WalRecord::Snapshot { group, index, members, descriptor: encoded });
         self.inner.replace_log(group, log)
@@ -408,7 +408,7 @@ impl Store {
         // A deleted topic of the same name may still have its directory here.
         self.finish_removals().await?;
         let dir = descriptor.dir.clone();
-        self.inner.deleter.make_way(&self.inner, &dir, group).await?;
+        self.inner.deleter.remove_stale_directories(&self.inner, &dir, group).await?;
         let created = self.inner.shared.disk.create_dir_all(&dir).await;
         created.map_err(StorageError::io("create", &dir)).inspect_err(|error| self.inner.note_error(error))?;
         self.inner.wal.append(&WalRecord::Create { group, descriptor: descriptor.encode() });
@@ -425,7 +425,7 @@ impl Store {
         self.inner.shared.damages.forget(group);
         let sequence = self.inner.wal.append(&WalRecord::Remove { group });
         self.inner.deleter.remove_log(log, sequence);
-        self.inner.removals.give();
+        self.inner.removals.raise();
     }
 
     /// Waits until the directories of all removed replicas are durably gone. Any core may then reuse their paths.
@@ -499,10 +499,10 @@ impl Inner {
             self.shared.set_disk_full(true);
         }
         if self.wants_checkpoint() {
-            self.shared.work.give();
+            self.shared.work.raise();
         }
         if self.wants_space_check() {
-            self.space_check_wanted.give();
+            self.space_check_wanted.raise();
         }
     }
 

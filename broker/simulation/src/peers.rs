@@ -177,7 +177,7 @@ impl SimCore {
 
     fn note_ended(&self, (inbound, outbound): &(Vec<NodeId>, Vec<NodeId>)) {
         let mut raft = self.replicas.raft.borrow_mut();
-        inbound.iter().for_each(|node| raft.missed(raft_id(*node)));
+        inbound.iter().for_each(|node| raft.messages_lost(raft_id(*node)));
         for node in outbound {
             let groups: Vec<GroupId> = raft.groups().collect();
             groups.into_iter().for_each(|group| raft.unreachable(group, raft_id(*node)));

@@ -321,7 +321,7 @@ impl Process {
                 created: core.clock.get().wall,
                 start: LogPoint::default(),
                 votes_from: RaftIndex::ZERO,
-                remembers: Term::ZERO,
+                lost_log_term: Term::ZERO,
                 incarnation: Incarnation::ZERO,
             };
             let log = self.finish(lifecycle::create(&core, GROUP, descriptor))?;

@@ -217,7 +217,7 @@ impl Core {
                 created: self.now(),
                 start: LogPoint::default(),
                 votes_from: thalweg_raft_types::RaftIndex::ZERO,
-                remembers: thalweg_raft_types::Term::ZERO,
+                lost_log_term: thalweg_raft_types::Term::ZERO,
                 incarnation: Default::default(),
             };
             match lifecycle::create(self, GROUP, descriptor).await {

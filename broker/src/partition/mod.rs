@@ -297,7 +297,7 @@ impl Partition {
     }
 
     /// Replaces the log after a snapshot was installed.
-    pub fn begin_again(&mut self, log: LogRef) {
+    pub fn replace_log(&mut self, log: LogRef) {
         assert!(self.high_watermark() <= log.borrow().high_watermark(), "a snapshot of group {} is old", self.group);
         self.log = log;
         self.wake_watchers();

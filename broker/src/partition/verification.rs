@@ -79,7 +79,7 @@ impl Verifications {
 
     /// The verification state for a producer's batch with this guard.
     pub(super) fn claim(&self, producer: ProducerId, guard: Option<Guard>) -> Claim {
-        let Some(waiting) = self.waiting.get(&producer) else { return Claim { verified: false, ..Claim::UNASKED } };
+        let Some(waiting) = self.waiting.get(&producer) else { return Claim { verified: false, ..Claim::EXEMPT } };
         Claim {
             verified: guard == Some(waiting.guard),
             lowest_sequence: Some(waiting.lowest_sequence),

@@ -60,7 +60,7 @@ impl Core {
     /// Handles the end of a peer's Raft connection. Messages may have been lost, and quiescent groups depend on receiving
     /// all of them.
     pub fn peer_missed(&self, node: NodeId) {
-        self.replicas.raft.borrow_mut().missed(raft_id(node));
+        self.replicas.raft.borrow_mut().messages_lost(raft_id(node));
         self.replicas.turn.raise();
     }
 

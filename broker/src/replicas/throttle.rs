@@ -111,11 +111,11 @@ impl Core {
         let held = Held { waiting: VecDeque::new(), bytes: 0, last };
         self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
         let core = Rc::clone(self);
-        thalweg_reactor::spawn(async move { core.hand_on(group, message, wait).await }).detach();
+        thalweg_reactor::spawn(async move { core.deliver_deferred(group, message, wait).await }).detach();
         None
     }
 
-    async fn hand_on(self: &Rc<Self>, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
+    async fn deliver_deferred(self: &Rc<Self>, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
         loop {
             pause(wait).await;
             if self.shared.is_stopping() {

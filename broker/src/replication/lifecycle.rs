@@ -138,7 +138,7 @@ pub fn restore_of(
         incarnation: log.descriptor().incarnation,
         hard_state,
         votes_from,
-        remembers: log.descriptor().remembers,
+        lost_log_term: log.descriptor().lost_log_term,
         unreadable: log.last_unread(),
         voters: members.voters,
         learners: members.learners,

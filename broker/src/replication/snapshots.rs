@@ -88,7 +88,7 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
     }
     // The cluster level decides what a snapshot carries. Raft asks again.
     let Some(log) = host.store().log(group).filter(|_| host.replicas().is_reconciled()) else { return };
-    let Some((start, members)) = log.borrow().beginning() else { return shipments::offer(host, group) };
+    let Some((start, members)) = log.borrow().snapshot_point() else { return shipments::offer(host, group) };
     host.replicas().raft.borrow_mut().compact(group, start.index);
     let producers = match host.replicas().has_incarnations() {
         true => log.borrow().producers_at(start),
@@ -169,7 +169,7 @@ pub(super) fn install(host: &impl ReplicaHost, group: GroupId, snapshot: &GroupS
     };
     host.replicas().with(group, |partition| {
         partition.set_members(&snapshot.membership);
-        partition.begin_again(log);
+        partition.replace_log(log);
     });
 }
 

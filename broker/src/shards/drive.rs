@@ -177,7 +177,7 @@ mod tests {
             created: TimestampMs(0),
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
-            remembers: thalweg_raft_types::Term::ZERO,
+            lost_log_term: thalweg_raft_types::Term::ZERO,
             incarnation: thalweg_raft_types::Incarnation::ZERO,
         };
         pool.run_until(store.create(GROUP, descriptor, LogConfig::default())).unwrap();

@@ -38,7 +38,8 @@ impl Group {
         let durable_commit = bounds.commit;
         check_changes(&restore.changes, applied).map_err(bad)?;
         let changes = std::mem::take(&mut restore.changes);
-        let (votes_from, lost_log_term, unreadable) = (restore.votes_from.0, restore.remembers.0, restore.unreadable);
+        let (votes_from, lost_log_term, unreadable) =
+            (restore.votes_from.0, restore.lost_log_term.0, restore.unreadable);
         let incarnation = restore.incarnation;
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)

@@ -54,7 +54,7 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
             }
         }
         "node_up" => _ = cluster.with(id(), |raft| raft.node_up(number(words[2]))),
-        "missed" => _ = cluster.with(id(), |raft| raft.missed(number(words[2]))),
+        "messages_lost" => _ = cluster.with(id(), |raft| raft.messages_lost(number(words[2]))),
         "close" => _ = cluster.with(id(), |raft| raft.close(GROUP)),
         "transfer" => return format_result(cluster.with(id(), |raft| raft.transfer_leader(GROUP, number(words[2])))),
         "flush" => while cluster.flush(id()) {},

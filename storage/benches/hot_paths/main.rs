@@ -140,7 +140,7 @@ fn indexed_log() -> (Store, LogRef) {
         created: NOW,
         start: LogPoint::default(),
         votes_from: RaftIndex::ZERO,
-        remembers: Term::ZERO,
+        lost_log_term: Term::ZERO,
         incarnation: Default::default(),
     };
     block_on(async {
@@ -220,19 +220,19 @@ fn producers(criterion: &mut Criterion) {
             }
         }
         let next: Vec<BatchHeader> = (0..count).map(|producer| header(producer, 5)).collect();
-        assert!(next.iter().all(|header| state.check(header, Claim::UNASKED) == SequenceCheck::Accept));
+        assert!(next.iter().all(|header| state.check(header, Claim::EXEMPT) == SequenceCheck::Accept));
         let old = header(count - 1, 4);
-        assert!(matches!(state.check(&old, Claim::UNASKED), SequenceCheck::Duplicate { .. }));
+        assert!(matches!(state.check(&old, Claim::EXEMPT), SequenceCheck::Duplicate { .. }));
 
         let mut turns = next.iter().cycle();
         group.bench_function(BenchmarkId::new("check", count), |bencher| {
-            bencher.iter(|| state.check(black_box(turns.next().unwrap()), Claim::UNASKED));
+            bencher.iter(|| state.check(black_box(turns.next().unwrap()), Claim::EXEMPT));
         });
         let mut turns = next.iter().cycle();
         group.bench_function(BenchmarkId::new("check, record, take back", count), |bencher| {
             bencher.iter(|| {
                 let header = black_box(turns.next().unwrap());
-                assert_eq!(state.check(header, Claim::UNASKED), SequenceCheck::Accept);
+                assert_eq!(state.check(header, Claim::EXEMPT), SequenceCheck::Accept);
                 let undo = state.record(header, None, NOW).unwrap();
                 state.undo(undo);
             });

@@ -34,7 +34,7 @@ pub struct LogDescriptor {
     pub votes_from: RaftIndex,
     /// The term of the entry at `votes_from`, if this replica held that entry before it discarded its log. The replica
     /// can then tell whether a candidate's log is as up to date as the lost one. Otherwise zero.
-    pub remembers: Term,
+    pub lost_log_term: Term,
     /// The history of the partition that this log belongs to.
     pub incarnation: Incarnation,
 }
@@ -50,7 +50,7 @@ pub struct LogPoint {
 impl LogDescriptor {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
-        let optional = [self.votes_from.0, self.remembers.0, self.incarnation.0];
+        let optional = [self.votes_from.0, self.lost_log_term.0, self.incarnation.0];
         let count = optional.iter().rposition(|value| *value != 0).map_or(0, |last| last + 1);
         out.put_u16_le(VERSION + count as u16);
         out.put_slice(&self.topic_id);
@@ -85,10 +85,10 @@ impl LogDescriptor {
         let start = LogPoint::decode(&mut reader)?;
         let mut optional = |version, what| if found >= version { reader.u64(what) } else { Ok(0) };
         let votes_from = RaftIndex(optional(WITH_VOTES_FROM, "admission")?);
-        let remembers = Term(optional(WITH_LOST_LOG_TERM, "term of the lost log")?);
+        let lost_log_term = Term(optional(WITH_LOST_LOG_TERM, "term of the lost log")?);
         let incarnation = Incarnation(optional(WITH_INCARNATION, "incarnation")?);
         reader.end()?;
-        Ok(Self { topic_id, topic, partition, dir, voters, created, start, votes_from, remembers, incarnation })
+        Ok(Self { topic_id, topic, partition, dir, voters, created, start, votes_from, lost_log_term, incarnation })
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
             created: TimestampMs(1_700_000_000_000),
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
-            remembers: Term::ZERO,
+            lost_log_term: Term::ZERO,
             incarnation: Default::default(),
         }
     }
@@ -136,7 +136,7 @@ mod tests {
         let bytes = latecomer.encode();
         assert_eq!(bytes.len(), descriptor().encode().len() + 8);
         assert_eq!(LogDescriptor::decode(bytes).unwrap(), latecomer);
-        let anew = LogDescriptor { remembers: Term(5), ..latecomer };
+        let anew = LogDescriptor { lost_log_term: Term(5), ..latecomer };
         assert_eq!(LogDescriptor::decode(anew.encode()).unwrap(), anew);
         let recovered = LogDescriptor { incarnation: Incarnation(9), ..descriptor() };
         assert_eq!(recovered.encode().first(), Some(&4));

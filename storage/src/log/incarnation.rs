@@ -19,7 +19,7 @@ impl PartitionLog {
         self.descriptor = Rc::new(LogDescriptor {
             incarnation,
             votes_from: RaftIndex::ZERO,
-            remembers: Term::ZERO,
+            lost_log_term: Term::ZERO,
             ..self.descriptor.as_ref().clone()
         });
         Ok(())

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_before_a_place_and_all_behind_it_are_needed() {
+    fn the_last_membership_before_an_index_and_all_later_ones_are_kept() {
         let members = noted(&[0, 5, 9]);
         assert_eq!(needed(&members, 0), [0, 5, 9]);
         assert_eq!(needed(&members, 4), [0, 5, 9]);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_noted_again_changes_nothing() {
+    fn a_repeated_membership_record_changes_nothing() {
         let mut members = noted(&[5, 9]);
         members.note(RaftIndex(5), Bytes::from_static(b"other"));
         members.note(RaftIndex(9), Bytes::from_static(b"other"));

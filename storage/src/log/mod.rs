@@ -16,7 +16,6 @@ use crate::event::Gate;
 use crate::types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 mod append;
-mod begin_again;
 mod commit;
 mod compact;
 mod config;
@@ -34,6 +33,7 @@ pub mod producers;
 mod read;
 mod recover;
 mod repair;
+mod replace;
 mod retention;
 mod scrub;
 mod segment;
@@ -78,7 +78,7 @@ pub(crate) use self::segment::{
 };
 pub(crate) use self::shared::CoreShared;
 pub use self::shared::{CoreLimits, UpkeepStats};
-pub use self::ship::{Delivery, Shipment, ShippedFile, Unloading};
+pub use self::ship::{Delivery, FileReceiver, Shipment, ShippedFile};
 pub(crate) use self::ship::{drop_stale_delivery, encode_installed, pack};
 pub(crate) use self::state::{STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
 use self::tail::Tail;

@@ -23,7 +23,7 @@ const LOG_START_ENTRIES_MAX: usize = 1024;
 /// When flushing committed entries fails for a reason other than a full disk. The active segment's age depends on them.
 pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<KafkaOffset>, StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     // Unflushed committed batches belong to the active segment and may keep it from expiring. On a full disk the active
     // segment stays, and older ones are still deleted to free space.
     match write_committed(log).await {

@@ -92,7 +92,7 @@ pub(super) async fn survey_after_failure(
     error: StorageError,
 ) -> Result<(), StorageError> {
     let gate = log.borrow().damage.surveying.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     view.check()?;
     let is_known = {
         let log = log.borrow();
@@ -131,7 +131,7 @@ async fn try_examine(
     let Some(mut survey) = begin_survey(log, base).await? else { return Ok(Verdict::Gone) };
     run(&mut survey, pace).await?;
     let gate = log.borrow().writing.clone();
-    let _passage = if locking == Locking::TakeGate { Some(gate.pass().await) } else { None };
+    let _guard = if locking == Locking::TakeGate { Some(gate.pass().await) } else { None };
     survey.view().check()?;
     let (view, is_sealed, now) = {
         let log = log.borrow();

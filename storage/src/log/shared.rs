@@ -173,7 +173,7 @@ impl CoreShared {
 
     pub(super) fn want_flush(&self, group: GroupId) {
         if self.flush_wanted.borrow_mut().insert(group) {
-            self.work.give();
+            self.work.raise();
         }
     }
 
@@ -196,7 +196,7 @@ impl CoreShared {
         self.evictable.borrow_mut().push((group, index));
         self.cached.borrow_mut().push_back(group);
         if self.memory.cached_bytes.get() > self.limits.tail_cache_bytes {
-            self.work.give();
+            self.work.raise();
         }
     }
 

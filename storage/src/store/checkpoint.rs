@@ -58,7 +58,7 @@ impl Inner {
     }
 
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
-        let _passage = self.checkpointing.pass().await;
+        let _guard = self.checkpointing.pass().await;
         let began = Instant::now();
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
         // it.
@@ -115,7 +115,7 @@ async fn add_all(draft: &RefCell<Draft>, logs: &[LogRef]) -> Result<(), StorageE
 /// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
 async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     contain(log, write_committed_so_far(log)).await?;
     draft.borrow_mut().file.add(&log.borrow());
     let swaps = log.borrow().swaps();

@@ -22,10 +22,10 @@ impl Store {
     pub async fn close(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         inner.closing.set(true);
-        inner.shared.work.give();
-        inner.direct.wanted.give();
-        inner.removals.give();
-        inner.space_check_wanted.give();
+        inner.shared.work.raise();
+        inner.direct.wanted.raise();
+        inner.removals.raise();
+        inner.space_check_wanted.raise();
         inner.compactor.wake();
         inner.scrubber.wake();
         let result = self.finish().await;

@@ -46,11 +46,11 @@ impl Compactor {
     }
 
     pub(super) fn wake(&self) {
-        self.closing.give();
+        self.closing.raise();
     }
 
     /// Waits for the running round, and blocks compaction until the result is dropped.
-    pub(super) async fn pause(&self) -> crate::event::Passage {
+    pub(super) async fn pause(&self) -> crate::event::GateGuard {
         self.gate.pass().await
     }
 
@@ -96,7 +96,7 @@ impl Store {
     /// As [`Store::run`], and when the disk is full.
     pub async fn compact(&self, now: TimestampMs) -> Result<(), StorageError> {
         let inner = &self.inner;
-        let _passage = inner.compactor.gate.pass().await;
+        let _guard = inner.compactor.gate.pass().await;
         inner.flush_compacted().await?;
         let (mut tried, mut changed) = (HashSet::new(), false);
         while !inner.closing.get() {

@@ -16,7 +16,7 @@ use crate::types::GroupId;
 const COUNT: &str = "cores";
 
 /// The remedy for a missing core, for error messages.
-pub const BEGIN_ANEW: &str =
+pub const REBUILD_ADVICE: &str =
     "put its drive back, or empty all data directories so that this node rebuilds its replicas from its peers";
 
 /// Cores whose write-ahead logs are missing, with their groups' votes and acknowledged entries.
@@ -80,7 +80,7 @@ pub(super) async fn find_missing(
         if before != of {
             // The groups of the lost cores cannot be determined.
             let problem = format!(
-                "the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {BEGIN_ANEW}"
+                "the stored core counts disagree ({of} and {before}), and a write-ahead log is missing; {REBUILD_ADVICE}"
             );
             return Err(StorageError::FileDamaged { file, problem });
         }

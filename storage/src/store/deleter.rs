@@ -62,7 +62,7 @@ impl Deleter {
 
     /// Syncs the renames, and appends their `Cleared` records.
     async fn clear(&self, inner: &Inner) -> Result<(), StorageError> {
-        let _passage = self.gate.pass().await;
+        let _guard = self.gate.pass().await;
         let renamed_in = self.renamed_in.borrow().clone();
         for dir in renamed_in {
             is_done(inner.shared.disk.sync_dir(&dir).await).map_err(StorageError::sync(&dir))?;
@@ -81,7 +81,7 @@ impl Deleter {
     }
 
     async fn rename_up_to(&self, inner: &Inner, sequence: WalSequence) -> Result<(), StorageError> {
-        let _passage = self.gate.pass().await;
+        let _guard = self.gate.pass().await;
         loop {
             let next = self.removals.borrow().front().filter(|(_, removal)| *removal <= sequence).cloned();
             let Some((log, _)) = next else { return Ok(()) };
@@ -99,7 +99,7 @@ impl Deleter {
     async fn rename_directory(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
         let gate = log.borrow().writing.clone();
         // A flush in progress ends first.
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         let (group, dir, delay_ms, is_lost) = {
             let log = log.borrow();
             (log.group(), log.descriptor().dir.clone(), log.config().file_delete_delay_ms, log.disk_state.lost)
@@ -193,7 +193,7 @@ impl Deleter {
 
     /// Removes the files and directories whose delay has passed.
     pub(super) async fn sweep(&self, inner: &Inner, now: TimestampMs) -> Result<(), StorageError> {
-        let _passage = self.gate.pass().await;
+        let _guard = self.gate.pass().await;
         loop {
             let due = {
                 let mut doomed = self.doomed.borrow_mut();
@@ -241,7 +241,7 @@ impl Deleter {
 
     /// Renames an unused directory, and schedules its removal.
     pub(super) async fn remove_directory(&self, inner: &Inner, dir: &Path, group: GroupId) -> Result<(), StorageError> {
-        let _passage = self.gate.pass().await;
+        let _guard = self.gate.pass().await;
         let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, group, "delete")));
         let mut renamed = is_done(disk.rename(dir, &to).await);
         if renamed.is_err() {
@@ -257,7 +257,12 @@ impl Deleter {
 
     /// Removes directories with the name of a log that is being created. They can be left from a replica whose
     /// write-ahead log was lost with its drive.
-    pub(super) async fn make_way(&self, inner: &Inner, dir: &Path, group: GroupId) -> Result<(), StorageError> {
+    pub(super) async fn remove_stale_directories(
+        &self,
+        inner: &Inner,
+        dir: &Path,
+        group: GroupId,
+    ) -> Result<(), StorageError> {
         let others = inner.config.log_dirs.iter().filter_map(|log_dir| Some(log_dir.join(dir.file_name()?)));
         let twins: Vec<PathBuf> = others.filter(|other| other != dir).collect();
         for place in [dir].into_iter().chain(twins.iter().map(PathBuf::as_path)) {

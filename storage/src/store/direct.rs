@@ -40,7 +40,7 @@ impl DirectWriter {
         let mut borrowed = log.borrow_mut();
         if borrowed.direct.held.is_empty() {
             self.waiting.borrow_mut().push_back(LogRef::clone(log));
-            self.wanted.give();
+            self.wanted.raise();
         }
         borrowed.direct.held.push(held);
     }

@@ -71,7 +71,10 @@ impl Store {
         log.end();
         let state = ParkedLog(state.freeze());
         inner.logs.borrow_mut().remove(&group);
-        inner.parked.borrow_mut().insert(group, Parked { state: state.clone(), direct: log.direct.hand_on() });
+        inner
+            .parked
+            .borrow_mut()
+            .insert(group, Parked { state: state.clone(), direct: log.direct.take_for_successor() });
         Ok(Some(state))
     }
 

@@ -93,7 +93,7 @@ impl Store {
             inner.give_up_move(&log, &future, token, &error).await;
             return Ok(false);
         }
-        let _passage = inner.moving.pass().await;
+        let _guard = inner.moving.pass().await;
         if inner.closing.get() {
             return Ok(false);
         }
@@ -171,7 +171,7 @@ impl Inner {
             if self.closing.get() {
                 return Ok(false);
             }
-            if copy.is_called_off() {
+            if copy.is_cancelled() {
                 copy.abandon().await?;
                 return Ok(false);
             }
@@ -191,7 +191,7 @@ impl Inner {
         if self.closing.get() {
             return Ok(false);
         }
-        if copy.is_called_off() {
+        if copy.is_cancelled() {
             copy.abandon().await?;
             return Ok(false);
         }

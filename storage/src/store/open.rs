@@ -19,7 +19,7 @@ use super::deleter::Deleter;
 use super::direct::DirectWriter;
 use super::owners::{self, Owners};
 use super::scrub::Scrubber;
-use super::{BEGIN_ANEW, Inner, Store, StoreConfig};
+use super::{Inner, REBUILD_ADVICE, Store, StoreConfig};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
@@ -196,7 +196,9 @@ impl Replay {
     fn try_apply(&mut self, record: WalRecord) -> Result<(), String> {
         match record {
             WalRecord::Create { group, descriptor } => self.create(group, descriptor),
-            WalRecord::Snapshot { group, members, descriptor, .. } => self.begin_again(group, &members, descriptor),
+            WalRecord::Snapshot { group, members, descriptor, .. } => {
+                self.restart_at_snapshot(group, &members, descriptor)
+            }
             WalRecord::Installed { group, state } => self.install(group, state),
             WalRecord::Remove { group } => {
                 self.remove(group);
@@ -251,15 +253,15 @@ impl Replay {
     }
 
     /// Replaces the log with a snapshot, or empties it for a rebuild. A checkpoint that is past the snapshot wins.
-    fn begin_again(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
+    fn restart_at_snapshot(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let descriptor =
             LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         if descriptor.start.index == RaftIndex::ZERO {
             // All entries of the rebuilt log follow this record, so the checkpoint's copy is not needed.
-            *log = log.begin_anew(descriptor);
+            *log = log.reset_log(descriptor);
         } else if log.commit < descriptor.start.index {
-            *log = log.begin_again(descriptor.start, Bytes::copy_from_slice(members));
+            *log = log.restart_at_snapshot(descriptor.start, Bytes::copy_from_slice(members));
         }
         self.replaced.remove(&group);
         Ok(())
@@ -355,7 +357,7 @@ fn check_owned(replayed: &Replayed, owners: &Owners, config: &StoreConfig) -> Re
     let is_foreign = |group: &&GroupId| config.cores > 1 && owners.of(**group, config.cores) != config.core;
     let Some(group) = replayed.logs.keys().find(is_foreign) else { return Ok(()) };
     let file = config.log_dirs.first().map(|log_dir| owners::path_in(log_dir)).unwrap_or_default();
-    let problem = format!("it is missing or out of date, as core {} has group {group}; {BEGIN_ANEW}", config.core);
+    let problem = format!("it is missing or out of date, as core {} has group {group}; {REBUILD_ADVICE}", config.core);
     Err(StorageError::io("use", &file)(io::Error::other(problem)))
 }
 
@@ -398,7 +400,7 @@ mod tests {
             created: TimestampMs(0),
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
-            remembers: Term::ZERO,
+            lost_log_term: Term::ZERO,
             incarnation: Default::default(),
         };
         replay.apply(WalRecord::Create { group: GROUP, descriptor: descriptor.encode() });

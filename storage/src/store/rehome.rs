@@ -11,7 +11,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::checkpoint_file::CheckpointWriter;
-use super::cores::{BEGIN_ANEW, LostCores, core_dir, find_cores, find_missing, note_count, parse_count, write_count};
+use super::cores::{
+    LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, note_count, parse_count, write_count,
+};
 use super::open::{Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
 use super::{Owners, StoreConfig};
@@ -115,7 +117,7 @@ async fn check_all_cores_present(
     match find_missing(disk, log_dirs, found).await? {
         Some(missing) if lost.cores.as_ref() != Some(&missing) => {
             let file = log_dirs.first().cloned().unwrap_or_default();
-            Err(StorageError::FileDamaged { file, problem: format!("{missing}; {BEGIN_ANEW}") })
+            Err(StorageError::FileDamaged { file, problem: format!("{missing}; {REBUILD_ADVICE}") })
         }
         _ => Ok(()),
     }

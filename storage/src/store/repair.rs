@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::{Inner, Store};
 use crate::error::StorageError;
-use crate::event::Passage;
+use crate::event::GateGuard;
 use crate::log::{
     LogRef, RepairAnswer, RepairRequest, Repaired, continue_in, damaged_ranges, read_for_repair, repair, resume_writing,
 };
@@ -20,7 +20,7 @@ impl Store {
     /// # Errors
     /// When the log's drive is dead, or the disk fails or is full.
     pub async fn damaged_ranges(&self, group: GroupId) -> Result<Vec<RepairRequest>, StorageError> {
-        let Some((log, _passage)) = self.begin_repair_step(group).await else { return Ok(Vec::new()) };
+        let Some((log, _guard)) = self.begin_repair_step(group).await else { return Ok(Vec::new()) };
         let ranges = damaged_ranges(&log, &async || self.inner.checkpoint_appended().await).await;
         self.inner.end_repair_step(&log, ranges, Vec::new())
     }
@@ -49,7 +49,7 @@ impl Store {
     /// # Errors
     /// [`StorageError::FileDamaged`] for an invalid answer. Otherwise as [`Self::damaged_ranges`].
     pub async fn repair(&self, group: GroupId, answer: &RepairAnswer) -> Result<Repaired, StorageError> {
-        let Some((log, _passage)) = self.begin_repair_step(group).await else { return Ok(Repaired::Useless) };
+        let Some((log, _guard)) = self.begin_repair_step(group).await else { return Ok(Repaired::Useless) };
         let repaired = repair(&log, answer, &async || self.inner.checkpoint_appended().await).await;
         self.inner.end_repair_step(&log, repaired, Repaired::Useless)
     }
@@ -65,7 +65,7 @@ impl Store {
     pub async fn continue_log(&self, group: GroupId, dir: Option<PathBuf>) -> Result<(), StorageError> {
         let (inner, Some(log)) = (&self.inner, self.log(group)) else { return Ok(()) };
         let gate = log.borrow().damage.repairing.clone();
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         let checkpoint = async || inner.checkpoint_appended().await;
         let continued = async {
             if let Some(dir) = dir.filter(|dir| *dir != log.borrow().descriptor.dir) {
@@ -84,12 +84,12 @@ impl Store {
     }
 
     /// Waits for the log's previous repair step. Returns `None` unless the log is damaged.
-    async fn begin_repair_step(&self, group: GroupId) -> Option<(LogRef, Passage)> {
+    async fn begin_repair_step(&self, group: GroupId) -> Option<(LogRef, GateGuard)> {
         let log = self.log(group)?;
         let gate = log.borrow().damage.repairing.clone();
-        let passage = gate.pass().await;
+        let guard = gate.pass().await;
         let is_damaged = self.inner.shared.damages.has(group) && !log.borrow().disk_state.removed;
-        is_damaged.then_some((log, passage))
+        is_damaged.then_some((log, guard))
     }
 }
 

@@ -45,7 +45,7 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     pub(super) fn wake(&self) {
-        self.closing.give();
+        self.closing.raise();
     }
 }
 

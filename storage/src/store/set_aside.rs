@@ -39,7 +39,7 @@ impl Store {
         flush(&log, FlushMode::Shutdown).await?;
         self.sync_all_files(&dir).await?;
         let aside = dir.with_file_name(name_aside(&dir, group, "stray"));
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         self.inner.shared.files.close_matching(|path| path.starts_with(&dir));
         disk.rename(&dir, &aside).await.map_err(StorageError::io("rename", &dir))?;
         if let Some(parent) = dir.parent() {

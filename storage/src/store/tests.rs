@@ -68,7 +68,7 @@ pub(super) fn descriptor(group: u64) -> LogDescriptor {
         created: NOW,
         start: LogPoint::default(),
         votes_from: RaftIndex::ZERO,
-        remembers: Term::ZERO,
+        lost_log_term: Term::ZERO,
         incarnation: Default::default(),
     }
 }

@@ -9,7 +9,7 @@ use thalweg_testkit::{Cluster, Options};
 use crate::support::{eventually, thalweg, thalweg_with_input};
 
 #[test]
-fn what_is_left_of_a_partition_goes_on_only_when_somebody_says_so() {
+fn a_partition_is_recovered_only_with_execute() {
     let mut nodes = Cluster::start::<3>(Options::default().cores(1));
     let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);

@@ -102,11 +102,11 @@ fn encrypted_keys_and_pkcs12_stores_identify_the_client() {
 
 #[test]
 fn the_brokers_certificate_is_verified_as_configured() {
-    const UNVERIFIED: &str = "enable.ssl.certificate.verification=false";
+    const EXEMPT: &str = "enable.ssl.certificate.verification=false";
     let setup = Setup::start(&[]);
     let stranger = format!("ssl.ca.location={KEYS}/certificate.pem");
-    setup.produce(&[&stranger, UNVERIFIED]).ok();
-    setup.run_with_file(UNVERIFIED, &["produce", "t", "v", "-X", &stranger]).failed();
+    setup.produce(&[&stranger, EXEMPT]).ok();
+    setup.run_with_file(EXEMPT, &["produce", "t", "v", "-X", &stranger]).failed();
     let stranger_text = std::fs::read_to_string(format!("{KEYS}/certificate.pem")).unwrap();
     setup.produce(&[&format!("ssl.ca.pem={stranger_text}")]).ok();
 
@@ -126,7 +126,7 @@ fn the_brokers_certificate_is_verified_as_configured() {
     let revoked = setup.revoke(BROKER_SERIAL, 2999);
     let outcome = setup.produce(&[&revoked, &other_name, "ssl.endpoint.identification.algorithm=none"]);
     assert!(outcome.failed().contains("Revoked"), "{outcome}");
-    for outcome in [setup.produce(&[&revoked, UNVERIFIED]), setup.run_with_file(&revoked, &["topic", "list"])] {
+    for outcome in [setup.produce(&[&revoked, EXEMPT]), setup.run_with_file(&revoked, &["topic", "list"])] {
         outcome.ok();
         assert!(outcome.stderr.contains("ssl.crl.location has no effect"), "{outcome}");
     }

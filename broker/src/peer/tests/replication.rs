@@ -26,7 +26,7 @@ fn create(node: &TestNode) {
             created: core.now(),
             start: LogPoint::default(),
             votes_from: thalweg_raft_types::RaftIndex::ZERO,
-            remembers: thalweg_raft_types::Term::ZERO,
+            lost_log_term: thalweg_raft_types::Term::ZERO,
             incarnation: Default::default(),
         };
         lifecycle::open(&core, lifecycle::create(&core, GROUP, descriptor).await.unwrap());

@@ -95,7 +95,7 @@ impl Node {
             created: TimestampMs(0),
             start: LogPoint::default(),
             votes_from: RaftIndex::ZERO,
-            remembers: Term::ZERO,
+            lost_log_term: Term::ZERO,
             incarnation: thalweg_raft_types::Incarnation::ZERO,
         };
         node.pool.run_until(node.stores[0].create(GROUP, descriptor, LogConfig::default())).unwrap();

@@ -173,7 +173,7 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         created: host.timestamp(),
         start: LogPoint::default(),
         votes_from,
-        remembers: Term::ZERO,
+        lost_log_term: Term::ZERO,
         incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },
     };
     let log = lifecycle::create(host, group, descriptor).await?;

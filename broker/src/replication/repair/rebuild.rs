@@ -36,11 +36,11 @@ impl Rebuilds {
         let stuck_at = log.borrow().is_unwritable().then(|| log.borrow().commit_index());
         match remedy(info, &members, replicas.node.0, stuck_at, |node| image.is_lost(info, node)) {
             Remedy::HandOver => super::hand_over(host, group),
-            Remedy::BeginAnew if self.tails.may_forget(group, &status, &members, now) => {
+            Remedy::Discard if self.tails.may_forget(group, &status, &members, now) => {
                 self.started.insert(group, now);
                 discard_log(host, group);
             }
-            Remedy::BeginAnew | Remedy::Wait => {}
+            Remedy::Discard | Remedy::Wait => {}
         }
     }
 }
@@ -52,7 +52,7 @@ pub fn discard_log(host: &impl ReplicaHost, group: GroupId) {
     tracing::info!(topic = %descriptor.topic, %group, "rebuilding a damaged replica");
     lifecycle::close(host, group);
     let dir = log.borrow().is_on_dead_drive().then(|| host.place(&descriptor.topic, descriptor.partition));
-    host.store().begin_anew(group, dir);
+    host.store().reset_log(group, dir);
     host.replicas().restarts.borrow_mut().insert(group);
 }
 
@@ -65,7 +65,7 @@ enum Remedy {
     HandOver,
     /// Discard the log and replicate it again. The replica loses its vote meanwhile, so the other voters must be in
     /// sync.
-    BeginAnew,
+    Discard,
 }
 
 /// Chooses the repair step for this node's replica.
@@ -99,7 +99,7 @@ fn remedy(
     match info.leadership.leader().node {
         Some(leader) if leader.0 == node && in_sync > 0 => Remedy::HandOver,
         // A lost replica may still be listed as the leader, but has no data.
-        Some(leader) if leader.0 != node && !is_lost(leader) && in_sync == others.len() => Remedy::BeginAnew,
+        Some(leader) if leader.0 != node && !is_lost(leader) && in_sync == others.len() => Remedy::Discard,
         _ => Remedy::Wait,
     }
 }
@@ -188,14 +188,14 @@ mod tests {
         assert_eq!(remedy(partition(1, &[1, 2])), Remedy::HandOver);
         assert_eq!(remedy(partition(1, &[1])), Remedy::Wait);
         assert_eq!(remedy(partition(2, &[1, 2])), Remedy::Wait);
-        assert_eq!(remedy(partition(2, &[2, 3])), Remedy::BeginAnew);
+        assert_eq!(remedy(partition(2, &[2, 3])), Remedy::Discard);
         assert_eq!(remedy(partition(-1, &[1, 2, 3])), Remedy::Wait);
         let third_waits = super::remedy(&partition(2, &[2]), &members(&[1, 2]), 1, None, |_| false);
-        assert_eq!(third_waits, Remedy::BeginAnew, "for this one");
+        assert_eq!(third_waits, Remedy::Discard, "for this one");
         let third_is_lost =
             |stuck_at| super::remedy(&partition(2, &[2]), &members(&[1, 2, 3]), 1, stuck_at, |node| node == NodeId(3));
         assert_eq!(third_is_lost(None), Remedy::Wait, "two are enough to replace it");
-        assert_eq!(third_is_lost(STUCK), Remedy::BeginAnew, "nobody else could acknowledge that it is replaced");
+        assert_eq!(third_is_lost(STUCK), Remedy::Discard, "nobody else could acknowledge that it is replaced");
         let leader_is_lost = super::remedy(&partition(2, &[2]), &members(&[1, 2]), 1, STUCK, |node| node == NodeId(2));
         assert_eq!(leader_is_lost, Remedy::Wait, "this is the last copy");
         // Node 3 came back without its data, and cannot vote before this replica acknowledges that.
@@ -205,8 +205,8 @@ mod tests {
             info.seats.push(Seat { home: Uuid::nil(), votes_from });
             remedy(info)
         };
-        assert_eq!(third_came(Some(RaftIndex(14))), Remedy::BeginAnew);
-        assert_eq!(third_came(None), Remedy::BeginAnew);
+        assert_eq!(third_came(Some(RaftIndex(14))), Remedy::Discard);
+        assert_eq!(third_came(None), Remedy::Discard);
         assert_eq!(third_came(Some(RaftIndex(11))), Remedy::Wait, "its vote is known of");
     }
 }

@@ -125,13 +125,13 @@ impl<H: ReplicaHost> Download<H> {
             if delivery.has(file).await {
                 continue;
             }
-            let mut unloading = delivery.unload(file).await?;
+            let mut receiver = delivery.receive_file(file).await?;
             let mut pieces = pin!(self.pieces(file.name(), file.size_bytes));
             while let Some(piece) = pieces.next().await {
                 self.check_wanted(delivery)?;
-                unloading.write(piece?).await?;
+                receiver.write(piece?).await?;
             }
-            unloading.finish().await?;
+            receiver.finish().await?;
         }
         Ok(delivery.finish().await?)
     }

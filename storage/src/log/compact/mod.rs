@@ -180,7 +180,7 @@ pub(crate) async fn compact(
 /// Removes the files of a pass that a crash interrupted.
 async fn tidy(log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     if log.borrow().disk_state.removed {
         // Another log may have its directory by now.
         return Ok(());
@@ -340,7 +340,7 @@ async fn try_rewrite(
     let mut fresh = output.finish().await?;
     fresh.content.next_offset = last.content.next_offset;
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     // Read last, because a rebuild of a transaction index changes it.
     let purged_before = log.borrow().purged_in(first.base_offset..last.content.next_offset);
     fresh.rewritten.purged_up_to = filter.purged_up_to.max(purged_before);

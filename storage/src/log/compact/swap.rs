@@ -116,7 +116,7 @@ impl PartitionLog {
 /// Gives compacted segments their names. A checkpoint that refers to them is durable.
 pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     log.borrow().check_drive()?;
     let (shared, dir) = {
         let log = log.borrow();

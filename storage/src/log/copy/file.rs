@@ -78,7 +78,7 @@ impl LogCopy {
         let file = self.open_target(to).await?;
         let mut at = range.start;
         while at < range.end {
-            if self.is_called_off() {
+            if self.is_cancelled() {
                 return Ok(FileCopy::Changed);
             }
             let len = CHUNK_SIZE_BYTES.min((range.end - at) as usize);

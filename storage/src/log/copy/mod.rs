@@ -86,7 +86,7 @@ impl LogCopy {
     }
 
     /// Whether the replica was removed, or the move was cancelled or superseded.
-    pub(crate) fn is_called_off(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         let log = self.log.borrow();
         log.disk_state.removed || log.disk_state.moving.as_ref().is_none_or(|moving| moving.token != self.token)
     }
@@ -100,7 +100,7 @@ impl LogCopy {
         }
         let mut bytes = 0;
         for source in &sources {
-            if self.is_called_off() {
+            if self.is_cancelled() {
                 break;
             }
             bytes += self.copy_segment(source).await?;
@@ -170,7 +170,7 @@ impl LogCopy {
     /// Handles a missing or short source file. This is damage unless the segment was deleted or replaced.
     fn changed(&mut self, source: &Source) -> Result<(), StorageError> {
         self.copied.remove(&source.base);
-        if self.is_called_off() {
+        if self.is_cancelled() {
             return Ok(());
         }
         let log = self.log.borrow();
@@ -199,13 +199,13 @@ impl LogCopy {
         self.pass().await?;
         self.copy_active_indexes().await?;
         self.remove_strays().await?;
-        self.copy_aids().await?;
+        self.copy_auxiliary_files().await?;
         for (base, copied) in self.copied.clone() {
             if !copied.sealed {
                 self.sync(base).await?;
             }
         }
-        if self.is_called_off() {
+        if self.is_cancelled() {
             self.abandon().await?;
             return Ok(false);
         }
@@ -270,7 +270,7 @@ impl LogCopy {
     }
 
     /// Copies the auxiliary files for Kafka's tools, on a best-effort basis.
-    async fn copy_aids(&self) -> Result<(), StorageError> {
+    async fn copy_auxiliary_files(&self) -> Result<(), StorageError> {
         let dir = self.log.borrow().descriptor.dir.clone();
         let names = self.disk.read_dir(&dir).await.map_err(StorageError::io("list", &dir))?;
         for name in names {

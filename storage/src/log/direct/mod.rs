@@ -121,7 +121,7 @@ impl Direct {
     }
 
     /// Takes the state for a log that succeeds this one. Held entries stay with their writer.
-    pub(crate) fn hand_on(&mut self) -> Self {
+    pub(crate) fn take_for_successor(&mut self) -> Self {
         let held = std::mem::take(&mut self.held);
         std::mem::replace(self, Self { held, ..Self::default() })
     }

@@ -39,8 +39,8 @@ struct Plan {
 /// When the disk fails or is full. Any bytes already written stay unreferenced.
 pub(crate) async fn write_direct(log: &LogRef, held: &[Held]) -> Result<References, StorageError> {
     let (gate, shared) = (log.borrow().writing.clone(), Rc::clone(&log.borrow().shared));
-    let _passage = match select(pin!(gate.pass()), shared.disk.sleep(GATE_WAIT_MAX)).await {
-        Either::Left((passage, _)) => passage,
+    let _guard = match select(pin!(gate.pass()), shared.disk.sleep(GATE_WAIT_MAX)).await {
+        Either::Left((guard, _)) => guard,
         Either::Right(_) => return Ok(Vec::new()),
     };
     let plan = log.borrow().plan_direct(held);

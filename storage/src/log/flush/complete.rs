@@ -3,7 +3,7 @@
 //! The checkpoint already holds the fragments, so a crash here loses nothing. They are overwritten after the next
 //! start.
 
-use super::aids::{write_epochs, write_producer_snapshot};
+use super::auxiliary::{write_epochs, write_producer_snapshot};
 use super::prepare::tidy_directory;
 use super::roll::write_fragments;
 use crate::error::StorageError;

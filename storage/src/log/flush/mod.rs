@@ -20,7 +20,7 @@ use super::{LogPoint, LogRef, PartitionLog, Unsynced};
 use crate::error::StorageError;
 use crate::types::{LogEntry, RaftIndex};
 
-mod aids;
+mod auxiliary;
 mod complete;
 mod layout;
 mod prepare;
@@ -47,7 +47,7 @@ pub enum FlushMode {
 /// When the disk fails or is full. The failed write leaves the log unchanged, and a later flush retries it.
 pub async fn flush(log: &LogRef, mode: FlushMode) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     write_committed_so_far(log).await?;
     if mode != FlushMode::FullBlocks {
         sync_files(log).await?;

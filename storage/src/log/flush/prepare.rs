@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use thalweg_protocol::KafkaOffset;
 
-use super::aids::write_metadata;
+use super::auxiliary::write_metadata;
 use crate::error::StorageError;
 use crate::io::DiskFile;
 use crate::log::scrub::{Verdict, scrub_with_gate};

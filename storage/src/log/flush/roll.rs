@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::aids::write_producer_snapshot;
+use super::auxiliary::write_producer_snapshot;
 use super::prepare::{file_for_writing, prepare_indexes, write_staged};
 use crate::error::StorageError;
 use crate::log::segment::IndexEntries;

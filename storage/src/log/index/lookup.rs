@@ -92,7 +92,7 @@ async fn load_uncached(log: &LogRef, wanted: &WantedIndex) -> Result<Option<Byte
     }
     let IndexKey { base, kind, .. } = wanted.key;
     let gate = log.borrow().damage.surveying.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     // Another reader may have rebuilt the index meanwhile.
     let Some(wanted) = log.borrow().wanted_index(base, kind) else { return Ok(None) };
     let stored = wanted.read().await?;

@@ -35,7 +35,7 @@ pub struct Claim {
 
 impl Claim {
     /// Skips the verification that the partition is in the transaction.
-    pub const UNASKED: Self = Self { verified: true, lowest_sequence: None, epoch_per_transaction: false };
+    pub const EXEMPT: Self = Self { verified: true, lowest_sequence: None, epoch_per_transaction: false };
 }
 
 impl ProducerState {

@@ -33,7 +33,7 @@ fn batch(epoch: i16, base_sequence: i32, count: i32, base_offset: i64) -> BatchH
 fn after(batches: &[BatchHeader]) -> ProducerState {
     let mut state = ProducerState::default();
     for header in batches {
-        assert_eq!(state.check(header, Claim::UNASKED), SequenceCheck::Accept);
+        assert_eq!(state.check(header, Claim::EXEMPT), SequenceCheck::Accept);
         state.record(header, None, NOW);
     }
     state
@@ -44,10 +44,10 @@ const OUT_OF_ORDER: SequenceCheck = SequenceCheck::Reject(ErrorCode::OutOfOrderS
 #[test]
 fn the_next_sequence_is_accepted_and_a_gap_is_not() {
     let state = after(&[batch(0, 0, 10, 0)]);
-    assert_eq!(state.check(&batch(0, 10, 1, 10), Claim::UNASKED), SequenceCheck::Accept);
-    assert_eq!(state.check(&batch(0, 11, 1, 10), Claim::UNASKED), OUT_OF_ORDER);
+    assert_eq!(state.check(&batch(0, 10, 1, 10), Claim::EXEMPT), SequenceCheck::Accept);
+    assert_eq!(state.check(&batch(0, 11, 1, 10), Claim::EXEMPT), OUT_OF_ORDER);
     assert_eq!(
-        state.check(&batch(0, 9, 1, 10), Claim::UNASKED),
+        state.check(&batch(0, 9, 1, 10), Claim::EXEMPT),
         OUT_OF_ORDER,
         "overlaps, but is no whole batch we know"
     );
@@ -60,47 +60,50 @@ fn five_batches_are_remembered_with_their_offsets_and_timestamps() {
     for (i, header) in batches.iter().enumerate().skip(1) {
         let expected = SequenceCheck::Duplicate { base_offset: header.base_offset, timestamp: header.max_timestamp };
         let again = BatchHeader { base_offset: KafkaOffset(0), ..*header };
-        assert_eq!(state.check(&again, Claim::UNASKED), expected, "batch {i}");
+        assert_eq!(state.check(&again, Claim::EXEMPT), expected, "batch {i}");
     }
-    assert_eq!(state.check(&batches[0], Claim::UNASKED), OUT_OF_ORDER, "the sixth from the end is forgotten");
+    assert_eq!(state.check(&batches[0], Claim::EXEMPT), OUT_OF_ORDER, "the sixth from the end is forgotten");
 }
 
 #[test]
 fn sequences_wrap_to_zero() {
     let state = after(&[batch(0, i32::MAX - 1, 2, 0)]);
-    assert_eq!(state.check(&batch(0, 0, 1, 2), Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(state.check(&batch(0, 0, 1, 2), Claim::EXEMPT), SequenceCheck::Accept);
     let wrapping = after(&[batch(0, i32::MAX - 1, 5, 0)]);
-    assert_eq!(wrapping.check(&batch(0, 3, 1, 5), Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(wrapping.check(&batch(0, 3, 1, 5), Claim::EXEMPT), SequenceCheck::Accept);
     let first = wrapping.get(ProducerId(7)).unwrap().batches.front().unwrap().first_sequence();
     assert_eq!(first, i32::MAX - 1);
-    assert!(matches!(wrapping.check(&batch(0, i32::MAX - 1, 5, 9), Claim::UNASKED), SequenceCheck::Duplicate { .. }));
+    assert!(matches!(
+        wrapping.check(&batch(0, i32::MAX - 1, 5, 9), Claim::EXEMPT),
+        SequenceCheck::Duplicate { .. }
+    ));
 }
 
 #[test]
 fn a_new_epoch_begins_at_zero_and_fences_the_old_one() {
     let mut state = after(&[batch(1, 0, 10, 0)]);
-    assert_eq!(state.check(&batch(2, 10, 1, 10), Claim::UNASKED), OUT_OF_ORDER);
-    assert_eq!(state.check(&batch(2, 0, 1, 10), Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(state.check(&batch(2, 10, 1, 10), Claim::EXEMPT), OUT_OF_ORDER);
+    assert_eq!(state.check(&batch(2, 0, 1, 10), Claim::EXEMPT), SequenceCheck::Accept);
     state.record(&batch(2, 0, 1, 10), None, NOW);
     assert_eq!(
-        state.check(&batch(1, 10, 1, 11), Claim::UNASKED),
+        state.check(&batch(1, 10, 1, 11), Claim::EXEMPT),
         SequenceCheck::Reject(ErrorCode::InvalidProducerEpoch)
     );
-    assert_eq!(state.check(&batch(2, 1, 1, 11), Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(state.check(&batch(2, 1, 1, 11), Claim::EXEMPT), SequenceCheck::Accept);
 }
 
 #[test]
-fn an_unknown_or_expired_producer_may_go_on_anywhere() {
+fn an_unknown_or_expired_producer_may_start_at_any_sequence() {
     let mut state = after(&[batch(3, 500, 10, 0)]);
     state.expire(TimestampMs(1000 + 60_000), 60_001);
     assert_eq!(state.len(), 1);
     state.expire(TimestampMs(1000 + 60_000), 60_000);
     assert!(state.is_empty());
-    assert_eq!(state.check(&batch(3, 510, 1, 10), Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(state.check(&batch(3, 510, 1, 10), Claim::EXEMPT), SequenceCheck::Accept);
 }
 
 #[test]
-fn a_producer_of_old_records_is_as_busy_as_any() {
+fn expiration_ignores_the_timestamps_of_records() {
     let mut state = ProducerState::default();
     let old = BatchHeader { base_timestamp: TimestampMs(1), max_timestamp: TimestampMs(1), ..batch(0, 0, 1, 0) };
     state.record(&old, None, TimestampMs(100_000));
@@ -109,7 +112,7 @@ fn a_producer_of_old_records_is_as_busy_as_any() {
     let mut restarted = ProducerState::decode(&mut Reader::new(out.freeze())).unwrap();
     for state in [&mut state, &mut restarted] {
         state.expire(TimestampMs(100_999), 1_000);
-        assert!(matches!(state.check(&old, Claim::UNASKED), SequenceCheck::Duplicate { .. }));
+        assert!(matches!(state.check(&old, Claim::EXEMPT), SequenceCheck::Duplicate { .. }));
         state.expire(TimestampMs(101_000), 1_000);
         assert!(state.is_empty());
     }
@@ -151,22 +154,26 @@ fn a_marker_ends_the_transaction_and_may_bring_a_new_epoch() {
     let entry = state.get(ProducerId(7)).unwrap();
     assert_eq!((entry.epoch, entry.coordinator_epoch), (ProducerEpoch(4), 5));
     assert_eq!(entry.transaction_first_offset, None);
-    assert_eq!(state.check(&transactional(batch(4, 0, 1, 15)), Claim::UNASKED), SequenceCheck::Accept);
-    assert_eq!(state.check(&transactional(batch(4, 4, 1, 15)), Claim::UNASKED), OUT_OF_ORDER, "another epoch, from 0");
+    assert_eq!(state.check(&transactional(batch(4, 0, 1, 15)), Claim::EXEMPT), SequenceCheck::Accept);
+    assert_eq!(
+        state.check(&transactional(batch(4, 4, 1, 15)), Claim::EXEMPT),
+        OUT_OF_ORDER,
+        "another epoch, from 0"
+    );
     let fenced = SequenceCheck::Reject(ErrorCode::InvalidProducerEpoch);
-    assert_eq!(state.check(&transactional(batch(3, 4, 1, 15)), Claim::UNASKED), fenced);
+    assert_eq!(state.check(&transactional(batch(3, 4, 1, 15)), Claim::EXEMPT), fenced);
     state.undo(undo);
     assert_eq!(state, before, "a marker that Raft takes back");
     state.record(&marker(3, 14), end(5), NOW).unwrap();
     assert_eq!(
-        state.check(&transactional(batch(3, 4, 1, 15)), Claim::UNASKED),
+        state.check(&transactional(batch(3, 4, 1, 15)), Claim::EXEMPT),
         SequenceCheck::Accept,
         "the same epoch"
     );
 }
 
 #[test]
-fn markers_without_anything_to_say_change_nothing() {
+fn redundant_markers_change_nothing() {
     let mut state = after(&[transactional(batch(0, 0, 1, 0))]);
     let before = state.clone();
     assert!(state.record(&marker(0, 1), Some(Control::Emptied), NOW).is_none());
@@ -191,7 +198,7 @@ fn old_coordinators_and_old_epochs_cannot_end_a_transaction() {
 
 #[test]
 fn a_transaction_begins_only_where_the_coordinator_knows_of_it() {
-    let unverified = Claim { verified: false, ..Claim::UNASKED };
+    let unverified = Claim { verified: false, ..Claim::EXEMPT };
     let invalid = SequenceCheck::Reject(ErrorCode::InvalidTxnState);
     let first = transactional(batch(0, 0, 1, 0));
     assert_eq!(ProducerState::default().check(&first, unverified), invalid);
@@ -199,19 +206,19 @@ fn a_transaction_begins_only_where_the_coordinator_knows_of_it() {
     assert_eq!(state.check(&transactional(batch(0, 1, 1, 1)), unverified), SequenceCheck::Accept, "it is open");
     assert!(matches!(state.check(&first, unverified), SequenceCheck::Duplicate { .. }));
     assert_eq!(state.check(&transactional(batch(1, 0, 1, 1)), unverified), invalid, "of another epoch");
-    assert_eq!(state.check(&batch(0, 1, 1, 1), Claim::UNASKED), invalid, "all within it is part of it");
+    assert_eq!(state.check(&batch(0, 1, 1, 1), Claim::EXEMPT), invalid, "all within it is part of it");
     state.record(&marker(0, 1), end(0), NOW).unwrap();
     assert_eq!(state.check(&transactional(batch(0, 1, 1, 2)), unverified), invalid, "it has ended");
     assert_eq!(state.check(&batch(0, 1, 1, 2), unverified), SequenceCheck::Accept);
 }
 
 #[test]
-fn what_comes_behind_a_batch_that_waits_must_not_go_first() {
-    let waiting = Claim { lowest_sequence: Some(3), ..Claim::UNASKED };
+fn a_later_batch_cannot_overtake_one_that_awaits_verification() {
+    let waiting = Claim { lowest_sequence: Some(3), ..Claim::EXEMPT };
     let state = ProducerState::default();
     assert_eq!(state.check(&transactional(batch(0, 5, 1, 0)), waiting), OUT_OF_ORDER);
     assert_eq!(state.check(&transactional(batch(0, 3, 2, 0)), waiting), SequenceCheck::Accept);
-    let from_zero = Claim { epoch_per_transaction: true, ..Claim::UNASKED };
+    let from_zero = Claim { epoch_per_transaction: true, ..Claim::EXEMPT };
     assert_eq!(state.check(&transactional(batch(0, 3, 2, 0)), from_zero), OUT_OF_ORDER);
     assert_eq!(state.check(&transactional(batch(0, 0, 2, 0)), from_zero), SequenceCheck::Accept);
 }
@@ -219,20 +226,20 @@ fn what_comes_behind_a_batch_that_waits_must_not_go_first() {
 #[test]
 fn offsets_of_a_transaction_have_no_sequences() {
     let offsets = |epoch| transactional(BatchHeader { base_sequence: -1, ..batch(epoch, 0, 1, 0) });
-    let unverified = Claim { verified: false, ..Claim::UNASKED };
+    let unverified = Claim { verified: false, ..Claim::EXEMPT };
     let mut state = ProducerState::default();
     assert_eq!(state.check_offsets(&offsets(2), unverified), Err(ErrorCode::InvalidTxnState));
-    assert_eq!(state.check_offsets(&offsets(2), Claim::UNASKED), Ok(()));
+    assert_eq!(state.check_offsets(&offsets(2), Claim::EXEMPT), Ok(()));
     state.record(&offsets(2), None, NOW).unwrap();
     assert_eq!(state.check_offsets(&offsets(2), unverified), Ok(()), "it is open");
-    assert_eq!(state.check_offsets(&offsets(1), Claim::UNASKED), Err(ErrorCode::InvalidProducerEpoch));
+    assert_eq!(state.check_offsets(&offsets(1), Claim::EXEMPT), Err(ErrorCode::InvalidProducerEpoch));
 }
 
 #[test]
 fn batches_without_a_producer_are_not_counted() {
     let plain = BatchHeader { producer_id: ProducerId::NONE, base_sequence: -1, ..batch(-1, -1, 1, 0) };
     let mut state = ProducerState::default();
-    assert_eq!(state.check(&plain, Claim::UNASKED), SequenceCheck::Accept);
+    assert_eq!(state.check(&plain, Claim::EXEMPT), SequenceCheck::Accept);
     assert!(state.record(&plain, None, NOW).is_none());
     assert!(state.is_empty());
 }
@@ -251,7 +258,7 @@ fn undoing_restores_what_was_forgotten() {
 }
 
 #[test]
-fn snapshots_come_back_whole() {
+fn producer_snapshots_round_trip() {
     let state = after(&(0..7).map(|i| batch(4, i, 1, i64::from(i))).collect::<Vec<_>>());
     let mut out = BytesMut::new();
     state.encode(&mut out);
@@ -271,7 +278,7 @@ fn kafkas_snapshot_keeps_the_last_batch() {
     assert_eq!(file.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
     let read = ProducerState::decode_kafka(&file).unwrap();
     assert!(matches!(
-        read.check(&batch(4, 3, 2, 9), Claim::UNASKED),
+        read.check(&batch(4, 3, 2, 9), Claim::EXEMPT),
         SequenceCheck::Duplicate { base_offset: KafkaOffset(3), .. }
     ));
     let mut rotten = file.to_vec();

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_used_longest_ago_makes_room() {
+    fn the_least_recently_used_window_is_evicted() {
         let cache = ReadCache::new(30);
         for from in [0, 10, 20] {
             cache.put(window(1, from, from + 10, 10));

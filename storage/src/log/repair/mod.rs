@@ -112,7 +112,7 @@ async fn survey_suspects(log: &LogRef) -> Result<(), StorageError> {
     };
     for base in unsurveyed {
         let gate = log.borrow().damage.surveying.clone();
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         match scrub(log, base, None).await {
             // Damage in an earlier segment prevents the rebuild of a transaction index, which its first use repeats.
             Err(error) if error.is_damage() && !log.borrow().is_suspect(base) => log.borrow().note_damage(&error),
@@ -170,7 +170,7 @@ async fn fill_placeholders(
     {
         // A running flush has laid out the placeholder.
         let gate = log.borrow().writing.clone();
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         for batch in batches {
             is_filled |= log.borrow_mut().restore_unread(&batch.header, &batch.bytes);
         }

@@ -35,7 +35,7 @@ struct Patch<'a> {
 /// Writes the part of an answer that provably equals the lost bytes. Returns false if there is none.
 pub(super) async fn try_patch(log: &LogRef, answer: &RepairAnswer, batches: &[Batch]) -> Result<bool, StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     let (patch, view, extent) = {
         let log = log.borrow();
         let found = log.extents().into_iter().find_map(|(base, extent)| {
@@ -255,7 +255,7 @@ pub(super) async fn replay_journal(log: &LogRef) -> Result<(), StorageError> {
         return Ok(());
     }
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     let (shared, path) = (Rc::clone(&log.borrow().shared), log.borrow().journal_path());
     // Without a readable journal, the survey finds any torn block.
     if let Ok(journal) = shared.disk.read_file(&path).await {

@@ -39,7 +39,7 @@ async fn create_durably(shared: &CoreShared, dir: &Path) -> Result<(), StorageEr
 /// must already list the segment as a suspect, because the next start would take the file for complete.
 pub(super) async fn extend_active_file(log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     let view = {
         let log = log.borrow();
         let active = log.segments.back().filter(|segment| segment.active.is_some() && !log.disk_state.removed);
@@ -57,7 +57,7 @@ pub(super) async fn extend_active_file(log: &LogRef) -> Result<(), StorageError>
 /// readable blocks are copied first. The caller holds the gate for checkpoints, and then takes one.
 pub(crate) async fn continue_in(log: &LogRef, dir: &Path) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     let (shared, views) = {
         let log = log.borrow();
         let readable = log.segments.iter().filter(|_| !log.disk_state.lost);

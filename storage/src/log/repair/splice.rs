@@ -303,7 +303,7 @@ impl Splice {
         up_to: KafkaOffset,
     ) -> Result<Part, StorageError> {
         let gate = log.borrow().writing.clone();
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         self.identity.check(&log.borrow().descriptor.dir)?;
         // A later run would delete the output as a leftover.
         tidy_directory(log).await?;
@@ -333,7 +333,7 @@ impl Splice {
 
     async fn install(&mut self, log: &LogRef) -> Result<Advanced, StorageError> {
         let gate = log.borrow().writing.clone();
-        let _passage = gate.pass().await;
+        let _guard = gate.pass().await;
         let mut log = log.borrow_mut();
         if !matches!(self.plan(&log), Some(Step::Install)) {
             return Ok(Advanced::Failed);
@@ -366,7 +366,7 @@ impl Splice {
 async fn seal(log: &LogRef) -> Result<bool, StorageError> {
     extend_active_file(log).await?;
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     let (may_seal, is_active) = {
         let log = log.borrow();
         (log.may_seal() && !log.disk_state.removed, log.segments.back().is_some_and(|it| it.active.is_some()))

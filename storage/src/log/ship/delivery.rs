@@ -39,7 +39,7 @@ pub struct Delivery {
 }
 
 /// A delivered file that is being written.
-pub struct Unloading {
+pub struct FileReceiver {
     shared: Rc<CoreShared>,
     path: PathBuf,
     file: Rc<dyn DiskFile>,
@@ -53,7 +53,7 @@ impl Delivery {
         let hold = Rc::clone(&old.borrow().delivered.hold);
         {
             let gate = old.borrow().writing.clone();
-            let _passage = gate.pass().await;
+            let _guard = gate.pass().await;
             // Tidy first: a later run would delete the delivered files as leftovers.
             tidy_directory(&old).await?;
         }
@@ -151,7 +151,7 @@ impl Delivery {
     ///
     /// # Errors
     /// When the file cannot be created.
-    pub async fn unload(&self, file: &ShippedFile) -> Result<Unloading, StorageError> {
+    pub async fn receive_file(&self, file: &ShippedFile) -> Result<FileReceiver, StorageError> {
         let path = self.path(file);
         if file.kind == FileKind::Log {
             self.kept.borrow_mut().remove(&file.base_offset);
@@ -161,7 +161,7 @@ impl Delivery {
         let mode = OpenMode { write: true, create_new: true, durable_writes: false };
         let opened = self.shared.disk.open(&path, mode).await.map_err(StorageError::io("create", &path))?;
         let shared = Rc::clone(&self.shared);
-        Ok(Unloading { shared, path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
+        Ok(FileReceiver { shared, path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
     }
 
     /// Verifies the segments, rebuilds damaged indexes and syncs the directory, after all files have arrived.
@@ -225,12 +225,12 @@ impl Delivery {
         fresh.note_members(end.index, members);
         fresh.hard_state = HardState { commit: old.hard_state.commit.max(end.index), ..old.hard_state };
         fresh.log_start = fresh.log_start.max(old.log_start.min(end.next_offset));
-        old.give_way(&mut fresh);
+        old.pass_directory_to(&mut fresh);
         fresh
     }
 }
 
-impl Unloading {
+impl FileReceiver {
     /// Appends bytes to the file.
     ///
     /// # Errors

@@ -35,7 +35,7 @@ mod resume;
 pub use self::contents::ShippedFile;
 use self::contents::encode_contents;
 pub(crate) use self::delivery::encode_installed;
-pub use self::delivery::{Delivery, Unloading};
+pub use self::delivery::{Delivery, FileReceiver};
 pub(super) use self::resume::Delivered;
 pub(crate) use self::resume::drop_stale_delivery;
 
@@ -137,7 +137,7 @@ pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError>
 
 async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     write_committed(log).await?;
     if !log.borrow().may_seal() {
         return Ok(None);

@@ -64,7 +64,7 @@ pub(crate) async fn drop_stale_delivery(log: &LogRef) -> Result<(), StorageError
     }
     // A delivery passes the gate before it looks at the files.
     let gate = log.borrow().writing.clone();
-    let _passage = gate.pass().await;
+    let _guard = gate.pass().await;
     if !is_stale() {
         return Ok(());
     }

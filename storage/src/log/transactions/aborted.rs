@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_an_index_of_the_segment() {
+    fn implausible_indexes_are_rejected() {
         let good = index(&[aborted(3, 12), aborted(13, 15)]);
         let is_plausible = |index: &TransactionIndex, count| index.is_plausible(KafkaOffset(20), count);
         assert!(is_plausible(&good, None) && is_plausible(&good, Some(2)));

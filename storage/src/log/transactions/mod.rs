@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_flushed_is_the_segments_to_know() {
+    fn flushed_aborts_leave_the_memory() {
         let mut transactions = Transactions::begun(&[(ProducerId(1), KafkaOffset(0)), (ProducerId(2), KafkaOffset(2))]);
         transactions.commit(end(1, Marker::Abort), KafkaOffset(4));
         transactions.commit(end(2, Marker::Abort), KafkaOffset(5));

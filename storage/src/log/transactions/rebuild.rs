@@ -92,7 +92,7 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
         depth = 2 * depth + 1;
     };
     let gate = log.borrow().writing.clone();
-    let _passage = if locking == Locking::TakeGate { Some(gate.pass().await) } else { None };
+    let _guard = if locking == Locking::TakeGate { Some(gate.pass().await) } else { None };
     own.check()?;
     let grown = log.borrow().segment_at(base).map(|segment| log.borrow().view(segment));
     derived.scan.extend(grown.unwrap_or_else(|| own.clone()));

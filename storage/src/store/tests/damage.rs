@@ -22,7 +22,7 @@ fn damaged(store: &Store) -> Vec<GroupId> {
 }
 
 #[test]
-fn a_directory_that_went_missing_is_noticed_at_the_start_and_ends_nothing() {
+fn a_missing_directory_damages_its_log_and_does_not_prevent_a_start() {
     let sim = SimDisk::new(1);
     flushed(&sim).close();
     futures::executor::block_on(sim.disk().remove_dir_all(Path::new("/data/t-1"))).unwrap();
@@ -50,7 +50,7 @@ fn a_directory_that_went_missing_is_noticed_at_the_start_and_ends_nothing() {
 }
 
 #[test]
-fn rot_is_found_by_whoever_reads() {
+fn a_read_detects_corruption() {
     let sim = SimDisk::new(1);
     flushed(&sim).close();
     let file = file_path(Path::new("/data/t-1"), KafkaOffset(0), FileKind::Log);
@@ -67,7 +67,7 @@ fn rot_is_found_by_whoever_reads() {
 }
 
 #[test]
-fn a_log_that_begins_anew_is_the_old_one_or_mute_after_a_crash() {
+fn a_crash_during_a_reset_leaves_the_old_log_or_a_restricted_vote() {
     let (mut old, mut new) = (0, 0);
     for seed in 0..60 {
         let sim = SimDisk::new(seed);
@@ -78,7 +78,7 @@ fn a_log_that_begins_anew_is_the_old_one_or_mute_after_a_crash() {
         let before = store.log(GROUP).unwrap();
         let expected = running.run(read_all(&before));
         let entries = running.run(read_entries(&before, RaftIndex(1), RaftIndex(BATCHES + 1), 1 << 30)).unwrap();
-        let log = store.begin_anew(GROUP, None);
+        let log = store.reset_log(GROUP, None);
         let (again, rest) = entries.split_at(seed as usize);
         for entry in again {
             store.persist_entry(GROUP, entry.clone());
@@ -123,7 +123,7 @@ fn a_log_that_begins_anew_is_the_old_one_or_mute_after_a_crash() {
 /// A voter refuses candidates whose logs end before its recorded end. If no log ever had that end, it would never vote
 /// again.
 #[test]
-fn a_log_that_begins_anew_twice_remembers_an_end_that_there_was() {
+fn a_second_reset_records_a_log_end_that_existed() {
     let mut running = Running::open(&SimDisk::new(1));
     running.create(1);
     let (store, mut ends) = (running.store.clone(), Vec::new());
@@ -135,15 +135,15 @@ fn a_log_that_begins_anew_twice_remembers_an_end_that_there_was() {
             store.persist_entry(GROUP, batch(&log, term, 1, 10));
         }
         running.settle();
-        let anew = store.begin_anew(GROUP, None);
+        let anew = store.reset_log(GROUP, None);
         let anew = anew.borrow();
-        ends.push((anew.descriptor().remembers.0, anew.descriptor().votes_from.0));
+        ends.push((anew.descriptor().lost_log_term.0, anew.descriptor().votes_from.0));
     }
     assert_eq!(ends, [(2, 9), (2, 9), (3, 5)]);
 }
 
 #[test]
-fn rot_is_found_although_nobody_reads() {
+fn the_scrub_detects_corruption() {
     let sim = SimDisk::new(1);
     flushed(&sim).close();
     let file = file_path(Path::new("/data/t-1"), KafkaOffset(0), FileKind::Log);

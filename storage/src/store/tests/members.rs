@@ -104,7 +104,7 @@ fn membership_survives_retention() {
     apply_retention(&mut again, &log);
     assert_eq!(changes_left(&log, RaftIndex::ZERO), [], "stored changes before the log's start are dropped");
     assert_eq!(log.borrow().members_at(stored), None, "a superseded membership before the log's start is dropped");
-    let (start, at_start) = log.borrow().beginning().unwrap();
+    let (start, at_start) = log.borrow().snapshot_point().unwrap();
     assert_eq!((start.index.next(), at_start), (log.borrow().first_index(), Some((unstored, members("then")))));
     drop((again, log));
     sim.power_cut();

@@ -82,7 +82,7 @@ impl History {
                 self.follow(&store, &log, RaftIndex(commit.0 + kept + 1));
             }
             29..31 => self.install(&store, &log),
-            31 => drop(store.begin_anew(group, None)),
+            31 => drop(store.reset_log(group, None)),
             32 => {
                 store.remove(group);
                 self.running.run(store.finish_removals()).unwrap();
@@ -130,7 +130,7 @@ impl History {
         if self.random.one_in(2) {
             store.install_snapshot(group, start, members);
         } else {
-            let shipped = log.borrow_mut().begin_again(start, members);
+            let shipped = log.borrow_mut().restart_at_snapshot(start, members);
             store.wal().append(&WalRecord::Installed { group, state: encode_installed(&shipped) });
             store.inner.replace_log(group, shipped);
         }

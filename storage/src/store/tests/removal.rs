@@ -19,7 +19,7 @@ fn remove_and_crash(seed: u64, turns: u64, busy: bool) {
         running.filled(group, 20);
     }
     let writing = running.store.log(GroupId(1)).unwrap().borrow().writing.clone();
-    let passage = busy.then(|| running.run(writing.pass()));
+    let guard = busy.then(|| running.run(writing.pass()));
     running.store.remove(GroupId(1));
     let (store, wal) = (running.store.clone(), running.store.wal().clone());
     let removal = wal.last_appended();
@@ -31,7 +31,7 @@ fn remove_and_crash(seed: u64, turns: u64, busy: bool) {
         store.checkpoint().await.unwrap_or_default();
     });
     let was_durable = wal.durable() >= removal;
-    drop((running, wal, passage));
+    drop((running, wal, guard));
     sim.power_cut();
     let mut again = Running::open(&sim);
     let groups: Vec<_> = again.recovered.iter().map(|found| found.group.0).collect();

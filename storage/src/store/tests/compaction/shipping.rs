@@ -107,22 +107,22 @@ impl Pair {
 async fn receive(store: &Store, shipment: &Shipment) -> Result<Delivery, StorageError> {
     let delivery = store.receive(GroupId(1), shipment.contents.clone()).await?;
     for file in delivery.files() {
-        let mut unloading = delivery.unload(file).await?;
+        let mut receiver = delivery.receive_file(file).await?;
         let mut position = 0;
         while position < file.size_bytes {
             let len = (file.size_bytes - position).min(1000);
             let piece = shipment.read(&file.name(), position, len as usize).await?.unwrap();
-            unloading.write(piece).await?;
+            receiver.write(piece).await?;
             position += len;
         }
-        unloading.finish().await?;
+        receiver.finish().await?;
     }
     delivery.finish().await?;
     Ok(delivery)
 }
 
 #[test]
-fn a_replica_that_was_behind_what_is_compacted_has_all_that_a_leader_has() {
+fn a_shipment_gives_a_lagging_replica_the_leaders_whole_state() {
     for seed in 0..12 {
         let mut pair = Pair::begin(seed, 100);
         let shipment = pair.ship();
@@ -221,7 +221,7 @@ fn cut_after(turns: u64, from: From) -> (bool, bool) {
 }
 
 #[test]
-fn power_goes_at_every_step_of_a_delivery() {
+fn a_delivery_survives_a_power_cut_at_every_step() {
     for (from, stride) in [(From::ItsBeginning, 12), (From::ItsArrival, 30)] {
         let (mut turns, mut outcomes) = (0, [0; 2]);
         loop {
@@ -250,9 +250,9 @@ fn rot_on_the_leaders_disk_does_not_spread() {
             if at == 0 {
                 *bytes.last_mut().unwrap() ^= 1;
             }
-            let mut unloading = delivery.unload(file).await.unwrap();
-            unloading.write(bytes.into()).await.unwrap();
-            unloading.finish().await.unwrap();
+            let mut receiver = delivery.receive_file(file).await.unwrap();
+            receiver.write(bytes.into()).await.unwrap();
+            receiver.finish().await.unwrap();
         }
         delivery
     });
@@ -263,7 +263,7 @@ fn rot_on_the_leaders_disk_does_not_spread() {
 }
 
 #[test]
-fn what_another_node_says_is_not_believed() {
+fn invalid_shipments_are_refused() {
     let mut pair = Pair::begin(2, 60);
     let shipment = pair.ship();
     let store = pair.follower.store.clone();
@@ -279,7 +279,7 @@ fn what_another_node_says_is_not_believed() {
 }
 
 #[test]
-fn what_is_read_while_the_log_is_replaced_is_not_taken_for_the_new_one() {
+fn a_read_of_a_replaced_log_is_not_cached_for_its_successor() {
     let mut replaced = 0;
     for turns in 0..8 {
         let mut pair = Pair::begin(3, 100);

@@ -24,7 +24,7 @@ fn replace(running: &Running, index: u64) {
 }
 
 #[test]
-fn compacted_moving_and_damaged_logs_take_none() {
+fn compacted_moving_and_damaged_logs_take_no_direct_appends() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     log.borrow_mut().set_config(LogConfig { compact_enabled: true, ..direct_config().log_config });
@@ -54,7 +54,7 @@ fn a_marker_has_no_reference() {
 }
 
 #[test]
-fn they_stop_while_checkpoints_lag_by_the_size_of_the_write_ahead_log() {
+fn direct_appends_stop_while_checkpoints_lag_by_the_size_of_the_write_ahead_log() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     let gate = running.create(2).borrow().writing.clone();

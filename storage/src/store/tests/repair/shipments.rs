@@ -33,9 +33,9 @@ fn transfer(
             }
             let mut bytes = shipment.read(&file.name(), 0, file.size_bytes as usize).await.unwrap().unwrap().to_vec();
             change(file, &mut bytes);
-            let mut unloading = delivery.unload(file).await.unwrap();
-            unloading.write(bytes.into()).await.unwrap();
-            unloading.finish().await.unwrap();
+            let mut receiver = delivery.receive_file(file).await.unwrap();
+            receiver.write(bytes.into()).await.unwrap();
+            receiver.finish().await.unwrap();
             names.extend(Some(file.name()).filter(|name| name.ends_with(".log")));
         }
         (delivery, names)

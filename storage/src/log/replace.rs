@@ -13,7 +13,7 @@ impl PartitionLog {
     /// The point at which the log starts for both Raft and consumers, with the membership at that point. A replica that
     /// is further behind can start from it. `None` if the log has its whole history, or if compaction left records
     /// before Raft's first entry.
-    pub fn beginning(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
+    pub fn snapshot_point(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
         let start = self.compacted;
         (start.index > RaftIndex::ZERO && !self.has_records_before_entries())
             .then(|| (start, self.members_at(start.index)))
@@ -41,21 +41,21 @@ impl PartitionLog {
     /// Returns an empty log that starts after the snapshot at `start`, in the same directory, and ends this log. The
     /// old files are removed before the new log writes its first segment. That write happens only after the snapshot's
     /// record is durable.
-    pub(crate) fn begin_again(&mut self, start: LogPoint, members: Bytes) -> Self {
+    pub(crate) fn restart_at_snapshot(&mut self, start: LogPoint, members: Bytes) -> Self {
         let descriptor = LogDescriptor { start, ..self.descriptor.as_ref().clone() };
         let mut log = Self::new(self.group, descriptor, Rc::clone(&self.config), Rc::clone(&self.shared));
         log.hard_state = HardState { commit: self.hard_state.commit.max(start.index), ..self.hard_state };
         log.note_members(start.index, members);
-        self.give_way(&mut log);
+        self.pass_directory_to(&mut log);
         log
     }
 
     /// Returns an empty log that replaces this damaged one and is refilled by replication. It keeps the term and the
     /// vote.
-    pub(crate) fn begin_anew(&mut self, descriptor: LogDescriptor) -> Self {
+    pub(crate) fn reset_log(&mut self, descriptor: LogDescriptor) -> Self {
         let mut log = Self::new(self.group, descriptor, Rc::clone(&self.config), Rc::clone(&self.shared));
         log.hard_state = HardState { commit: RaftIndex::ZERO, ..self.hard_state };
-        self.give_way(&mut log);
+        self.pass_directory_to(&mut log);
         log
     }
 
@@ -66,20 +66,20 @@ impl PartitionLog {
     pub(crate) fn descriptor_after_reset(&self) -> LogDescriptor {
         let old = &self.descriptor;
         let (last, last_term) = (self.last_index(), self.term_at(self.last_index()).unwrap_or(Term::ZERO));
-        let (remembers, votes_from) = if self.commit >= old.votes_from {
+        let (lost_log_term, votes_from) = if self.commit >= old.votes_from {
             (last_term, last)
-        } else if old.remembers > Term::ZERO {
+        } else if old.lost_log_term > Term::ZERO {
             // Compare term and index as a pair, as Raft does. The highest term combined with the highest index may name
             // an entry that no log ever has.
-            (last_term, last).max((old.remembers, old.votes_from))
+            (last_term, last).max((old.lost_log_term, old.votes_from))
         } else {
             (Term::ZERO, last.max(old.votes_from))
         };
-        LogDescriptor { start: LogPoint::default(), votes_from, remembers, ..old.as_ref().clone() }
+        LogDescriptor { start: LogPoint::default(), votes_from, lost_log_term, ..old.as_ref().clone() }
     }
 
     /// Hands this log's directory over to `log`, and ends this log.
-    pub(super) fn give_way(&mut self, log: &mut Self) {
+    pub(super) fn pass_directory_to(&mut self, log: &mut Self) {
         // The shared gate makes the new log wait for a running flush of the old one.
         log.writing = self.writing.clone();
         log.direct.allowed = self.direct.allowed;
