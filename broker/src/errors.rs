@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::error::ErrorCode;
@@ -50,8 +51,16 @@ pub fn is_news(text: &str, now: Instant) -> bool {
     })
 }
 
+static PANICS_ON_FATAL: AtomicBool = AtomicBool::new(false);
+
+/// Makes [`fatal`] panic instead. The simulation has many nodes and runs in one process.
+pub fn panic_on_fatal() {
+    PANICS_ON_FATAL.store(true, Ordering::Relaxed);
+}
+
 /// Exits the process at once, because continuing could lose or corrupt acknowledged data. Durable data is unaffected.
 pub fn fatal(why: &str) -> ! {
+    assert!(!PANICS_ON_FATAL.load(Ordering::Relaxed), "fatal: {why}");
     tracing::error!("fatal: {why}");
     crate::logging::report_exit(&format!("fatal: {why}"));
     std::process::exit(70);

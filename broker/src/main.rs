@@ -71,6 +71,9 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         println!("These settings are good.");
         return Ok(());
     }
+    if let Some(unchanged) = with_previous_cores(arguments, &config) {
+        config = unchanged;
+    }
     preflight::report_resources(&config);
     let files = preflight::prepare_host(&config)?;
     if config.adopt_file_limit(files) {
@@ -114,6 +117,20 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         return Err(drives::start_anew());
     }
     ended
+}
+
+/// The settings with the previous number of cores, if a full drive prevents a change of that number.
+fn with_previous_cores(arguments: &Arguments, wanted: &Config) -> Option<Config> {
+    let count = cores::count_on_full_drive(wanted)?;
+    let overrides = [arguments.overrides.clone(), vec![format!("thalweg.cores={count}")]].concat();
+    let config = Config::load(arguments.file.as_deref(), &overrides).ok()?.config;
+    cores::check_cpus(&config).ok()?;
+    tracing::warn!(
+        cores = count,
+        wanted = wanted.cores,
+        "a drive is too full to change the number of cores: free some space and restart the node"
+    );
+    Some(config)
 }
 
 /// Like [`net::bind`], and updates `address` with the bound port for advertising to peers.

@@ -146,12 +146,29 @@ pub struct Leftover {
     pub replicas: Vec<LeftReplica>,
 }
 
-/// Epoch and offset are those at the log's end; absent where the node does not answer.
+/// A node's part of a leaderless partition. Epoch and offset are those at the log's end, and absent without a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeftReplica {
     pub node: i32,
     pub epoch: Option<i32>,
     pub end_offset: Option<i64>,
+    /// Absent from the replies of releases below cluster level 5.
+    #[serde(default)]
+    pub state: Option<LeftState>,
+}
+
+/// The condition of a [`LeftReplica`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LeftState {
+    Intact,
+    /// The log is from before an earlier recovery.
+    Fenced,
+    Damaged,
+    OnDeadDrive,
+    /// The node has no log of the partition, or has left the cluster.
+    Missing,
+    Down,
 }
 
 /// The cluster's metadata, as they are on those nodes that answer.

@@ -49,9 +49,10 @@ pub use self::move_log::MoveAsked;
 use self::move_log::UnfinishedMove;
 pub use self::open::RecoveredGroup;
 pub use self::owners::Owners;
-pub use self::rehome::{Lost, missing_cores, rehome};
+pub use self::rehome::{Lost, cores_on_full_drive, missing_cores, rehome};
 pub use self::returned::{forget_returned, put_aside, want_returned, with_returned};
 pub use self::scrub::ScrubBudget;
+pub use self::set_aside::Aside;
 
 use self::compaction::Compactor;
 use self::deleter::Deleter;

@@ -1,5 +1,5 @@
-//! An idempotent producer: one batch after the other, each sent until it is acknowledged, to whoever says that it leads. Some write
-//! transactions, whose ends are written for them until that is acknowledged.
+//! An idempotent producer. It sends one batch at a time to any host that claims to lead, until the batch is
+//! acknowledged. Some producers write transactions, and retry their markers in the same way.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use super::model::{History, Model, Verdict, name};
 use super::process::SimCore;
 use super::seen::Count;
 
-/// Batches that a producer may send again although it knows where they are; a partition remembers five.
+/// The acknowledged batches that a producer may repeat. A partition keeps the last five.
 const AGAIN_MAX: usize = 4;
 
 /// Few enough for compaction to remove records.
@@ -31,7 +31,7 @@ pub(super) struct Client {
     id: ProducerId,
     transactional: bool,
     next_sequence: i32,
-    /// Of the newest leader that it knows. It does not go back to one of before, which may not have heard that it was deposed.
+    /// The highest leader epoch seen. The producer never returns to an earlier leader.
     leader_epoch: LeaderEpoch,
     /// Batches since its transaction began.
     written: usize,
@@ -41,7 +41,7 @@ pub(super) struct Client {
     fault: Fault,
 }
 
-/// What is under way.
+/// A request in flight.
 struct Waits {
     what: What,
     answer: Option<(i64, Receiver<Outcome>)>,
@@ -77,7 +77,7 @@ impl Client {
         self.next_sequence > 0
     }
 
-    /// Looks at what it waits for, or sends to a host.
+    /// Checks the pending response, or sends the next request.
     pub(super) fn step(&mut self, host: Option<&SimCore>, random: &mut SimRandom, model: &mut Model) -> Verdict {
         let mut waits = match self.waits.take() {
             Some(waits) => waits,
@@ -86,7 +86,7 @@ impl Client {
         match &mut waits.answer {
             Some((offset, receiver)) => match receiver.try_recv() {
                 Ok(Some(Ok(()))) => return self.acknowledged(waits.what, *offset, model),
-                // It waits no longer, and does not know what became of it.
+                // The request times out, with an unknown outcome.
                 Ok(None) if !random.one_in(30) => {}
                 _ => waits.answer = None,
             },

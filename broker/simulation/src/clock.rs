@@ -1,4 +1,4 @@
-//! A host's clocks: one that only goes on, at a speed of its own, and the wall clock, which jumps.
+//! A host's clocks: a monotonic one with its own speed, and a wall clock that jumps.
 
 use std::time::Instant;
 
@@ -6,7 +6,7 @@ use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_protocol::TimestampMs;
 use thalweg_storage::io::sim::SimRandom;
 
-/// When every run begins.
+/// The start time of every run.
 pub(super) const BEGIN: TimestampMs = TimestampMs(1_700_000_000_000);
 /// Brokers refuse records that are an hour ahead of them.
 const AHEAD_MAX_MS: u64 = 20 * 60_000;
@@ -14,16 +14,16 @@ const AHEAD_MAX_MS: u64 = 20 * 60_000;
 pub(super) struct Clock {
     began: Instant,
     ticks: u32,
-    /// How often it ticks, beside the others'.
+    /// The relative tick rate.
     pub(super) speed: u64,
     ahead_ms: i64,
 }
 
-/// What a process reads off.
+/// The clocks at one moment.
 #[derive(Clone, Copy)]
 pub(super) struct Reading {
     pub(super) wall: TimestampMs,
-    /// As the wall clock where nobody sets it: what `Core::now` gives.
+    /// The wall clock without its jumps, like `Core::now`.
     pub(super) now: TimestampMs,
     pub(super) steady: Instant,
     pub(super) ticks: u32,
@@ -45,7 +45,7 @@ impl Clock {
         Reading { wall, now: TimestampMs(now), steady: self.began + passed, ticks: self.ticks }
     }
 
-    /// Somebody sets the wall clock, forward or back.
+    /// Steps the wall clock forward or back.
     pub(super) fn jump(&mut self, random: &mut SimRandom) {
         self.ahead_ms = i64::try_from(random.below(2 * AHEAD_MAX_MS)).unwrap() - i64::try_from(AHEAD_MAX_MS).unwrap();
     }

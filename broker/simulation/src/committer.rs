@@ -1,5 +1,5 @@
-//! A consumer that keeps its offsets with the group coordinator: commits ever larger ones, and asks for them. What it is told never
-//! goes back, whoever coordinates.
+//! A consumer that commits rising offsets and fetches them. No coordinator may return an offset below an acknowledged
+//! one.
 
 use futures::channel::oneshot::Receiver;
 use thalweg_coordinator::ReplyToken;
@@ -20,7 +20,7 @@ const TOPIC: &str = "read";
 
 #[derive(Default)]
 pub(super) struct Committer {
-    /// The largest offset that was ever sent, and the largest that is known to be kept.
+    /// The highest offset that was sent, and the highest that was acknowledged.
     sent: i64,
     kept: i64,
     waits: Option<Waits>,
@@ -28,12 +28,12 @@ pub(super) struct Committer {
 
 enum Waits {
     Commit(i64, Receiver<Response>),
-    /// With what was kept when it was asked.
+    /// With the acknowledged offset at the time of the request.
     Fetch(i64, Receiver<Response>),
 }
 
 impl Committer {
-    /// Looks at what it waits for, or asks whoever coordinates.
+    /// Checks the pending response, or sends the next request.
     pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom, model: &mut Model) -> Verdict {
         match self.waits.take() {
             Some(Waits::Commit(offset, mut answer)) => match answer.try_recv() {
@@ -42,7 +42,7 @@ impl Committer {
                 {
                     self.kept = self.kept.max(offset);
                 }
-                // It waits no longer, and does not know what became of it.
+                // The request times out, with an unknown outcome.
                 Ok(None) if !random.one_in(30) => self.waits = Some(Waits::Commit(offset, answer)),
                 _ => {}
             },

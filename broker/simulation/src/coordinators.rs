@@ -1,4 +1,4 @@
-//! Coordinators on a simulated host: shards beside the partitions of internal topics that it leads, driven as a core drives them.
+//! The coordinators on a simulated host: a shard for each internal partition that it leads.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,10 +25,10 @@ use super::network::Payload;
 use super::peers::PERIOD_TICKS;
 use super::process::SimCore;
 
-/// Ticks after which nobody is expected to say any more what became of a marker.
+/// The timeout of a marker request, in ticks.
 const MARKER_TICKS: u32 = 20;
 
-/// Those of a process.
+/// The shards of one core.
 #[derive(Default)]
 pub(super) struct Shards {
     pub(super) groups: Coordinators<GroupShard>,
@@ -36,14 +36,15 @@ pub(super) struct Shards {
     pub(super) shares: Coordinators<ShareStateShard>,
     /// Markers that others were asked to write.
     asked: RefCell<BTreeMap<u64, Asked>>,
-    /// Markings that need all that the controller has decided: they wait for a feature of this name.
+    /// Markings of an earlier coordinator. Each waits until the image is current, which a feature of its own name
+    /// shows.
     inherited: RefCell<Vec<Inherited>>,
 }
 
-/// The feature that is waited for, and what is to be marked then.
+/// The awaited feature, and the marking.
 type Inherited = (String, Rc<Hosted<TransactionShard>>, Marking);
 
-/// Snapshots and what they make superfluous come soon enough to be seen.
+/// Short intervals, so that a run has snapshots and pruning.
 fn share_config() -> ShareStateConfig {
     ShareStateConfig {
         updates_per_snapshot: 4,
@@ -60,7 +61,7 @@ struct Asked {
     until: u32,
 }
 
-/// A marker that whoever leads the partition is to write.
+/// A request for a marker, to the partition's leader.
 #[derive(Clone, Copy)]
 pub(super) struct MarkerOrder {
     id: u64,
@@ -69,7 +70,7 @@ pub(super) struct MarkerOrder {
     marker: Marker,
 }
 
-/// What became of it.
+/// The response to a [`MarkerOrder`].
 #[derive(Clone, Copy)]
 pub(super) struct MarkerFate {
     id: u64,
@@ -154,14 +155,14 @@ impl SimCore {
             let info = image.topic(&partition.topic).and_then(|topic| topic.partition(PartitionIndex(partition.index)));
             self.shards.asked.borrow_mut().insert(id, Asked { hosted, marking, partition, until });
             match info.map(|info| info.group) {
-                // Who leads it answers; who asks hears it over the network too, after everything that it does now.
+                // Only the leader responds, and always through the network.
                 Some(group) => self.tell_everybody(&Payload::Mark(MarkerOrder { id, group, end, marker })),
                 None => self.say(self.birth.node, Payload::Marked(MarkerFate { id, result: Ok(()) })),
             }
         }
     }
 
-    /// Nobody says over this network what became of a command: it shows in the image.
+    /// Starts the markings whose features have appeared in the image.
     fn order_inherited(&self) {
         let image = self.controller.image();
         let known: Vec<_> =
@@ -179,7 +180,7 @@ impl SimCore {
         self.image.borrow().topic(topic)?.partition(PartitionIndex(0)).map(|info| info.group)
     }
 
-    /// Shards are there as soon as this process serves their partitions, and do what is due.
+    /// Loads the shards of the partitions that this core serves, and runs their timers.
     pub(super) fn tick_shards(&self) {
         if let Some(group) = self.internal(OFFSETS_TOPIC).filter(|group| self.serves(*group)) {
             self.host(|shards| &shards.groups, group, || GroupShard::new(GroupConfig::default(), self.next_id()));
@@ -244,7 +245,7 @@ impl SimCore {
         }
     }
 
-    /// Has a shard handle a request, as soon as it is loaded; where the answer comes.
+    /// Passes a request to a shard once it is loaded, and returns the receiver of the response.
     pub(super) fn ask<S: Shard>(
         &self,
         of: &Coordinators<S>,
@@ -315,7 +316,7 @@ impl SimCore {
         });
     }
 
-    /// The coordinator hears of a marker.
+    /// Passes the result of a marker to the coordinator.
     pub(super) fn note_marked(&self, fate: MarkerFate) {
         let asked = self.shards.asked.borrow_mut().remove(&fate.id);
         if let Some(Asked { hosted, marking, partition, .. }) = asked {

@@ -1,19 +1,23 @@
-//! A producer that sends its first batches while their partition changes its leader.
+//! Scripted cases of a single leader.
+
+use std::time::Duration;
 
 use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::{Partition, Produced, Sent};
+use thalweg_broker::replication::in_sync;
+use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_raft::raft_id;
 
-use super::clock::BEGIN;
+use super::clock::{BEGIN, Reading};
 use super::faults::Fault;
 use super::process::SimCore;
 use super::run::{FOUNDERS, Run};
 
-/// Were the first one refused until the new leader serves, and the second one taken a moment later, the first could never follow: nobody
-/// knows the producer yet, so that any sequence may begin.
+/// If a new leader refused the first batch until it serves, it could accept the second one first, because an unknown
+/// producer may start at any sequence. The first could then never follow.
 #[test]
 fn a_leader_takes_batches_from_its_election_on() {
     let core = Run::new(1, Fault::None).elect_first();
@@ -25,7 +29,7 @@ fn a_leader_takes_batches_from_its_election_on() {
     }
 }
 
-/// The same while leadership is handed over to somebody who does not take it.
+/// The same, during a leadership transfer that fails.
 #[test]
 fn a_leader_that_stays_one_takes_the_first_batch_first() {
     let core = Run::new(1, Fault::None).elect_first();
@@ -36,7 +40,7 @@ fn a_leader_that_stays_one_takes_the_first_batch_first() {
     let hand_over = |to| core.replicas.raft.borrow_mut().transfer_leader(GROUP, raft_id(to)).unwrap();
     hand_over(other);
     assert_eq!(produce(&core, &mut partition, 0), Err(ErrorCode::NotLeaderOrFollower));
-    // To itself: that calls it off.
+    // A transfer to itself cancels the first.
     hand_over(me);
     assert_eq!(produce(&core, &mut partition, 1), Err(ErrorCode::OutOfOrderSequenceNumber));
     for sequence in 0..2 {
@@ -44,7 +48,7 @@ fn a_leader_that_stays_one_takes_the_first_batch_first() {
     }
 }
 
-/// One record of a producer that is new; its offset.
+/// Produces one record, and returns its offset.
 fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i64, ErrorCode> {
     let mut builder = BatchBuilder::new().with_producer(ProducerId(1), ProducerEpoch(0), sequence);
     builder.push(BEGIN, None, Some(b"one"), &[]).unwrap();
@@ -53,4 +57,20 @@ fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i
         Produced::Pending(appended, _) => Ok(appended.base_offset.0),
         Produced::Rejected(rejection) => Err(rejection.code),
     }
+}
+
+#[test]
+fn a_leader_reports_that_its_writes_time_out() {
+    let core = Run::new(1, Fault::None).await_controller();
+    let refusal_after = |seconds| {
+        let clock = core.clock.get();
+        core.clock.set(Reading { steady: clock.steady + Duration::from_secs(seconds), ..clock });
+        in_sync::check(&core, GROUP);
+        format!("{:?}", core.replicas.with(GROUP, |partition| partition.refusal(&core)).unwrap())
+    };
+    drop(core.propose_commands(&[Command::nothing()]));
+    assert_eq!([refusal_after(0), refusal_after(2)], ["None", "None"]);
+    assert!(refusal_after(1).contains("the replicas have stopped acknowledging"));
+    core.others().into_iter().for_each(|node| in_sync::peer_changed(&core, node, false));
+    assert!(refusal_after(0).contains("fewer than a majority"));
 }

@@ -1,13 +1,15 @@
-//! Hosts that are wrong on purpose. A simulation that lets one of them pass would prove nothing of the right one.
+//! Planted bugs. The checks must find each of them.
+
+use thalweg_storage::io::PlantedBug;
 
 use super::run::run;
-use super::seeds::again;
+use super::seeds::{again, text_of};
 
-/// What a host does wrong. Everything else is the broker's own code.
+/// A bug of every host. All else is the broker's own code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Fault {
     None,
-    /// Raft hears that a write is on the device when it was only begun.
+    /// A write is reported to Raft as durable when it starts.
     SkippedFsync,
     /// A start forgets for whom this replica voted.
     ForgottenVote,
@@ -17,15 +19,15 @@ pub(super) enum Fault {
     UncheckedSequences,
     /// A partition is not told that it was deposed, and answers for whatever is committed where it appended.
     DeposedAnswers,
-    /// A start forgets the producers of before.
+    /// A start forgets the producers.
     ForgottenProducers,
-    /// A replica without its log votes for whoever asks.
+    /// A replica that lost its log votes for any candidate.
     ForgottenLog,
-    /// A start does not wait for what the process before it had under way.
+    /// A start does not wait for the writes that the previous process left in flight.
     LateWrites,
-    /// A sync that failed is taken for a good one.
+    /// A failed sync counts as successful.
     BelievedSyncs,
-    /// A host without room goes on leading.
+    /// A host with a full drive keeps its leaderships.
     KeptLeaders,
     /// Replicas on a dead drive stay as they are.
     LeftDamaged,
@@ -41,9 +43,18 @@ pub(super) enum Fault {
     LocalDeletes,
     /// A snapshot carries no producer state.
     SnapshotsWithoutProducers,
+    /// A recovered partition stays at one replica.
+    UnrestoredReplicas,
+    /// Nodes do not notice a recovery of the metadata.
+    IgnoredGenerations,
+    /// After a recovery of the metadata, a node creates its missing replicas as if they had never existed.
+    TrustedSeats,
+    /// A migration needs space for the list of owners when it can no longer turn back.
+    UnstagedOwners,
+    Storage(PlantedBug),
 }
 
-const ALL: [Fault; 17] = [
+const ALL: [Fault; 25] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -61,10 +72,18 @@ const ALL: [Fault; 17] = [
     Fault::TrustedFollowers,
     Fault::LocalDeletes,
     Fault::SnapshotsWithoutProducers,
+    Fault::UnrestoredReplicas,
+    Fault::IgnoredGenerations,
+    Fault::TrustedSeats,
+    Fault::UnstagedOwners,
+    Fault::Storage(PlantedBug::UncheckedHeaders),
+    Fault::Storage(PlantedBug::UncheckedIndexes),
+    Fault::Storage(PlantedBug::UncheckedShipments),
+    Fault::Storage(PlantedBug::EntriesWithoutTerms),
 ];
 
 impl Fault {
-    /// What is said when it is found. A run that ends otherwise says nothing of this fault.
+    /// The failures that count as finding this bug.
     const fn signs(self) -> &'static [&'static str] {
         match self {
             Self::None => &[],
@@ -78,11 +97,21 @@ impl Fault {
             Self::LateWrites => &["write-ahead log is damaged"],
             Self::BelievedSyncs => &["cannot load the controller's log"],
             Self::KeptLeaders => &["has no room, and still leads"],
-            Self::LeftDamaged | Self::DiscardedLogs | Self::UnmarkedAbsences => &["does not become healthy"],
+            Self::LeftDamaged | Self::DiscardedLogs | Self::UnmarkedAbsences | Self::UnrestoredReplicas => {
+                &["does not become healthy", "a reassignment does not finish"]
+            }
             Self::IgnoredIncarnations => &["runs its earlier incarnation"],
             Self::TrustedFollowers => &["in sync with"],
             Self::LocalDeletes => &["deleted was up to"],
             Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
+            Self::IgnoredGenerations => &["raft group 0 rejected a message", "commits something else"],
+            Self::TrustedSeats => &["votes with an empty log"],
+            Self::UnstagedOwners => &["owners.next"],
+            Self::Storage(PlantedBug::UncheckedHeaders | PlantedBug::UncheckedIndexes) => {
+                &["serves", "commits something else"]
+            }
+            Self::Storage(PlantedBug::UncheckedShipments) => &["a reassignment does not finish"],
+            Self::Storage(PlantedBug::EntriesWithoutTerms) => &["cannot start"],
         }
     }
 
@@ -91,21 +120,28 @@ impl Fault {
         if matches!(self, Self::LateWrites) { 260 } else { 0 }
     }
 
+    pub(super) const fn in_storage(self) -> Option<PlantedBug> {
+        if let Self::Storage(bug) = self { Some(bug) } else { None }
+    }
+
+    pub(super) fn name(self) -> String {
+        self.in_storage().map_or_else(|| format!("{self:?}"), |bug| format!("{bug:?}"))
+    }
+
     /// `SIMULATION_FAULT=SkippedFsync`, for a run by hand.
     pub(super) fn asked_for() -> Self {
         let Ok(name) = std::env::var("SIMULATION_FAULT") else { return Self::None };
-        let found = ALL.into_iter().find(|fault| format!("{fault:?}") == name);
-        found.unwrap_or_else(|| panic!("SIMULATION_FAULT is one of {ALL:?}"))
+        let found = ALL.into_iter().find(|fault| fault.name() == name);
+        found.unwrap_or_else(|| panic!("SIMULATION_FAULT is one of {:?}", ALL.map(Self::name)))
     }
 }
 
-/// The faults that these seeds find. A forgotten vote shows only where votes are split, which the order of succession makes
-/// rare: `raft/tests/cluster`, whose hosts draw their turns, has it found.
+/// A forgotten vote needs split votes, which the order of succession makes rare here. `raft/tests/cluster` finds it.
 fn shows_soon(fault: &Fault) -> bool {
     *fault != Fault::ForgottenVote
 }
 
-/// With each fault some seed ends with what tells of it, and does so again. Where that is a host that cannot go on, it panicked.
+/// Each bug makes some seed fail with one of its signs, and that failure repeats.
 #[test]
 fn every_fault_is_found() {
     // Most faults show within 20 seeds.
@@ -113,7 +149,7 @@ fn every_fault_is_found() {
     for fault in ALL.into_iter().filter(shows_soon) {
         let outcome = |seed| match std::panic::catch_unwind(|| run(seed, fault)) {
             Ok(ended) => ended.err(),
-            Err(panic) => panic.downcast::<String>().ok().map(|text| *text),
+            Err(panic) => Some(text_of(panic)),
         };
         let tells = |text: &String| fault.signs().iter().any(|sign| text.contains(sign));
         let found = (fault.first_seed()..SEEDS_MAX).find_map(|seed| Some((seed, outcome(seed).filter(tells)?)));

@@ -10,7 +10,7 @@ use thalweg_raft_types::RaftIndex;
 use super::client::Client;
 use super::machine::Room;
 use super::model::{History, Verdict, View};
-use super::process::SimCore;
+use super::process::{SimCore, Tear};
 use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS, current_history, user_groups};
 use super::seen::Count;
 
@@ -18,8 +18,8 @@ use super::seen::Count;
 const WORK_ROUNDS: usize = 120;
 /// The limit for each later phase. It exceeds the longest pause of repairs and shipments.
 const ROUNDS_MAX: usize = 2000;
-/// The rounds between two traces of all replicas.
-const TRACE_ROUNDS: usize = 100;
+/// The rounds after which an operator looks at a cluster that has not healed.
+const OPERATOR_ROUNDS: usize = 100;
 
 impl Run {
     pub(super) fn heal(&mut self) -> Verdict {
@@ -39,6 +39,11 @@ impl Run {
             (0..TRANSACTORS * 2).try_for_each(|_| self.application())?;
         }
         self.until("the cluster level is not raised", Self::upgrade)?;
+        // The scrub comes later, because a reassignment must find and survive corruption by itself.
+        self.until("a reassignment does not finish", |run| {
+            let image = run.model.image();
+            Ok(!image.topics.values().flat_map(|topic| &topic.partitions).any(PartitionInfo::is_reassigning))
+        })?;
         (0..HOSTS.len()).try_for_each(|at| self.scrub(at))?;
         self.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))?;
         self.write_everywhere()?;
@@ -59,8 +64,10 @@ impl Run {
             if machine.room == Room::Nearly {
                 machine.leave_room(Room::Plenty, &mut self.random);
             }
-            if machine.live.is_none() {
-                machine.start();
+            match machine.live.as_ref().map(|process| &process.first().tear) {
+                Some(tear) if tear.get() == Tear::Planned => tear.set(Tear::None),
+                Some(_) => {}
+                None => machine.start(),
             }
         }
     }
@@ -72,7 +79,8 @@ impl Run {
             if is_done(self)? {
                 return Ok(());
             }
-            if round.is_multiple_of(TRACE_ROUNDS) {
+            if round.is_multiple_of(OPERATOR_ROUNDS) {
+                self.recover_after_lost_metadata();
                 tracing::debug!(round, "healing{}", self.standing());
             }
         }

@@ -23,6 +23,7 @@ use thalweg_storage::store::Store;
 use uuid::Uuid;
 
 use super::faults::Fault;
+use super::joining::JOIN_TIME_MAX;
 use super::model::{History, Observation};
 use super::network::{Answer, Payload, Question};
 use super::process::{DATA_DIR, SPARE_DIR, SimCore};
@@ -82,7 +83,7 @@ impl ReplicaHost for SimCore {
 
     fn first_members(&self, group: GroupId, descriptor: &LogDescriptor) -> (Membership, RaftIndex) {
         let (members, votes_from) = match group {
-            GROUP => (self.first_controllers(), self.birth.joined_at),
+            GROUP => (self.first_controllers(), self.generations.votes_from(self.birth.node)),
             _ => (Membership { voters: descriptor.voters.clone(), ..Membership::default() }, descriptor.votes_from),
         };
         let is_forgotten = self.birth.fault == Fault::ForgottenLog;
@@ -203,7 +204,7 @@ impl ReplicaHost for SimCore {
 impl SimCore {
     /// The members that the controller's group began with, as this node was told.
     pub(super) fn first_controllers(&self) -> Membership {
-        let (me, joined) = (raft_id(self.birth.node), self.birth.joined_at > RaftIndex::ZERO);
+        let (me, joined) = (raft_id(self.birth.node), self.generations.joined_at() > 0);
         let voters = FOUNDERS.iter().map(|node| raft_id(*node)).filter(|id| !joined || *id != me).collect();
         Membership { voters, learners: if joined { vec![me] } else { Vec::new() }, ..Membership::default() }
     }
@@ -217,11 +218,13 @@ impl SimCore {
         })
     }
 
-    async fn ask_peer(&self, node: NodeId, question: Question) -> Option<Answer> {
+    pub(super) async fn ask_peer(&self, node: NodeId, question: Question) -> Option<Answer> {
         let (id, (sender, answer)) = (self.next_id(), oneshot::channel());
         self.requests.borrow_mut().insert(id, sender);
+        let time_max =
+            ANSWER_TIME_MAX + if matches!(question, Question::Join(_)) { JOIN_TIME_MAX } else { Duration::ZERO };
         self.say(node, Payload::Question(id, question));
-        let answer = self.within(ANSWER_TIME_MAX, answer).await;
+        let answer = self.within(time_max, answer).await;
         self.requests.borrow_mut().remove(&id);
         answer?.ok()
     }
@@ -243,6 +246,9 @@ impl SimCore {
     }
 
     fn note_closed(&self, group: GroupId) {
+        if group == GROUP {
+            return self.controller_leader.set(None);
+        }
         self.drop_shards(group);
         let Some(log) = self.store.log(group) else { return };
         let log = log.borrow();
@@ -254,7 +260,9 @@ impl SimCore {
 
     fn note_applied(&self, group: GroupId, committed: &[LogEntry]) {
         let log = self.store.log(group).unwrap();
-        let (history, high_watermark) = (History::of(&log.borrow()), log.borrow().high_watermark().0);
+        let history =
+            if group == GROUP { History::of_metadata(self.generations.own()) } else { History::of(&log.borrow()) };
+        let high_watermark = log.borrow().high_watermark().0;
         // Raft's copy of a batch that was unreadable at the start holds zeros.
         let entries = committed.iter().filter_map(|entry| log.borrow().sendable(entry)).collect();
         self.observe(Observation::Committed(history, entries, high_watermark));

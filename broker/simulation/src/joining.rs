@@ -1,17 +1,30 @@
-//! How a host comes into the cluster, or comes back without its data: what `cluster/join.rs` does, step by step.
+//! The controller's group on a simulated host: its log, joins as in `cluster/join.rs`, and the host of a recovery of the
+//! metadata.
 
-use thalweg_broker::controller::GROUP;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use thalweg_broker::controller::recovery::{self, Generations, Lineage, MetadataHere, MetadataHost};
+use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
 use thalweg_broker::replication::ready::propose_members;
-use thalweg_model::metadata::Command;
-use thalweg_protocol::NodeId;
+use thalweg_broker::replication::{ReplicaHost as _, lifecycle};
+use thalweg_model::limits::RAFT_TICK_INTERVAL;
+use thalweg_model::metadata::{Command, Generation};
+use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
 use thalweg_raft_types::{RaftIndex, Term};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::LogDescriptor;
 
 use super::faults::Fault;
+use super::network::{Answer, Question};
 use super::process::SimCore;
 use super::run::{FOUNDERS, Run};
 
-/// The change that takes a host in, as it was proposed.
+/// Enough for all other hosts to join at once.
+pub(super) const JOIN_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// A proposed change that adds a host.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Asked {
     by: NodeId,
@@ -19,27 +32,30 @@ pub(super) struct Asked {
     index: RaftIndex,
 }
 
-/// On the leader of the controller's group. Gives the index at which the log takes `node` in, once that holds.
-pub(super) fn take_in(leader: &SimCore, node: NodeId, asked: &mut Option<Asked>) -> Option<RaftIndex> {
+/// Takes the next step to add `node` as a learner. Returns its lineage once the change is applied.
+pub(super) fn take_in(leader: &SimCore, node: NodeId, asked: &mut Option<Asked>) -> Option<Lineage> {
+    if !leader.serves(GROUP) || leader.generations.is_outlived() || recovery::is_recovering(leader) {
+        return None;
+    }
     let mut raft = leader.replicas.raft.borrow_mut();
     let (status, id) = (raft.status(GROUP)?, raft_id(node));
     if let Some(Asked { by, term, index }) = *asked {
         if by == leader.birth.node && term == status.term {
-            return (status.applied >= index).then_some(index);
+            return (status.applied >= index).then_some(Lineage { joined_at: index.0, ..leader.generations.lineage() });
         }
-        // Whether it came about is not known: it is removed first, as if it had.
+        // The outcome is unknown, so the host is removed first.
         *asked = None;
     }
     let is_member = raft.membership(GROUP)?.contains(id);
     let to = if is_member { Member::Remove } else { Member::Learner };
     let change = MembershipChange { changes: vec![MemberChange { id, to }] };
-    // One that is under way ends first.
+    // This fails while another change is pending.
     let index = propose_members(&mut raft, &leader.store, GROUP, &change).ok()?;
     *asked = (!is_member).then_some(Asked { by: leader.birth.node, term: status.term, index });
     None
 }
 
-/// On the leader of the controller's group. Where a host came back without its data it does not vote: somebody has it do so again.
+/// Promotes a learner that has caught up, until the group has three voters again.
 pub(super) fn restore_voters(leader: &SimCore) {
     let mut raft = leader.replicas.raft.borrow_mut();
     let (Some(status), Some(members)) = (raft.status(GROUP), raft.membership(GROUP)) else { return };
@@ -47,12 +63,104 @@ pub(super) fn restore_voters(leader: &SimCore) {
     let next = members.learners.iter().copied().find(keeps_up).filter(|_| members.voters.len() < FOUNDERS.len());
     if let Some(id) = next {
         let change = MembershipChange { changes: vec![MemberChange { id, to: Member::Voter }] };
-        // One that is under way ends first.
+        // This fails while another change is pending.
         let _ = propose_members(&mut raft, &leader.store, GROUP, &change);
     }
 }
 
-/// A broker stopped over this: the entry before the command's was in Raft's log, and not in the partition's.
+impl SimCore {
+    pub(super) async fn create_controller_log(&self) -> Result<(), StorageError> {
+        if self.partition(GROUP).is_none() {
+            let descriptor = LogDescriptor {
+                topic_id: [1; 16],
+                topic: LOG_TOPIC.into(),
+                dir: PathBuf::from("/data/controller"),
+                voters: self.first_controllers().voters,
+                created: self.timestamp(),
+                ..LogDescriptor::default()
+            };
+            lifecycle::open(self, lifecycle::create(self, GROUP, descriptor).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn load_controller(&self) {
+        let loaded = self.controller.load(&self.store.log(GROUP).unwrap(), KafkaOffset::ZERO).await;
+        self.load_error.replace(loaded.err().map(|error| error.to_string()));
+    }
+
+    /// Answers a host that missed a recovery of the metadata.
+    pub(super) async fn admit(&self, node: NodeId, generation: Generation) -> Option<Lineage> {
+        let admitted = async {
+            let mut asked = None;
+            while self.serves(GROUP) && self.generations.own() >= generation {
+                if let Some(lineage) = take_in(self, node, &mut asked) {
+                    return Some(lineage);
+                }
+                self.sleep(RAFT_TICK_INTERVAL).await;
+            }
+            None
+        };
+        self.within(JOIN_TIME_MAX, admitted).await?
+    }
+}
+
+impl MetadataHost for SimCore {
+    fn generations(&self) -> &Generations {
+        &self.generations
+    }
+
+    fn metadata_controller(&self) -> Option<&Controller> {
+        Some(&self.controller)
+    }
+
+    fn live_peers(&self) -> Vec<NodeId> {
+        self.others().into_iter().filter(|node| self.is_node_up(*node)).collect()
+    }
+
+    async fn store_lineage(&self, lineage: Lineage) {
+        if !self.has_failed() {
+            self.stored_lineage.set(lineage);
+        }
+        // Leaves time for a crash.
+        self.sleep(RAFT_TICK_INTERVAL).await;
+    }
+
+    fn announce_generation(&self) {}
+
+    async fn reopen_controller(&self) {
+        match self.create_controller_log().await {
+            Ok(()) => self.load_controller().await,
+            Err(error) => _ = self.failure.borrow_mut().get_or_insert(error),
+        }
+    }
+
+    async fn propose_here(&self, command: Command) -> Result<(), String> {
+        self.propose_commands(&[command]).await.map(drop).ok_or_else(|| "not applied".to_owned())
+    }
+
+    async fn ask_metadata(&self, node: NodeId) -> Option<MetadataHere> {
+        if let Answer::Metadata(there) = self.ask_peer(node, Question::Metadata).await? { Some(there) } else { None }
+    }
+
+    async fn ask_promise(&self, node: NodeId, generation: Generation) -> Result<(), String> {
+        match self.ask_peer(node, Question::Promise(generation)).await {
+            Some(Answer::Promise(promised)) => promised,
+            _ => Ok(()),
+        }
+    }
+
+    async fn ask_to_join(&self, generation: Generation) -> Option<Lineage> {
+        for node in self.live_peers() {
+            if let Some(Answer::Joined(Some(lineage))) = self.ask_peer(node, Question::Join(generation)).await {
+                return Some(lineage);
+            }
+        }
+        None
+    }
+}
+
+/// Raft returns a membership change later than a command that is proposed after it. The log needs them in order.
 #[test]
 fn a_command_may_come_right_behind_a_change_of_members() {
     let mut run = Run::new(1, Fault::None);

@@ -1,9 +1,10 @@
-//! A host: a disk and clocks that outlive its processes, and what it remembers of how it came to its cluster.
+//! A host: the disk, the clocks and the cluster identity that outlive its processes.
 
 use std::time::Instant;
 
+use thalweg_broker::controller::recovery::Lineage;
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, SimRandom};
 use thalweg_storage::log::LogRef;
@@ -13,21 +14,21 @@ use super::clock::Clock;
 use super::faults::Fault;
 use super::process::{Birth, Process, SPARE_DIR, shut_down};
 
-/// Of a drive that somebody else fills. Its reserve has room for another file of the write-ahead log.
+/// The size of a drive that foreign files fill. Its reserve has room for another file of the write-ahead log.
 const CAPACITY_BYTES: u64 = 12 << 20;
-/// What storage keeps free for itself; once it refused records it wants twice as much.
+/// Storage's reserve. After it has refused records, it needs twice as much.
 pub(super) const RESERVE_BYTES: u64 = CAPACITY_BYTES / 20;
 
-/// A start goes on in another file of the write-ahead log: what lands soon does no harm there, whether it was waited for or not.
+/// A start continues in another file of the write-ahead log, so only much later writes can do harm.
 const LATE_BY_WRITES: u64 = 60;
 
-/// What somebody else's files leave of a drive.
+/// The space that foreign files leave on a drive.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Room {
     Plenty,
-    /// Less than storage wants, down to nothing.
+    /// Less than the reserve.
     None,
-    /// A segment less than what it wants to take records again.
+    /// One segment less than storage needs to accept records again.
     Nearly,
 }
 
@@ -39,12 +40,12 @@ pub(super) struct Machine {
     /// No process starts before this step of the run.
     pub(super) down_until: usize,
     cores: usize,
-    /// Where the controller's log took it in; zero for a founder, `None` while it belongs to no cluster.
-    pub(super) joined_at: Option<RaftIndex>,
+    /// The content of `meta.properties`. `None` while the host belongs to no cluster.
+    pub(super) lineage: Option<Lineage>,
     pub(super) directory: Uuid,
     pub(super) disk: SimDisk,
     pub(super) room: Room,
-    /// The process whose storage refused records when it was last looked, by its number.
+    /// The number of the process whose drive was full at the last check.
     pub(super) was_full_in: Option<u64>,
     seed: u64,
     fault: Fault,
@@ -60,7 +61,7 @@ impl Machine {
             live: None,
             down_until: 0,
             cores: if random.one_in(2) { 2 } else { 1 },
-            joined_at: None,
+            lineage: None,
             directory: Uuid::nil(),
             disk: SimDisk::new(0),
             room: Room::Plenty,
@@ -72,16 +73,17 @@ impl Machine {
         machine
     }
 
-    /// Another disk, with nothing on it.
+    /// Replaces the disk with an empty one.
     pub(super) fn wipe(&mut self, random: &mut SimRandom) {
         self.live = None;
-        self.joined_at = None;
+        self.lineage = None;
         self.directory = Uuid::from_u64_pair(random.below(u64::MAX), random.below(u64::MAX));
         self.disk = SimDisk::new(random.below(u64::MAX));
         (self.room, self.was_full_in) = (Room::Plenty, None);
         self.disk.change_faults(|faults| {
             faults.ignores_sync_errors = self.fault == Fault::BelievedSyncs;
             faults.ignores_late_writes = self.fault == Fault::LateWrites;
+            faults.planted = self.fault.in_storage();
             faults.late_by_writes = LATE_BY_WRITES;
         });
         self.slow_down(6);
@@ -99,6 +101,10 @@ impl Machine {
             Room::None => random.below(RESERVE_BYTES),
             Room::Nearly => 2 * RESERVE_BYTES - 1 - random.below(1000),
         };
+        self.leave_free(free_bytes);
+    }
+
+    pub(super) fn leave_free(&self, free_bytes: u64) {
         let used_bytes = self.disk.used_bytes();
         self.disk.change_faults(|faults| {
             faults.capacity_bytes = Some(CAPACITY_BYTES);
@@ -133,7 +139,7 @@ impl Machine {
         Some(Birth {
             node: self.node,
             directory: self.directory,
-            joined_at: self.joined_at?,
+            lineage: self.lineage?,
             number: self.starts,
             cores: self.cores,
             has_spare: !self.has_lost_drive(),
@@ -151,7 +157,7 @@ impl Machine {
     pub(super) fn try_start(&mut self) -> Result<(), StorageError> {
         self.starts += 1;
         let Some(birth) = self.birth() else { return Ok(()) };
-        tracing::info!(node = %self.node, joined_at = %birth.joined_at, "a process starts");
+        tracing::info!(node = %self.node, lineage = ?birth.lineage, "a process starts");
         match Process::start(birth, &self.disk, self.clock.read()) {
             Ok(process) => self.live = Some(process),
             Err(error) if error.is_disk_full() || matches!(error, StorageError::SyncFailed { .. }) => {
@@ -167,9 +173,9 @@ impl Machine {
         self.birth().is_some_and(|birth| shut_down(birth, &self.disk).is_ok())
     }
 
-    /// The process ends; with a power cut whatever was not on the device may be gone. Gives how many of its writes are still under way.
+    /// Ends the process. A power cut may drop unsynced data. Returns the number of writes that are still in flight.
     pub(super) fn crash(&mut self, power_cut: bool) -> usize {
-        self.live = None;
+        self.lineage = self.live.take().map(|process| process.first().stored_lineage.get()).or(self.lineage);
         if !power_cut {
             self.disk.kill();
             return self.disk.late_writes();

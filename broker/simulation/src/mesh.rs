@@ -9,6 +9,7 @@ use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::store::Owners;
 
+use super::faults::Fault;
 use super::model::Observation;
 use super::process::{Process, SimCore};
 
@@ -23,7 +24,10 @@ impl SimCore {
             }
             self.is_reconciling.set(true);
             let plan = reconcile::plan(&self, self.metadata());
+            let before: Vec<GroupId> = self.store.logs().iter().map(|log| log.borrow().group()).collect();
             reconcile::change(&self, &plan).await;
+            let removed = before.into_iter().filter(|group| self.store.log(*group).is_none());
+            removed.for_each(|group| self.observe(Observation::Removed(group)));
             self.dropped_version.set(plan.image.version);
             for other in cores.iter().filter(|other| other.id != self.id && plan.creates_replicas()) {
                 while other.dropped_version.get() < plan.image.version || other.store.finish_removals().await.is_err() {
@@ -79,6 +83,11 @@ async fn carry_out(cores: &[SimCore], action: Action, version: u64) -> Option<Ev
                 are_taken &= is_settled && node.survive(core.store.checkpoint_removals().await)?;
             }
             Event::done_if(are_taken)
+        }
+        Action::StageOwners(_) if node.birth.fault == Fault::UnstagedOwners => Event::Done,
+        Action::CommitOwners(owners) if node.birth.fault == Fault::UnstagedOwners => {
+            node.survive(owners.stage(&node.disk, &log_dirs).await)?;
+            commit(node, &owners).await?
         }
         Action::StageOwners(owners) => Event::done_if(owners.stage(&node.disk, &log_dirs).await.is_ok()),
         Action::CommitOwners(owners) => commit(node, &owners).await?,

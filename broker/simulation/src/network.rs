@@ -1,14 +1,15 @@
-//! The network between hosts: messages come late, in another order, twice, or never; ways are cut in one direction or both, for long or
-//! again and again.
+//! The network between hosts. It delays, reorders, duplicates and drops messages, and cuts links in one direction or
+//! both.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use thalweg_broker::controller::recovery::{Lineage, MetadataHere};
 use thalweg_broker::peer::Life;
 use thalweg_broker::replication::Request;
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::Holding;
-use thalweg_model::metadata::Command;
+use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
@@ -35,6 +36,10 @@ pub(super) enum Question {
     Holding(GroupId),
     /// For the controller's leader.
     Commands(Vec<Command>),
+    Metadata,
+    Promise(Generation),
+    /// For the controller's leader, if it has at least this generation.
+    Join(Generation),
 }
 
 #[derive(Clone)]
@@ -43,48 +48,53 @@ pub(super) enum Answer {
     Holding(Holding),
     /// The image version that includes the commands.
     Applied(u64),
+    Metadata(MetadataHere),
+    Promise(Result<(), String>),
+    Joined(Option<Lineage>),
 }
 
 #[derive(Clone)]
 pub(super) struct Envelope {
     pub(super) from: NodeId,
+    /// The generation of the sender's metadata, which the broker sends in its handshake.
+    pub(super) generation: Generation,
     pub(super) to: NodeId,
     pub(super) payload: Payload,
 }
 
 /// From, to.
-type Way = (NodeId, NodeId);
+type Link = (NodeId, NodeId);
 
 #[derive(Default)]
 pub(super) struct Network {
-    under_way: VecDeque<Envelope>,
-    cut: BTreeSet<Way>,
-    /// Is cut and healed by turns.
-    flaps: Option<Way>,
-    /// Ways on which something was lost. Connections end by that, and both ends notice.
-    lossy: BTreeSet<Way>,
+    in_flight: VecDeque<Envelope>,
+    cut: BTreeSet<Link>,
+    /// A link that is cut and restored repeatedly.
+    flaps: Option<Link>,
+    /// Links that lost a message. That closes the connection, and both ends notice.
+    lossy: BTreeSet<Link>,
 }
 
 impl Network {
     pub(super) fn send(&mut self, envelope: Envelope) {
-        self.under_way.push_back(envelope);
+        self.in_flight.push_back(envelope);
     }
 
-    /// Messages under way.
+    /// The number of messages in flight.
     pub(super) fn len(&self) -> usize {
-        self.under_way.len()
+        self.in_flight.len()
     }
 
-    /// What arrives next, in bad weather.
+    /// The next message, with faults.
     pub(super) fn take(&mut self, random: &mut SimRandom) -> Option<Envelope> {
-        let count = self.under_way.len() as u64;
+        let count = self.in_flight.len() as u64;
         if count == 0 {
             return None;
         }
         let at = if random.one_in(3) { usize::try_from(random.below(count)).unwrap() } else { 0 };
         if random.one_in(30) {
-            let again = self.under_way[at].clone();
-            self.under_way.push_back(again);
+            let again = self.in_flight[at].clone();
+            self.in_flight.push_back(again);
         }
         let envelope = self.take_at(at)?;
         if random.one_in(40) {
@@ -94,26 +104,26 @@ impl Network {
         Some(envelope)
     }
 
-    /// What was sent first, unless its way is cut.
+    /// The oldest message, unless its link is cut.
     pub(super) fn take_first(&mut self) -> Option<Envelope> {
         self.take_at(0)
     }
 
     fn take_at(&mut self, at: usize) -> Option<Envelope> {
-        let envelope = self.under_way.remove(at)?;
-        let way = (envelope.from, envelope.to);
-        if self.cut.contains(&way) {
-            self.lossy.insert(way);
+        let envelope = self.in_flight.remove(at)?;
+        let link = (envelope.from, envelope.to);
+        if self.cut.contains(&link) {
+            self.lossy.insert(link);
             return None;
         }
         Some(envelope)
     }
 
-    /// Connections of this host that ended: by which it was sent something, and by which it sent.
+    /// The peers of this host's closed connections: inbound, and outbound.
     pub(super) fn take_ended(&mut self, host: NodeId) -> (Vec<NodeId>, Vec<NodeId>) {
         let from = self.lossy.iter().filter(|(_, to)| *to == host).map(|(from, _)| *from).collect();
         let to = self.lossy.iter().filter(|(from, _)| *from == host).map(|(_, to)| *to).collect();
-        // Each end is told by itself; to be told twice does no harm.
+        // The sender may be told twice, which is harmless.
         self.lossy.retain(|(_, to)| *to != host);
         (from, to)
     }
@@ -123,33 +133,33 @@ impl Network {
         self.flaps = None;
     }
 
-    /// Some ways are cut, each in one direction.
+    /// Cuts some links, each in one direction.
     pub(super) fn cut(&mut self, hosts: &[NodeId], random: &mut SimRandom) {
-        for way in ways(hosts) {
+        for link in links(hosts) {
             if random.one_in(3) {
-                self.cut.insert(way);
+                self.cut.insert(link);
             }
         }
-        let all: Vec<Way> = ways(hosts).collect();
+        let all: Vec<Link> = links(hosts).collect();
         self.flaps = all.get(usize::try_from(random.below(2 * all.len() as u64)).unwrap()).copied();
     }
 
-    /// Cuts every way between these hosts and the others.
+    /// Cuts every link between these hosts and the others.
     pub(super) fn isolate(&mut self, hosts: &[NodeId], isolated: &[NodeId]) {
-        self.cut.extend(ways(hosts).filter(|(from, to)| isolated.contains(from) != isolated.contains(to)));
+        self.cut.extend(links(hosts).filter(|(from, to)| isolated.contains(from) != isolated.contains(to)));
     }
 
-    /// Time passes.
+    /// Toggles the flapping link.
     pub(super) fn flap(&mut self) {
-        if let Some(way) = self.flaps
-            && !self.cut.remove(&way)
+        if let Some(link) = self.flaps
+            && !self.cut.remove(&link)
         {
-            self.cut.insert(way);
+            self.cut.insert(link);
         }
     }
 }
 
-fn ways(hosts: &[NodeId]) -> impl Iterator<Item = Way> {
+fn links(hosts: &[NodeId]) -> impl Iterator<Item = Link> {
     let pairs = hosts.iter().flat_map(move |from| hosts.iter().map(move |to| (*from, *to)));
     pairs.filter(|(from, to)| from != to)
 }

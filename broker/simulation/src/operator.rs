@@ -13,7 +13,7 @@ use super::disturbances::Hazards;
 
 const TOPICS_MAX: usize = 4;
 /// Of one partition each, and never deleted.
-const INTERNAL: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_TOPIC];
+pub(super) const INTERNAL: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_TOPIC];
 const LIMIT: &str = "retention.bytes";
 const POLICY: &str = "cleanup.policy";
 
@@ -85,6 +85,10 @@ impl Operator {
             return Some(self.create(image, replicas(&nodes, replicas_min, random), hazards, random));
         }
         let topic = image.topics.values().nth(usize::try_from(random.below(image.topics.len() as u64)).unwrap())?;
+        if topic.internal && hazards.loses_controller {
+            // A lost reassignment can require a recovery, which the coordinators' promises do not survive.
+            return None;
+        }
         let replicas_min = if topic.internal { 3 } else { replicas_min };
         let (id, partitions) = (topic.id, topic.partitions.len());
         let partition = i32::try_from(random.below(partitions as u64)).unwrap();
@@ -133,7 +137,7 @@ impl Operator {
         let mut configs = cleanups[usize::try_from(random.below(choices)).unwrap()].configs(segment_bytes);
         let replicas_min = if hazards.loses_disks { replicas.len() as u64 } else { 1 };
         configs.insert("min.insync.replicas".to_owned(), (1 + random.below(replicas_min)).to_string());
-        if hazards.loses_majorities && random.one_in(2) {
+        if hazards.loses_majorities && !hazards.loses_controller && random.one_in(2) {
             configs.insert("unclean.leader.election.enable".to_owned(), "true".to_owned());
         }
         Command::CreateTopic {

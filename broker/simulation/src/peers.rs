@@ -1,11 +1,13 @@
 //! A process's input: the ticks of its clock, and what its peers send.
 
-use thalweg_broker::controller::GROUP;
+use std::sync::Arc;
+
+use thalweg_broker::controller::{GROUP, recovery};
 use thalweg_broker::peer::{Life, PeerState};
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::{Holding, holding};
 use thalweg_broker::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
-use thalweg_model::metadata::{Broker, Command};
+use thalweg_model::metadata::{Broker, Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, raft_id};
 use thalweg_raft_types::GroupId;
@@ -48,8 +50,13 @@ impl Process {
         }
     }
 
-    pub(super) fn receive(&mut self, from: NodeId, payload: Payload) -> Verdict {
+    pub(super) fn receive(&mut self, from: NodeId, generation: Generation, payload: Payload) -> Verdict {
+        let node = self.first();
+        let generation =
+            if node.birth.fault == Fault::IgnoredGenerations { node.generations.own() } else { generation };
+        recovery::hear(node, generation);
         match payload {
+            Payload::Raft(GROUP, _) if !node.generations.is_shared_with(generation) => {}
             Payload::Raft(group, message) => self.owner(group).receive_message(from, group, *message)?,
             Payload::Pulse(life) => self.hear(from, life),
             Payload::Question(id, question) => self.answer(from, id, question),
@@ -76,7 +83,7 @@ impl Process {
         let core = match &question {
             Question::Replica(request) => self.owner(request.group()),
             Question::Holding(group) => self.owner(*group),
-            Question::Commands(_) => self.first(),
+            _ => self.first(),
         };
         let core = core.clone();
         self.first().spawn(async move {
@@ -85,6 +92,9 @@ impl Process {
                 Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
                 Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
+                Question::Metadata => Some(Answer::Metadata(recovery::describe(&core).await)),
+                Question::Promise(generation) => Some(Answer::Promise(recovery::promise(&core, generation))),
+                Question::Join(generation) => Some(Answer::Joined(core.admit(asker, generation).await)),
             };
             answer.into_iter().for_each(|answer| core.say(asker, Payload::Answer(id, answer)));
         });
@@ -122,8 +132,12 @@ impl Process {
     /// The cores get no image until the controller's log shows this very process. An older image would make them remove
     /// replicas that were created later.
     fn publish_image(&self) {
-        let (node, image) = (self.first(), self.first().controller.image());
-        let published = node.metadata().version;
+        let (node, published) = (self.first(), self.first().metadata().version);
+        let Some(mut image) = node.controller.image_for_cores() else { return };
+        if node.birth.fault == Fault::TrustedSeats && !image.generation.is_first() {
+            // The kept node trusts its seats.
+            Arc::make_mut(&mut image).generation.node = node.birth.node.0;
+        }
         let is_registered = image.brokers.get(&node.birth.node.0).is_some_and(|broker| node.is_registered_as(broker));
         if image.version > published && (published > 0 || is_registered) {
             node.image.replace(image);
@@ -233,7 +247,7 @@ impl SimCore {
         let mut absences = self.controller.image().absences(commands, |node| self.is_node_up(node));
         absences.retain(|_| self.birth.fault != Fault::UnmarkedAbsences);
         let propose = |command| {
-            let log = self.partition(GROUP)?;
+            let log = self.partition(GROUP).filter(|_| recovery::may_propose(self, commands))?;
             self.controller.propose(self, &mut log.borrow_mut(), command, self.timestamp()).ok()
         };
         let outcomes: Option<Vec<_>> = absences.iter().chain(commands).map(propose).collect();

@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
@@ -13,19 +13,20 @@ use futures::channel::oneshot;
 use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
-use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
+use thalweg_broker::controller::recovery::{Generations, Lineage};
+use thalweg_broker::controller::{self, Controller, GROUP};
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
 use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
-use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
+use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
-use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, HardState, Term};
 use thalweg_reactor::Signal;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
-use thalweg_storage::log::{LogDescriptor, LogPoint, LogRef};
+use thalweg_storage::log::LogRef;
 use thalweg_storage::store::{Owners, Store, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 use uuid::Uuid;
@@ -41,7 +42,7 @@ use super::network::{Answer, Envelope, Network, Payload};
 pub(super) struct Birth {
     pub(super) node: NodeId,
     pub(super) directory: Uuid,
-    pub(super) joined_at: RaftIndex,
+    pub(super) lineage: Lineage,
     /// The number of this process on its machine.
     pub(super) number: u64,
     pub(super) cores: usize,
@@ -69,6 +70,9 @@ pub(super) struct Node {
     pub(super) config: Arc<Config>,
     pub(super) disk: SimDisk,
     pub(super) controller: Controller,
+    pub(super) generations: Generations,
+    /// Outlives the process.
+    pub(super) stored_lineage: Cell<Lineage>,
     pub(super) controller_leader: Cell<Option<NodeId>>,
     /// The newest image that the cores were given.
     pub(super) image: RefCell<Arc<ClusterImage>>,
@@ -84,12 +88,23 @@ pub(super) struct Node {
     pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     /// Why this process cannot go on.
     pub(super) failure: RefCell<Option<StorageError>>,
+    pub(super) tear: Cell<Tear>,
     /// Why the controller's log could not be loaded.
     pub(super) load_error: RefCell<Option<String>>,
     pub(super) observations: RefCell<Vec<Observation>>,
     outbox: RefCell<Vec<Envelope>>,
     ids: Cell<u64>,
     spawner: LocalSpawner,
+}
+
+/// A crash between an entry of a new term and the record of that term. Random crashes seldom separate the two.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Tear {
+    #[default]
+    None,
+    Planned,
+    /// The entries are in the write-ahead log, and the process must end.
+    Done,
 }
 
 /// A handle to one core.
@@ -130,7 +145,12 @@ impl Deref for CoreState {
 
 impl Node {
     pub(super) fn say(&self, to: NodeId, payload: Payload) {
-        self.outbox.borrow_mut().push(Envelope { from: self.birth.node, to, payload });
+        self.outbox.borrow_mut().push(Envelope {
+            from: self.birth.node,
+            generation: self.generations.own(),
+            to,
+            payload,
+        });
     }
 
     pub(super) fn observe(&self, observation: Observation) {
@@ -193,10 +213,22 @@ impl SimCore {
     pub(super) fn process_readies(&self) {
         loop {
             let readies = self.replicas.raft.borrow_mut().take_ready();
-            if readies.is_empty() {
+            if readies.is_empty() || self.tear.get() == Tear::Done {
                 break;
             }
-            for ready in readies {
+            for mut ready in readies {
+                let term = self.store.log(ready.group).map(|log| log.borrow().hard_state().term);
+                match self.tear.get() {
+                    Tear::Done => break,
+                    Tear::Planned
+                        if ready.snapshot.is_none() && ready.entries.last().map(|entry| entry.term) > term =>
+                    {
+                        (ready.hard_state, ready.role) = (None, None);
+                        (ready.committed, ready.membership) = (Vec::new(), Vec::new());
+                        self.tear.set(Tear::Done);
+                    }
+                    _ => {}
+                }
                 self.touch(ready.group);
                 ready::act(self, self.with_planted_fault(ready));
             }
@@ -250,6 +282,11 @@ impl Process {
     pub(super) fn start(birth: Birth, disk: &SimDisk, clock: Reading) -> Result<Self, StorageError> {
         disk.set_wall_clock(clock.wall);
         let mut pool = LocalPool::new();
+        if birth.has_spare {
+            // The list of owners is on every drive.
+            let dir = Path::new(SPARE_DIR).join("thalweg");
+            pool.run_until(disk.disk().create_dir_all(&dir)).map_err(StorageError::io("create", &dir))?;
+        }
         let open = |core| pool.run_until(Store::open(disk.disk(), store_config(birth, core)));
         let opened: Vec<_> = (0..birth.cores).map(open).collect::<Result<_, _>>()?;
         let node = Rc::new(Node {
@@ -257,6 +294,8 @@ impl Process {
             config: Arc::new(Config { node_id: birth.node, ..CONFIG.clone() }),
             disk: disk.clone(),
             controller: Controller::new(birth.node, KnownLevels::OURS),
+            generations: Generations::of(birth.lineage),
+            stored_lineage: Cell::new(birth.lineage),
             controller_leader: Cell::default(),
             image: RefCell::default(),
             image_changed: Signal::default(),
@@ -268,6 +307,7 @@ impl Process {
             timers: RefCell::default(),
             requests: RefCell::default(),
             failure: RefCell::default(),
+            tear: Cell::default(),
             load_error: RefCell::default(),
             observations: RefCell::default(),
             outbox: RefCell::default(),
@@ -303,7 +343,9 @@ impl Process {
         core.spawn(async move { _ = writer.survive(writer.store.run_direct_appends().await) });
         core.spawn(core.clone().run_reconciliation(self.cores.clone()));
         core.spawn(members::run(core.clone()));
-        core.spawn(recovery::run(core.clone()));
+        if core.birth.fault != Fault::UnrestoredReplicas {
+            core.spawn(recovery::run(core.clone()));
+        }
         if !matches!(core.birth.fault, Fault::LeftDamaged | Fault::DiscardedLogs) {
             core.spawn(repair::run(core.clone()));
         }
@@ -311,27 +353,11 @@ impl Process {
 
     fn open_controller(&mut self) -> Result<(), StorageError> {
         let core = self.first().clone();
-        if core.partition(GROUP).is_none() {
-            let descriptor = LogDescriptor {
-                topic_id: [1; 16],
-                topic: LOG_TOPIC.into(),
-                partition: PartitionIndex(0),
-                dir: PathBuf::from("/data/controller"),
-                voters: core.first_controllers().voters,
-                created: core.clock.get().wall,
-                start: LogPoint::default(),
-                votes_from: RaftIndex::ZERO,
-                lost_log_term: Term::ZERO,
-                incarnation: Incarnation::ZERO,
-            };
-            let log = self.finish(lifecycle::create(&core, GROUP, descriptor))?;
-            lifecycle::open(&core, log);
-        }
+        self.finish(core.create_controller_log())?;
         core.spawn(recovery::run_unclean_elections(core.clone()));
         self.first().spawn(async move {
-            let log = core.store.log(GROUP).unwrap();
-            let loaded = core.controller.load(&log, KafkaOffset::ZERO).await;
-            core.load_error.replace(loaded.err().map(|error| error.to_string()));
+            core.load_controller().await;
+            controller::recovery::run(core).await;
         });
         Ok(())
     }
@@ -372,7 +398,7 @@ impl Process {
     /// Like [`Self::go_on`], and then tells Raft what is durable.
     pub(super) fn write(&mut self, polls_max: Option<u64>) {
         self.go_on(polls_max);
-        for core in self.cores.iter().filter(|core| !core.has_failed()) {
+        for core in self.cores.iter().filter(|core| !core.has_failed() && core.tear.get() != Tear::Done) {
             ready::note_persisted(core, core.store.wal().durable());
             let mut evictable = core.store.take_evictable();
             evictable.sort_unstable();
@@ -389,6 +415,9 @@ impl Process {
         let node = self.first();
         node.outbox.take().into_iter().for_each(|envelope| network.send(envelope));
         self.report(model)?;
+        if node.tear.get() == Tear::Done {
+            return Ok(());
+        }
         self.cores
             .iter()
             .try_for_each(|core| core.touched.take().into_iter().try_for_each(|group| core.show(group, model)))
@@ -420,6 +449,8 @@ static CONFIG: LazyLock<Config> = LazyLock::new(|| Config::load(None, &["log.dir
 fn store_config(birth: Birth, core: usize) -> StoreConfig {
     let (mut log_dirs, mut lost_dirs) = (vec![PathBuf::from(DATA_DIR)], Vec::new());
     if birth.has_spare { &mut log_dirs } else { &mut lost_dirs }.push(SPARE_DIR.into());
+    // Without caches, reads reach the segments.
+    let cache_bytes = if birth.seed.is_multiple_of(3) { 1 << 20 } else { 0 };
     StoreConfig {
         core,
         cores: birth.cores,
@@ -429,10 +460,13 @@ fn store_config(birth: Birth, core: usize) -> StoreConfig {
             file_size_bytes: (512 << 10) / birth.cores as u64,
             files_max: 8,
             writes_in_flight_max: 4,
-            block_size_max_bytes: 64 << 10,
+            // Small blocks often separate records that were appended together.
+            block_size_max_bytes: if birth.seed.is_multiple_of(2) { 64 << 10 } else { 4 << 10 },
             ..WalConfig::new(PathBuf::from(format!("{DATA_DIR}/thalweg/core-{core}/wal")))
         },
         direct_min_bytes: Some(1000),
+        tail_cache_bytes: cache_bytes,
+        read_cache_bytes: cache_bytes,
         ..StoreConfig::default()
     }
 }

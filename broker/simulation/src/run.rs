@@ -3,12 +3,13 @@
 use std::time::Instant;
 
 use thalweg_broker::controller::GROUP;
+use thalweg_broker::controller::recovery::Lineage;
 use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
@@ -35,7 +36,7 @@ pub(super) const TRANSACTORS: usize = 2;
 
 pub(super) struct Run {
     pub(super) machines: Vec<Machine>,
-    /// Of each host, the change that is to take it in.
+    /// Each host's pending admission to the controller's group.
     asked: [Option<Asked>; HOSTS.len()],
     clients: Vec<Client>,
     next_producer: i64,
@@ -49,18 +50,21 @@ pub(super) struct Run {
     fault: Fault,
     pub(super) hazards: Hazards,
     pub(super) corruption: Corruption,
+    /// The only host whose metadata the operator tries to keep.
+    pub(super) kept_metadata: Option<usize>,
     pub(super) steps: usize,
-    /// Whatever was done waits for nothing.
+    /// No turn is postponed.
     pub(super) is_calm: bool,
 }
 
 impl Run {
     pub(super) fn new(seed: u64, fault: Fault) -> Self {
+        thalweg_broker::errors::panic_on_fatal();
         let (mut random, began) = (SimRandom::new(seed), Instant::now());
         let mut machines: Vec<Machine> =
             HOSTS.iter().map(|node| Machine::new(*node, seed, fault, began, &mut random)).collect();
         for machine in machines.iter_mut().filter(|machine| FOUNDERS.contains(&machine.node)) {
-            machine.joined_at = Some(RaftIndex::ZERO);
+            machine.lineage = Some(Lineage::default());
             machine.start();
         }
         Self {
@@ -76,6 +80,7 @@ impl Run {
             model: Model::default(),
             hazards: Hazards::choose(&mut random),
             corruption: Corruption::default(),
+            kept_metadata: None,
             steps: 0,
             is_calm: false,
             random,
@@ -99,7 +104,7 @@ impl Run {
         match self.random.below(1000) {
             0..340 if self.random.below(5) < self.machines[at].clock.speed => self.tick(at),
             0..340 => Ok(()),
-            340..580 => (0..12).try_for_each(|_| self.bad_weather()),
+            340..580 => (0..12).try_for_each(|_| self.deliver_with_faults()),
             580..730 => {
                 let polls = self.random.below(60);
                 self.write(at, Some(polls))
@@ -112,6 +117,7 @@ impl Run {
             962..966 => self.clean_up(at),
             966..969 => self.delete_records(),
             969..972 => self.migrate(at),
+            972..979 if self.hazards.loses_controller => self.lose_majority(at),
             972..977 => self.corrupt(at),
             977..979 => self.scrub(at),
             979..982 => self.lose_majority(at),
@@ -119,6 +125,7 @@ impl Run {
             983 => self.fail_sync(at),
             984..986 => self.fill(at),
             986 => self.transfer(at),
+            987..990 if self.is_controller_lost() => Ok(()),
             987..990 => {
                 self.network.heal();
                 Ok(())
@@ -150,11 +157,12 @@ impl Run {
             10..16 => self.fetch(at),
             16 => self.clean_up(at),
             17 => self.delete_records(),
+            18 if !self.hazards.loses_controller => self.operate(),
             _ => Ok(()),
         }
     }
 
-    /// Takes the turn of a host that something was done to, or leaves it for later: that is how batches gather.
+    /// Takes a host's turn, or sometimes postpones it so that its work forms larger batches.
     pub(super) fn turn(&mut self, at: usize) -> Verdict {
         self.end_failed(at)?;
         if !self.is_calm && self.random.one_in(4) {
@@ -177,7 +185,7 @@ impl Run {
             self.note_room(at);
         } else if self.steps < self.machines[at].down_until {
             return Ok(());
-        } else if self.machines[at].joined_at.is_none() {
+        } else if self.machines[at].lineage.is_none() {
             self.join(at);
         } else if self.random.one_in(8) {
             self.machines[at].start();
@@ -188,16 +196,15 @@ impl Run {
     /// A host that belongs to no cluster asks to be taken in.
     fn join(&mut self, at: usize) {
         let node = self.machines[at].node;
-        let Some(leader) = self.cores().position(|core| core.serves(GROUP)) else { return };
-        let joined = self.cores().nth(leader).map(|core| {
+        let joined = self.leader(GROUP).map(|core| {
             let mut asked = self.asked[at];
-            let joined = take_in(core, node, &mut asked);
+            let joined = take_in(&core, node, &mut asked);
             (asked, joined)
         });
         if let Some((asked, joined)) = joined {
             self.asked[at] = asked.filter(|_| joined.is_none());
             if joined.is_some() {
-                self.machines[at].joined_at = joined;
+                self.machines[at].lineage = joined;
                 self.machines[at].start();
             }
         }
@@ -209,7 +216,9 @@ impl Run {
 
     /// A core that serves the group, with the highest epoch if there are several.
     pub(super) fn leader(&self, group: GroupId) -> Option<SimCore> {
-        let epoch = |core: &&SimCore| core.replicas.with(group, |partition| partition.leader_epoch());
+        let generation = |core: &SimCore| (group == GROUP).then(|| core.generations.own());
+        let epoch =
+            |core: &&SimCore| (generation(core), core.replicas.with(group, |partition| partition.leader_epoch()));
         self.cores().filter(|core| core.serves(group)).max_by_key(epoch).cloned()
     }
 
@@ -232,7 +241,7 @@ impl Run {
             .for_each(|core| core.spawn(task(core.clone())));
     }
 
-    fn bad_weather(&mut self) -> Verdict {
+    fn deliver_with_faults(&mut self) -> Verdict {
         match self.network.take(&mut self.random) {
             Some(envelope) => self.deliver(envelope),
             None => Ok(()),
@@ -240,13 +249,13 @@ impl Run {
     }
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Verdict {
-        let Envelope { from, to, payload } = envelope;
+        let Envelope { from, generation, to, payload } = envelope;
         let place = |node| HOSTS.iter().position(|host| *host == node);
         let (Some(sender), Some(at)) = (place(from), place(to)) else { return Ok(()) };
-        // An introduction is of the connection that a process made; that ended with it.
-        let is_last_word = matches!(&payload, Payload::Pulse(life) if life.incarnation != self.machines[sender].starts);
+        // A pulse stands for a connection, which ends with its process.
+        let is_stale = matches!(&payload, Payload::Pulse(life) if life.incarnation != self.machines[sender].starts);
         match &mut self.machines[at].live {
-            Some(process) if !is_last_word => process.receive(from, payload)?,
+            Some(process) if !is_stale => process.receive(from, generation, payload)?,
             _ => return Ok(()),
         }
         self.turn(at)
@@ -264,8 +273,7 @@ impl Run {
         }
     }
 
-    /// What storage does every second begins: segments are written, and checkpoints where somebody says so, or the write-ahead log
-    /// is half full. It ends some polls later.
+    /// Starts storage's periodic work or a checkpoint. Later polls complete it.
     pub(super) fn work(&mut self, at: usize) -> Verdict {
         let checkpoint = self.random.one_in(2);
         self.on_cores(at, |core| async move {
@@ -309,6 +317,7 @@ impl Run {
         let groups = self.machines[at].live.as_ref().map(Process::migratable).unwrap_or_default();
         if let Some((group, process)) = self.any(&groups).zip(self.machines[at].live.as_ref()) {
             process.migrate(group);
+            self.fill_during_migration(at);
         }
         Ok(())
     }
@@ -403,7 +412,7 @@ impl Run {
         }
     }
 
-    /// The first host as it was just elected by the controller's group: nothing of its term is committed yet.
+    /// The first host, right after the controller's group has elected it. No entry of its term is committed yet.
     pub(super) fn elect_first(&mut self) -> SimCore {
         self.is_calm = true;
         let core = self.machines[0].live.as_ref().unwrap().first().clone();
@@ -438,7 +447,7 @@ pub(super) fn current_history(image: &ClusterImage, group: GroupId) -> Option<Hi
     image.partition_of_group(group).map(|info| History { group, incarnation: info.recovery.incarnation })
 }
 
-/// One whole run, and what it saw.
+/// Runs one seed, and returns its counts.
 pub(super) fn run(seed: u64, fault: Fault) -> Result<Seen, String> {
     let mut run = Run::new(seed, fault);
     for _ in 0..STEPS {

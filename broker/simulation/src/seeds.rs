@@ -1,5 +1,6 @@
-//! How many runs there are, and how one is run again.
+//! Chooses the seeds, and reports how to repeat a failure.
 
+use std::any::Any;
 use std::num::NonZero;
 use std::ops::Range;
 use std::sync::Mutex;
@@ -10,11 +11,11 @@ use super::faults::Fault;
 use super::run::run;
 use super::seen::Seen;
 
-/// What this takes unless `SIMULATION_SECONDS` says otherwise.
+/// The default of `SIMULATION_SECONDS`.
 const SECONDS: u64 = 30;
-/// Runs without which the time was not enough to mean anything.
+/// The runs that take place however slow the machine is.
 const RUNS_MIN: u64 = 10;
-/// A long search goes on after a failure, up to this many.
+/// A search continues after a failure, up to this many.
 const FAILURES_MAX: usize = 20;
 
 fn number(name: &str) -> Option<u64> {
@@ -28,14 +29,19 @@ fn asked_for() -> Option<Range<u64>> {
     Some(from.parse().unwrap()..to.parse().unwrap())
 }
 
-/// How a seed is run again.
+/// The command that repeats a run.
 pub(super) fn again(seed: u64, fault: Fault) -> String {
-    let fault = if fault == Fault::None { String::new() } else { format!("SIMULATION_FAULT={fault:?} ") };
+    let fault = if fault == Fault::None { String::new() } else { format!("SIMULATION_FAULT={} ", fault.name()) };
     let seeds = format!("SIMULATION_SEEDS={seed}..{}", seed + 1);
     format!("{fault}{seeds} cargo test --profile ci -p thalweg-simulation many")
 }
 
-/// Seeds from 0 on for as long as there is time, or those that were asked for.
+pub(super) fn text_of(panic: Box<dyn Any + Send>) -> String {
+    let literal = panic.downcast_ref::<&str>().map_or("a panic", |text| text).to_owned();
+    panic.downcast::<String>().map_or(literal, |text| *text)
+}
+
+/// Runs the requested seeds, or those from 0 on until the time is up.
 #[test]
 fn many_runs_keep_every_promise() {
     let (seeds, fault) = (asked_for(), Fault::asked_for());
@@ -49,7 +55,7 @@ fn many_runs_keep_every_promise() {
     let (began, next) = (Instant::now(), AtomicU64::new(seeds.as_ref().map_or(0, |seeds| seeds.start)));
     let end = seeds.as_ref().map_or(u64::MAX / 2, |seeds| seeds.end);
     let failures = Mutex::new(Vec::new());
-    // One after the other on each core, until the time is up or enough have failed.
+    // Each thread takes seeds until the time is up or enough have failed.
     let work = || {
         let (mut runs, mut all) = (0, Seen::default());
         while failures.lock().unwrap().len() < FAILURES_MAX {
@@ -57,7 +63,7 @@ fn many_runs_keep_every_promise() {
             if seed >= end || seed >= RUNS_MIN && began.elapsed() > time {
                 break;
             }
-            match std::panic::catch_unwind(|| run(seed, fault)).unwrap_or_else(|_| Err("see above".to_owned())) {
+            match std::panic::catch_unwind(|| run(seed, fault)).unwrap_or_else(|panic| Err(text_of(panic))) {
                 Ok(seen) => (runs, all) = (runs + 1, all.and(&seen)),
                 Err(what) => {
                     eprintln!("seed {seed} failed: {what}");

@@ -10,6 +10,8 @@ pub(super) enum Count {
     LateWrites,
     /// Crashes after direct appends.
     DirectCrashes,
+    /// Crashes between an entry and its term.
+    TornTerms,
     FailedSyncs,
     /// Batches that a full or damaged replica rejected.
     Refusals,
@@ -25,6 +27,7 @@ pub(super) enum Count {
     /// Corrupt bytes in a checkpoint, a write-ahead log or the controller's log.
     CorruptNodeFiles,
     Recoveries,
+    MetadataRecoveries,
     Migrations,
     Topics,
     Reassignments,
@@ -42,11 +45,12 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 26] = [
+const RATES_MIN: [(Count, usize); 28] = [
     (Count::Acknowledged, 2000),
     (Count::Crashes, 200),
     (Count::LateWrites, 25),
     (Count::DirectCrashes, 60),
+    (Count::TornTerms, 10),
     (Count::FailedSyncs, 25),
     (Count::Refusals, 100),
     (Count::RoomsMade, 1),
@@ -58,7 +62,8 @@ const RATES_MIN: [(Count, usize); 26] = [
     (Count::CorruptIndexes, 30),
     (Count::CorruptNodeFiles, 2),
     (Count::Recoveries, 10),
-    (Count::Migrations, 15),
+    (Count::MetadataRecoveries, 3),
+    (Count::Migrations, 200),
     (Count::Topics, 200),
     (Count::Reassignments, 100),
     (Count::Deletions, 30),

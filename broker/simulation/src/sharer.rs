@@ -1,5 +1,5 @@
-//! What a share group is done with of one partition, as the partition's leaders keep it with the share coordinator: it only ever grows,
-//! and a leader that another one followed writes nothing any more.
+//! The leaders of one share-partition, as clients of the share coordinator. The start offset only rises, and a former
+//! leader's writes are fenced.
 
 use futures::channel::oneshot::Receiver;
 use thalweg_coordinator::share::partition::StateChange;
@@ -11,16 +11,16 @@ use uuid::Uuid;
 use super::model::Verdict;
 use super::process::SimCore;
 
-/// Of the state: it begins once.
+/// The state epoch. The state is initialised once.
 const STATE_EPOCH: i32 = 0;
 
 #[derive(Default)]
 pub(super) struct Sharer {
     has_begun: bool,
-    /// Of the leader now; all before it are fenced once it has read.
+    /// The current leader's epoch. Its read fences all earlier leaders.
     leader_epoch: i32,
     has_read: bool,
-    /// The largest offset that was ever sent, and the largest that is known to be kept.
+    /// The highest offset that was sent, and the highest that was acknowledged.
     sent: i64,
     kept: i64,
     waits: Option<(Waits, Receiver<Response>)>,
@@ -31,15 +31,15 @@ pub(super) struct Sharer {
 #[derive(Clone, Copy)]
 enum Waits {
     Begin,
-    /// With what was kept when it was asked.
+    /// With the acknowledged offset at the time of the request.
     Read(i64),
     Write(i64),
-    /// A leader of before writes.
+    /// A write of a former leader.
     Late,
 }
 
 impl Sharer {
-    /// Looks at what it waits for, or asks whoever coordinates.
+    /// Checks the pending response, or sends the next request.
     pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom) -> Verdict {
         let Some((waits, mut answer)) = self.waits.take() else {
             self.waits = core.and_then(|core| self.ask(core, random));
@@ -51,7 +51,7 @@ impl Sharer {
                 self.waits = Some((waits, answer));
                 Ok(())
             }
-            // It waits no longer, and does not know what became of it.
+            // The request times out, with an unknown outcome.
             _ => Ok(()),
         }
     }

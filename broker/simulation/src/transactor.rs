@@ -1,5 +1,5 @@
-//! An application with a transactional id: it has its coordinator begin a transaction over several partitions, writes to all of them,
-//! and has it end. Whatever it is told of the end must have happened in every partition.
+//! A transactional producer. It begins a transaction over several partitions, writes to each, and ends it. The outcome
+//! that it is told must hold in every partition.
 
 use bytes::Bytes;
 use futures::channel::oneshot::Receiver;
@@ -23,7 +23,7 @@ const VERSION: TransactionVersion = TransactionVersion::V2;
 
 pub(super) struct Transactor {
     id: String,
-    /// Who it is, once its coordinator said so.
+    /// The producer id and epoch, once the coordinator has assigned them.
     producer: Option<Producer>,
     stage: Stage,
     waits: Option<Receiver<Response>>,
@@ -38,11 +38,11 @@ enum Stage {
     End { commit: bool },
 }
 
-/// What it writes into one partition.
+/// The write to one partition.
 struct Part {
     group: GroupId,
     partition: TopicPartition,
-    /// Where it is, as its leader said, and whether that counts.
+    /// The offset that the leader assigned, and the pending acknowledgement.
     waits: Option<(i64, Receiver<Result<(), ErrorCode>>)>,
     written: Option<i64>,
 }
@@ -71,7 +71,7 @@ impl Transactor {
         if let Some(mut answer) = self.waits.take() {
             match answer.try_recv() {
                 Ok(Some(response)) => self.hear(response, model),
-                // It waits no longer, and asks again.
+                // The request times out, and is repeated.
                 Ok(None) if !random.one_in(30) => self.waits = Some(answer),
                 _ => {}
             }
@@ -83,7 +83,7 @@ impl Transactor {
         if self.producer.is_some() && self.stage == Stage::Begin && self.parts.is_empty() {
             self.choose(image, random);
         }
-        // Whoever has a partition vouch for itself says how new its metadata is, and the coordinator waits for that.
+        // A verification carries the version of the metadata, and the coordinator waits for it.
         let knows = |core: &&SimCore| core.controller.image().version >= image.version;
         self.waits = cores.iter().filter(knows).find_map(|core| self.ask(core));
         Ok(())
@@ -139,7 +139,7 @@ impl Transactor {
             ErrorCode::CoordinatorLoadInProgress,
         ];
         if !later.contains(&refused) {
-            // It was fenced, as its transaction took too long: it does not know how that ended.
+            // The transaction timed out and fenced the producer, which does not learn the outcome.
             self.begin(None);
         }
     }

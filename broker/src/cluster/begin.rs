@@ -139,7 +139,7 @@ impl Core {
             fatal(&error);
         }
         tracing::info!(cluster = cluster.id, joined = cluster.joined_at > 0, "this node is in a cluster");
-        self.shared.generations.take(&cluster);
+        self.shared.generations.adopt(cluster.lineage());
         // Cannot fail: this is the only writer, and `begin_cluster` returns early if it is set.
         let _ = self.shared.cluster.set(cluster);
     }

@@ -9,6 +9,8 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use uuid::Uuid;
 
+use crate::controller::recovery::Lineage;
+
 /// A cluster, and how this node entered it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClusterIdentity {
@@ -49,6 +51,15 @@ impl ClusterIdentity {
     /// The identity of a newly founded cluster.
     pub fn founded(id: String, founders: Vec<Founder>) -> Self {
         Self { id, founders, joined_at: 0, generation: Generation::default(), outlived_by: Generation::default() }
+    }
+
+    pub fn lineage(&self) -> Lineage {
+        Lineage { generation: self.generation, outlived_by: self.outlived_by, joined_at: self.joined_at }
+    }
+
+    #[must_use]
+    pub fn with(self, Lineage { generation, outlived_by, joined_at }: Lineage) -> Self {
+        Self { joined_at, generation, outlived_by, ..self }
     }
 
     /// Whether this node, with this directory, is one of the founders.

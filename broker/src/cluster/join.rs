@@ -14,7 +14,7 @@ use thalweg_reactor::within;
 use super::identity::ClusterIdentity;
 use super::question::{Joining, Question, Reply};
 use crate::audit::Entry;
-use crate::controller::GROUP;
+use crate::controller::{GROUP, recovery};
 use crate::cores::Core;
 use crate::replication::ready::propose_members;
 
@@ -26,7 +26,7 @@ impl Core {
             return Reply::NotController;
         }
         // The recovery is about to remove all former members, this one included.
-        if self.is_to_go_on_alone() {
+        if recovery::is_recovering(&self) {
             return Reply::NotController;
         }
         let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use thalweg_protocol::admin::{LeftReplica, Leftover};
-use thalweg_raft_types::{GroupId, Term};
+use thalweg_protocol::admin::{LeftReplica, LeftState, Leftover};
+use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_reactor::join_all;
 
 use super::question::Reply;
@@ -36,7 +36,8 @@ impl Core {
         let mut leftovers = Vec::new();
         for topic in image.topics.values() {
             for (info, partition) in topic.partitions.iter().zip(0..).filter(|(info, _)| !has_leader(self, info)) {
-                let replicas = survey(self, &image, info).await.into_iter().map(left_replica).collect();
+                let holdings = survey(self, &image, info).await.into_iter();
+                let replicas = holdings.map(|(node, it)| left_replica(node, it, info.recovery.incarnation)).collect();
                 leftovers.push(Leftover { topic: topic.name.to_string(), partition, replicas });
             }
         }
@@ -44,9 +45,17 @@ impl Core {
     }
 }
 
-fn left_replica((node, holding): (i32, Holding)) -> LeftReplica {
+fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplica {
+    let state = match holding {
+        Holding::Unknown => LeftState::Down,
+        Holding::Nothing => LeftState::Missing,
+        Holding::Log(end) if end.is_on_dead_drive => LeftState::OnDeadDrive,
+        Holding::Log(end) if end.is_damaged => LeftState::Damaged,
+        Holding::Log(end) if end.incarnation < current.0 => LeftState::Fenced,
+        Holding::Log(_) => LeftState::Intact,
+    };
     let end = if let Holding::Log(end) = holding { Some(end) } else { None };
     // A peer's term may exceed the range of epochs.
     let epoch = end.map(|end| Term(end.term.min(i32::MAX as u64)).leader_epoch().0);
-    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset) }
+    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state: Some(state) }
 }

@@ -5,8 +5,8 @@
 //! - `join` handles join requests.
 //! - `balance` spreads replicas and leaders over the nodes, and places new partitions.
 //! - `elections` transfers leadership on request and to preferred replicas.
-//! - `last_resort` reports the partitions that lost their majority, and `lost_majority` recovers the metadata. Other nodes
-//!   detect that through `generation` and rejoin through `outlived`.
+//! - `last_resort` reports the partitions that lost their majority, and `lost_majority` hosts the recovery of the
+//!   metadata.
 //! - `maintenance` moves leadership off nodes that must not lead.
 //! - `voters` changes the controller's voters, and `levels` raises the cluster level.
 //! - `question` defines the requests between nodes. `transactions` has those between coordinators and leaders.
@@ -16,7 +16,6 @@ pub mod balance;
 mod begin;
 mod elections;
 pub mod forming;
-mod generation;
 pub mod identity;
 mod join;
 mod last_resort;
@@ -24,7 +23,6 @@ mod leaders;
 pub(crate) mod levels;
 mod lost_majority;
 mod maintenance;
-mod outlived;
 mod owed_votes;
 pub mod question;
 mod room;
@@ -35,7 +33,6 @@ pub mod transactions;
 mod voters;
 
 pub use elections::Election;
-pub use generation::Generations;
 pub use identity::{ClusterIdentity, Founder};
 pub(crate) use leaders::LeaderNews;
 pub(crate) use seen::Seen;

@@ -17,10 +17,10 @@ use super::balance::{NodeLoad, Space};
 use super::elections::Election;
 use super::forming::Hello;
 use super::identity::ClusterIdentity;
-use super::lost_majority::MetadataHere;
 use super::share::{ShareQuestion, ShareReply};
 use super::transactions::{Marking, Vouching};
 use super::voters::Placing;
+use crate::controller::recovery::{self, MetadataHere};
 use crate::controller::{ControllerError, QuorumState};
 use crate::cores::Core;
 use crate::metrics::{Backlog, Position};
@@ -229,12 +229,12 @@ impl Core {
             Question::Ends(groups) => self.log_ends(groups).await,
             Question::Backlogs(positions) => Reply::Backlogs(self.backlogs_here(positions).await),
             Question::Metadata => {
-                let asked = self.on(CoreId::FIRST, |core| async move { core.metadata_here().await }).await;
+                let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;
                 asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)
             }
-            Question::Promise(generation) => done_or_refused(self.promise_here(generation)),
+            Question::Promise(generation) => done_or_refused(recovery::promise(&self, generation)),
             Question::KeepMetadata => {
-                let kept = self.on(CoreId::FIRST, |core| async move { core.keep_metadata_here().await }).await;
+                let kept = self.on(CoreId::FIRST, |core| async move { recovery::keep_here(&core).await }).await;
                 done_or_refused(kept.unwrap_or_else(|stopping| Err(stopping.to_string())))
             }
             Question::Join(joining) => {

@@ -2,11 +2,11 @@
 //!
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
-mod anew;
 mod log;
 mod propose;
 mod publish;
 mod quorum;
+pub mod recovery;
 mod snapshot;
 mod told;
 
@@ -21,7 +21,7 @@ use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Outcome, Rejec
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_reactor::Signal;
-pub(crate) use told::changes_in;
+use told::changes_in;
 
 use crate::cluster::levels;
 
@@ -55,7 +55,7 @@ pub struct Controller {
     /// The image of a discarded log, which the cores still use.
     former: RefCell<Option<ClusterImage>>,
     /// Raised when this node starts a metadata recovery or learns that it missed one.
-    pub(crate) generation: Signal,
+    generation: Signal,
 }
 
 impl Controller {

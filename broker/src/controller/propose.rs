@@ -12,7 +12,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_raft::ProposeError;
 use thalweg_reactor::within;
 
-use super::{Applied, Controller, GROUP, log};
+use super::{Applied, Controller, GROUP, log, recovery};
 use crate::cores::{Core, Stopping};
 use crate::partition::{AppendError, Host, Partition};
 
@@ -98,7 +98,8 @@ impl Core {
         self: Rc<Self>,
         commands: Vec<Command>,
     ) -> Result<(Vec<Applied>, u64), ControllerError> {
-        let controller = self.controller.as_ref().ok_or(ControllerError::NotController)?;
+        let controller = self.controller.as_ref().filter(|_| recovery::may_propose(&self, &commands));
+        let controller = controller.ok_or(ControllerError::NotController)?;
         let absences = controller.image.borrow().absences(&commands, |node| self.is_up(node));
         absences.iter().try_for_each(|absence| self.propose_command(absence).map(drop))?;
         let mut waiting = Vec::with_capacity(commands.len());

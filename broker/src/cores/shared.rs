@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
+use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::state_memory::StateMemory;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
 use crate::audit::Audit;
+use crate::cluster::ClusterIdentity;
 use crate::cluster::balance::Space;
-use crate::cluster::{ClusterIdentity, Generations};
+use crate::controller::recovery::Generations;
 use crate::metrics::Metrics;
 use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
@@ -167,7 +168,7 @@ impl Shared {
             cores: config.cores,
             cluster: identity.cluster.clone().map_or_else(OnceLock::new, OnceLock::from),
             was_in: identity.was_in.clone(),
-            generations: Generations::of(identity.cluster.as_ref()),
+            generations: Generations::of(identity.cluster.as_ref().map(ClusterIdentity::lineage).unwrap_or_default()),
             directory_id: identity.directory_id,
             lost_cores: identity.lost_cores.clone(),
             incarnation: Uuid::new_v4().as_u64_pair().0,
@@ -199,9 +200,7 @@ impl Shared {
 
     /// The node's cluster identity, with the current generation.
     pub(crate) fn identity(&self) -> Option<ClusterIdentity> {
-        let (generation, joined_at) = (self.generations.own(), self.generations.joined_at());
-        let outlived_by = Generation::default();
-        Some(ClusterIdentity { generation, outlived_by, joined_at, ..self.cluster.get()?.clone() })
+        Some(self.cluster.get()?.clone().with(self.generations.lineage()))
     }
 
     /// The id of the cluster; empty while there is none.

@@ -14,8 +14,8 @@ use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::PartitionIndex;
 use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
-use thalweg_storage::log::{LogDescriptor, LogPoint};
-use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store};
+use thalweg_storage::log::LogDescriptor;
+use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store, cores_on_full_drive};
 
 use super::mesh::{Ends, Mesh, connect};
 use super::{Core, Shared, stop};
@@ -108,6 +108,13 @@ pub fn rehome(shared: &Shared) -> Result<(), String> {
         thalweg_storage::store::rehome(thalweg_storage::io::direct_disk(), &dirs, cores, &lost).await
     });
     moved?.map_err(|error| format!("cannot assign the existing data to this node's cores: {error}"))
+}
+
+/// The previous number of cores, if `config` has another and a drive is too full for the change.
+pub fn count_on_full_drive(config: &Config) -> Option<usize> {
+    let dirs = config.log_dirs.clone();
+    let count = run_alone(async move { cores_on_full_drive(thalweg_storage::io::direct_disk(), &dirs).await });
+    count.ok()?.filter(|count| *count != config.cores)
 }
 
 /// Runs a future to completion on this thread, before the cores exist.
@@ -215,10 +222,7 @@ impl Core {
                 dir: self.shared.place(LOG_TOPIC, index),
                 voters: cluster.first_members(self.shared.config.node_id).0,
                 created: self.now(),
-                start: LogPoint::default(),
-                votes_from: thalweg_raft_types::RaftIndex::ZERO,
-                lost_log_term: thalweg_raft_types::Term::ZERO,
-                incarnation: Default::default(),
+                ..LogDescriptor::default()
             };
             match lifecycle::create(self, GROUP, descriptor).await {
                 Ok(log) => lifecycle::open(self, log),
@@ -243,7 +247,7 @@ impl Core {
             return;
         }
         self.load_controller().await;
-        self.in_background(Rc::clone(self).run_generations());
+        self.in_background(crate::controller::recovery::run(Rc::clone(self)));
         self.shared.status.set("waiting for a majority of the controller's voters");
         let clients = self.register_with_patience(doors.clients).await;
         if self.shared.is_stopping() {

@@ -112,7 +112,9 @@ impl Core {
             for event in events {
                 match event {
                     Event::Gone(node) => self.tell(CoreId::FIRST, move |core| core.gone(node)),
-                    Event::Met(generation) => self.tell(CoreId::FIRST, move |core| core.hear_generation(generation)),
+                    Event::Met(generation) => {
+                        self.tell(CoreId::FIRST, move |core| crate::controller::recovery::hear(&core, generation))
+                    }
                 }
             }
             // The next turn reports dropped messages to their groups.

@@ -180,6 +180,14 @@ mod tests {
     }
 
     #[test]
+    fn a_range_request_has_these_bytes() {
+        let request =
+            RangeRequest { group: GroupId(7), incarnation: Incarnation(3), range: Bytes::from_static(b"range") };
+        let golden = b"\x06\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0range";
+        assert_eq!(PeerRequest::Replica(Request::Range(request)).encode().concat(), golden);
+    }
+
+    #[test]
     fn files_elsewhere_and_absurd_lengths_are_not_asked_for() {
         for bad in [piece("", 1), piece("..", 1), piece("../a", 1), piece("/etc/passwd", 1), piece("a", u32::MAX)] {
             assert!(PeerRequest::decode(bad.encode().concat().into()).is_err());

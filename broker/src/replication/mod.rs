@@ -130,4 +130,5 @@ pub fn tick(host: &impl ReplicaHost) {
     in_sync::check_all(host);
     log_start::replicate_retention(host);
     shipments::drop_idle(host);
+    reconcile::delete_fenced(host);
 }

@@ -117,7 +117,7 @@ mod tests {
     use thalweg_raft::ProposeError;
     use thalweg_raft_types::{GroupId, RaftIndex, Term};
     use thalweg_storage::io::sim::SimDisk;
-    use thalweg_storage::log::{LogConfig, LogDescriptor, LogPoint};
+    use thalweg_storage::log::{LogConfig, LogDescriptor};
     use thalweg_storage::store::{Store, StoreConfig};
 
     use super::*;
@@ -175,10 +175,7 @@ mod tests {
             dir: "/data/t-0".into(),
             voters: vec![1],
             created: TimestampMs(0),
-            start: LogPoint::default(),
-            votes_from: RaftIndex::ZERO,
-            lost_log_term: thalweg_raft_types::Term::ZERO,
-            incarnation: thalweg_raft_types::Incarnation::ZERO,
+            ..LogDescriptor::default()
         };
         pool.run_until(store.create(GROUP, descriptor, LogConfig::default())).unwrap();
         let (host, shards) = (Quiet(store), Coordinators::default());

@@ -1,7 +1,10 @@
 //! A topic fills the disk: producers are refused, and go on once retention has made room. Deleting has to write, too.
 
+use std::fs::File;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rustix::fs::FallocateFlags;
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_testkit::SmallDisk;
@@ -53,5 +56,20 @@ pub(crate) fn run() {
     for _ in 0..50 {
         assert_eq!(produced(&mut client, "big", records.clone()).0, 0);
     }
+    broker.stop();
+    change_cores_when_full(&mut broker, dir.path());
+}
+
+fn change_cores_when_full(broker: &mut Broker, drive: &Path) {
+    let (space, ballast) = (rustix::fs::statvfs(drive).unwrap(), drive.join("ballast"));
+    let size = space.f_bavail * space.f_frsize - (12 << 20);
+    rustix::fs::fallocate(File::create(&ballast).unwrap(), FallocateFlags::empty(), 0, size).unwrap();
+    *broker.options_mut() = broker.options_mut().clone().cores(2);
+    broker.restart();
+    broker.await_log("too full to change the number of cores");
+    assert!(!broker.log().contains("moving every group"));
+    std::fs::remove_file(ballast).unwrap();
+    broker.restart();
+    broker.await_log("moving every group");
     broker.stop();
 }

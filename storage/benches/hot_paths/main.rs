@@ -21,7 +21,7 @@ use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::SimDisk;
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::log::{
-    FlushMode, LogConfig, LogDescriptor, LogPoint, LogRef, ProducerState, flush, index_lookup_by_offset,
+    FlushMode, LogConfig, LogDescriptor, LogRef, ProducerState, flush, index_lookup_by_offset,
     index_lookup_by_timestamp,
 };
 use thalweg_storage::store::{Store, StoreConfig};
@@ -138,10 +138,7 @@ fn indexed_log() -> (Store, LogRef) {
         dir: PathBuf::from("/data/orders-0"),
         voters: vec![1],
         created: NOW,
-        start: LogPoint::default(),
-        votes_from: RaftIndex::ZERO,
-        lost_log_term: Term::ZERO,
-        incarnation: Default::default(),
+        ..LogDescriptor::default()
     };
     block_on(async {
         let (store, _) = Store::open(SimDisk::new(1).disk(), config).await.unwrap();

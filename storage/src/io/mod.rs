@@ -62,6 +62,23 @@ pub trait Disk {
     fn sleep(&self, time: std::time::Duration) -> LocalBoxFuture<'_, ()>;
     /// The host's wall clock. On the simulated disk, the time set by [`sim::SimDisk::set_wall_clock`].
     fn wall_clock(&self) -> TimestampMs;
+    /// Never true for a real disk.
+    fn has_planted(&self, _bug: PlantedBug) -> bool {
+        false
+    }
+}
+
+/// A safeguard that the simulation switches off, to prove that it would notice the defect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PlantedBug {
+    /// Reads accept any rising offset and any epoch in a batch's header.
+    UncheckedHeaders,
+    /// Any plausible index is used.
+    UncheckedIndexes,
+    /// The sender of a shipment does not check its batches.
+    UncheckedShipments,
+    /// Recovery leaves the term below that of the last entry.
+    EntriesWithoutTerms,
 }
 
 /// An open file, read and written directly.

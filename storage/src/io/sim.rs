@@ -17,7 +17,7 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 
 use self::medium::{InodeId, Medium};
-use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode};
+use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
 
 mod medium;
 mod names;
@@ -58,6 +58,8 @@ pub struct SimFaults {
     pub ignores_sync_errors: bool,
     /// A planted bug: [`DiskFile::await_earlier_writes`] does not wait.
     pub ignores_late_writes: bool,
+    /// A planted bug in the code that uses this disk.
+    pub planted: Option<PlantedBug>,
 }
 
 /// The simulated disk. Clones are the same disk.
@@ -216,6 +218,10 @@ impl Disk for SimDisk {
 
     fn wall_clock(&self) -> TimestampMs {
         self.medium.borrow().wall_clock
+    }
+
+    fn has_planted(&self, bug: PlantedBug) -> bool {
+        self.medium.borrow().faults.planted == Some(bug)
     }
 }
 

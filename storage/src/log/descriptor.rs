@@ -17,7 +17,7 @@ const WITH_LOST_LOG_TERM: u16 = 3;
 const WITH_INCARNATION: u16 = 4;
 
 /// The identity and location of one partition replica. Format: `docs/formats/checkpoint.md`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct LogDescriptor {
     pub topic_id: [u8; 16],
     pub topic: String,
@@ -122,10 +122,7 @@ mod tests {
             dir: PathBuf::from("/data/orders-3"),
             voters: vec![1],
             created: TimestampMs(1_700_000_000_000),
-            start: LogPoint::default(),
-            votes_from: RaftIndex::ZERO,
-            lost_log_term: Term::ZERO,
-            incarnation: Default::default(),
+            ..LogDescriptor::default()
         }
     }
 

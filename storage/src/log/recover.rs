@@ -8,6 +8,7 @@ use std::rc::Rc;
 use thalweg_protocol::KafkaOffset;
 
 use super::PartitionLog;
+use crate::io::PlantedBug;
 use crate::types::HardState;
 
 impl PartitionLog {
@@ -24,7 +25,7 @@ impl PartitionLog {
     /// no vote in that term, because Raft sends a vote only after the hard state is durable.
     pub(crate) fn adopt_last_term(&mut self) {
         let term = self.last_term();
-        if term > self.hard_state.term {
+        if term > self.hard_state.term && !self.shared.disk.has_planted(PlantedBug::EntriesWithoutTerms) {
             self.hard_state = HardState { term, vote: 0, ..self.hard_state };
         }
     }

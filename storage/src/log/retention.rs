@@ -14,7 +14,8 @@ use super::{LogPoint, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
 use crate::types::Term;
 
-/// The limit on log start entries before the flushed index. They stay in memory and in every checkpoint.
+/// The limit on log start entries before the flushed index, which stay in memory and in every checkpoint. Each segment
+/// adds one to it, so that retention alone does not reach it.
 const LOG_START_ENTRIES_MAX: usize = 1024;
 
 /// Applies the topic's retention. Returns the log start if segments were dropped, for the caller to record.
@@ -78,7 +79,7 @@ impl PartitionLog {
 
     fn has_too_many_log_start_entries(&self) -> bool {
         let starts = self.offset_map.entries().filter(|held| held.entry.log_start().is_some());
-        starts.count() > LOG_START_ENTRIES_MAX && !self.is_being_shipped()
+        starts.count() > LOG_START_ENTRIES_MAX + self.segments.len() && !self.is_being_shipped()
     }
 
     fn must_seal_for_log_start_entries(&self) -> bool {

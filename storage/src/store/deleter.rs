@@ -9,6 +9,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
+use super::set_aside::FencedDir;
 use crate::error::StorageError;
 use crate::event::Gate;
 use crate::io::Disk;
@@ -27,6 +28,8 @@ pub(super) struct Deleter {
     /// The sequence of the last `Cleared` record.
     cleared: Cell<WalSequence>,
     doomed: RefCell<Vec<Doomed>>,
+    /// Those that this core has made. The first core also has those from before the start.
+    pub(super) fenced: RefCell<Vec<FencedDir>>,
     gate: Gate,
 }
 
@@ -186,7 +189,7 @@ impl Deleter {
         Ok(())
     }
 
-    fn doom(&self, inner: &Inner, path: PathBuf, is_directory: bool, delay_ms: i64) {
+    pub(super) fn doom(&self, inner: &Inner, path: PathBuf, is_directory: bool, delay_ms: i64) {
         let due = TimestampMs(inner.shared.now().0.saturating_add(delay_ms));
         self.doomed.borrow_mut().push(Doomed { path, is_directory, due });
     }
@@ -272,7 +275,7 @@ impl Deleter {
     }
 
     /// Schedules the removal of directories that were renamed before the last stop, and of unfinished copies, whose
-    /// moves restart.
+    /// moves restart. Also finds the `-fenced` directories.
     pub(super) async fn find_leftovers(&self, inner: &Inner) -> Result<(), StorageError> {
         for log_dir in &inner.config.log_dirs {
             let names = match inner.shared.disk.read_dir(log_dir).await {
@@ -287,6 +290,8 @@ impl Deleter {
                 if is_leftover && core == inner.config.core {
                     self.doom(inner, log_dir.join(&name), true, 0);
                     inner.unfinished_moves.borrow_mut().extend(unfinished);
+                } else if inner.config.core == 0 {
+                    self.fenced.borrow_mut().extend(FencedDir::parse(&log_dir.join(&name)));
                 }
             }
         }

@@ -377,7 +377,7 @@ mod tests {
 
     use super::*;
     use crate::io::sim::SimDisk;
-    use crate::log::{CoreLimits, LogPoint};
+    use crate::log::CoreLimits;
     use crate::types::{EntryKind, RaftIndex, Term};
 
     const GROUP: GroupId = GroupId(7);
@@ -398,10 +398,7 @@ mod tests {
             dir: "/data/t-0".into(),
             voters: vec![1, 2, 3],
             created: TimestampMs(0),
-            start: LogPoint::default(),
-            votes_from: RaftIndex::ZERO,
-            lost_log_term: Term::ZERO,
-            incarnation: Default::default(),
+            ..LogDescriptor::default()
         };
         replay.apply(WalRecord::Create { group: GROUP, descriptor: descriptor.encode() });
         (1..).zip(terms).for_each(|(index, term)| replay.apply(entry(index, term)));

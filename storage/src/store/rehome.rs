@@ -16,6 +16,7 @@ use super::cores::{
 };
 use super::open::{Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
+use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
@@ -48,6 +49,26 @@ pub async fn missing_cores(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<O
     find_missing(disk.as_ref(), log_dirs, &find_cores(disk.as_ref(), log_dirs).await?).await
 }
 
+/// The number of cores of the last start, if a drive is too full for [`rehome`]. With that number the node starts, and
+/// its retention can free space. `None` also if the directories changed or cannot be read.
+pub async fn cores_on_full_drive(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Option<usize> {
+    let mut is_full = false;
+    for dir in log_dirs {
+        let space = disk.space(dir).await.ok()?;
+        is_full |= space.free_bytes < reserve_bytes(space);
+        if staged_cores(disk.as_ref(), &staging_in(dir)).await.ok()?.is_some() {
+            return None;
+        }
+    }
+    let old = find_cores(disk.as_ref(), log_dirs).await.ok()?;
+    let is_whole = find_missing(disk.as_ref(), log_dirs, &old).await.ok()?.is_none();
+    (is_full && is_whole && !old.is_empty() && are_in_place(&old, log_dirs, old.len())).then_some(old.len())
+}
+
+fn are_in_place(found: &[(usize, PathBuf)], log_dirs: &[PathBuf], cores: usize) -> bool {
+    found.iter().cloned().eq((0..cores).map(|core| (core, core_dir(log_dirs, core))))
+}
+
 /// Reassigns groups if the number of cores or the places of their state have changed. Must run alone, before any
 /// [`super::Store::open`].
 ///
@@ -63,8 +84,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     check_all_cores_present(disk.as_ref(), log_dirs, &old, lost).await?;
     let back = take_wanted(&disk, log_dirs, lost).await?;
     let owners = Owners::read(disk.as_ref(), log_dirs).await?;
-    let places = (0..cores).map(|core| (core, core_dir(log_dirs, core)));
-    if back.is_empty() && (old.is_empty() || old.iter().cloned().eq(places)) {
+    if back.is_empty() && (old.is_empty() || are_in_place(&old, log_dirs, cores)) {
         note_count(disk.as_ref(), log_dirs, cores).await?;
         if old.is_empty() {
             return Owners::reset(disk.as_ref(), log_dirs).await;

@@ -1,5 +1,4 @@
-//! Sets aside a replica that is no longer assigned but may hold the only copy of its records. Its files are kept in a
-//! `-stray` directory.
+//! Sets aside a replica that must go, but may hold the only copy of some records. Its files are kept under another name.
 
 use std::path::{Path, PathBuf};
 
@@ -8,25 +7,78 @@ use super::deleter::name_aside;
 use crate::error::StorageError;
 use crate::io::OpenMode;
 use crate::log::{FlushMode, flush};
-use crate::types::GroupId;
+use crate::types::{GroupId, Incarnation};
 
 const MODE: OpenMode = OpenMode { write: true, create_new: false, durable_writes: false };
 
+/// The reason why a replica is set aside.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Aside {
+    /// Recovered metadata lacks the replica. Its `-stray` directory stays until an operator deletes it.
+    Stray,
+    /// A replica of this incarnation replaces it. Its `-fenced` directory stays until [`Store::delete_fenced`].
+    Fenced(Incarnation),
+}
+
+/// A `-fenced` directory.
+pub(super) struct FencedDir {
+    path: PathBuf,
+    group: GroupId,
+    replaced_by: Incarnation,
+}
+
+impl FencedDir {
+    /// Recognises `<topic>-<partition>.<group>-<incarnation>-fenced`.
+    pub(super) fn parse(path: &Path) -> Option<Self> {
+        let (_, suffix) = path.file_name()?.to_str()?.strip_suffix("-fenced")?.rsplit_once('.')?;
+        let (group, incarnation) = (suffix.split_once('-')?.0, suffix.rsplit_once('-')?.1);
+        let group = GroupId(u64::from_str_radix(group, 16).ok()?);
+        Some(Self { path: path.to_path_buf(), group, replaced_by: Incarnation(incarnation.parse().ok()?) })
+    }
+}
+
 impl Store {
-    /// Removes a replica like [`Self::remove`], but keeps its files and returns their new directory. Other programs can
-    /// read them. They include the uncommitted records, because it is no longer known which of those the group
-    /// committed. Returns `None` if the replica has no records or is not on this core. The caller must have stopped
-    /// appending to it.
+    /// Removes replicas like [`Self::remove`], but keeps their files, which other programs can read. The caller must have
+    /// stopped appending.
     ///
-    /// # Errors
-    /// When the disk fails or is full. The replica then stays in the store.
-    pub async fn set_aside(&self, group: GroupId) -> Result<Option<PathBuf>, StorageError> {
+    /// Each replica's result is its new directory, or `None` if it has no records or is not on this core. After an
+    /// error, such as a full disk, the replica stays in the store.
+    pub async fn set_aside(&self, replicas: &[(GroupId, Aside)]) -> Vec<Result<Option<PathBuf>, StorageError>> {
+        // No other replica may be left to tell which records of a stray one were committed.
+        for log in
+            replicas.iter().filter(|(_, reason)| *reason == Aside::Stray).filter_map(|(group, _)| self.log(*group))
+        {
+            let last = log.borrow().last_index();
+            log.borrow_mut().commit(last);
+        }
+        // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
+        let checkpointed = self.inner.checkpoint().await;
+        let mut results = Vec::with_capacity(replicas.len());
+        for (group, reason) in replicas {
+            results.push(self.rename_aside(*group, *reason, checkpointed.clone()).await);
+        }
+        results
+    }
+
+    /// Deletes the `-fenced` directories for which `is_obsolete` holds, given the incarnation that replaces them.
+    pub fn delete_fenced(&self, is_obsolete: impl Fn(GroupId, Incarnation) -> bool) {
+        let deleter = &self.inner.deleter;
+        for dir in deleter.fenced.borrow_mut().extract_if(.., |dir| is_obsolete(dir.group, dir.replaced_by)) {
+            tracing::info!(dir = %dir.path.display(), "deleting the records from before a recovery");
+            deleter.doom(&self.inner, dir.path, true, 0);
+        }
+    }
+
+    async fn rename_aside(
+        &self,
+        group: GroupId,
+        reason: Aside,
+        checkpointed: Result<(), StorageError>,
+    ) -> Result<Option<PathBuf>, StorageError> {
         let Some(log) = self.log(group) else { return Ok(None) };
         let (dir, is_empty, gate) = {
-            let mut log = log.borrow_mut();
-            let last = log.last_index();
-            log.commit(last);
-            let is_empty = log.high_watermark() == log.log_start_offset();
+            let log = log.borrow();
+            let is_empty = log.high_watermark() == log.log_start_offset() || log.is_on_dead_drive();
             (log.descriptor().dir.clone(), is_empty, log.writing.clone())
         };
         let disk = &self.inner.shared.disk;
@@ -34,11 +86,11 @@ impl Store {
             self.remove(group);
             return Ok(None);
         }
-        // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
-        self.inner.checkpoint().await?;
-        flush(&log, FlushMode::Shutdown).await?;
+        checkpointed?;
+        // A damaged log leaves what it has.
+        flush(&log, FlushMode::Shutdown).await.or_else(|error| if error.is_damage() { Ok(()) } else { Err(error) })?;
         self.sync_all_files(&dir).await?;
-        let aside = dir.with_file_name(name_aside(&dir, group, "stray"));
+        let aside = self.unused_name(&dir, group, reason).await;
         let _guard = gate.pass().await;
         self.inner.shared.files.close_matching(|path| path.starts_with(&dir));
         disk.rename(&dir, &aside).await.map_err(StorageError::io("rename", &dir))?;
@@ -46,7 +98,22 @@ impl Store {
             disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
         }
         self.remove(group);
+        self.inner.deleter.fenced.borrow_mut().extend(FencedDir::parse(&aside));
         Ok(Some(aside))
+    }
+
+    /// A group that is set aside repeatedly gets numbered directories.
+    async fn unused_name(&self, dir: &Path, group: GroupId, reason: Aside) -> PathBuf {
+        let fate = match reason {
+            Aside::Stray => "stray".to_owned(),
+            Aside::Fenced(incarnation) => format!("{}-fenced", incarnation.0),
+        };
+        let (mut aside, mut number) = (dir.with_file_name(name_aside(dir, group, &fate)), 1);
+        while self.inner.shared.disk.read_dir(&aside).await.is_ok() {
+            number += 1;
+            aside = dir.with_file_name(name_aside(dir, group, &format!("{number}-{fate}")));
+        }
+        aside
     }
 
     /// Syncs all files in `dir`, because later checkpoints will not hold their fragments.

@@ -3,6 +3,7 @@
 
 use super::Inner;
 use crate::error::StorageError;
+use crate::io::DiskSpace;
 
 /// One part in this many of a drive is reserved for the store: flushes of accepted entries, checkpoints, and the log
 /// starts that retention records.
@@ -12,6 +13,10 @@ const RESERVE_MAX_BYTES: u64 = 256 << 20;
 /// Between two checks, all cores together append about one part in this many of the reserve. Each byte may be written
 /// twice: to the write-ahead log and to a segment.
 const CHECKS_PER_RESERVE: u64 = 8;
+
+pub(super) fn reserve_bytes(space: DiskSpace) -> u64 {
+    (space.total_bytes / RESERVE_SHARE).min(RESERVE_MAX_BYTES)
+}
 
 impl Inner {
     /// Whether enough was appended since the last check to require another.
@@ -33,7 +38,7 @@ impl Inner {
         for dir in &self.config.log_dirs {
             let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
             let free_bytes = space.free_bytes.saturating_sub(owed_bytes);
-            let reserve = (space.total_bytes / RESERVE_SHARE).min(RESERVE_MAX_BYTES);
+            let reserve = reserve_bytes(space);
             is_low |= free_bytes < if was_full { 2 * reserve } else { reserve };
             has_room_for_wal &= free_bytes >= 2 * reserve + wal_files;
             look_after = look_after.min(reserve / CHECKS_PER_RESERVE / cores);

@@ -13,7 +13,6 @@ use thalweg_protocol::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId};
 use super::*;
 use crate::io::sim::{SimDisk, SimFaults, SimRandom};
 use crate::io::yield_now;
-use crate::log::LogPoint;
 use crate::types::{EntryKind, Term};
 
 mod compaction;
@@ -66,10 +65,7 @@ pub(super) fn descriptor(group: u64) -> LogDescriptor {
         dir: PathBuf::from(format!("/data/t-{group}")),
         voters: vec![1],
         created: NOW,
-        start: LogPoint::default(),
-        votes_from: RaftIndex::ZERO,
-        lost_log_term: Term::ZERO,
-        incarnation: Default::default(),
+        ..LogDescriptor::default()
     }
 }
 

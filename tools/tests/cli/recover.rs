@@ -74,4 +74,31 @@ fn lost_nodes_that_return_with_longer_logs_copy_the_recovered_partition() {
     nodes.node(kept).stop();
     run(&["produce", "t", "without the kept node"]).ok();
     assert_eq!(run(&["consume", "t", "-e"]).ok(), "before\nafter\nwithout the kept node\n");
+    for lost in [first, second] {
+        nodes.get(lost).await_log("is kept aside until its replacement has caught up");
+        nodes.get(lost).await_log("deleting the records from before a recovery");
+    }
+}
+
+#[test]
+fn a_partition_without_any_replica_continues_empty() {
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1));
+    let bootstrap = nodes.bootstrap();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    run(&["topic", "create", "sole", "--replication-factor", "1"]).ok();
+    run(&["produce", "sole", "lost"]).ok();
+    let topic = run(&["topic", "describe", "sole", "--json"]).json();
+    let node = topic["topics"][0]["partitions"][0]["replicas"][0].as_i64().unwrap();
+    nodes.node(node).kill9();
+    std::fs::remove_dir_all(nodes.get(node).data_dir()).unwrap();
+    nodes.node(node).restart();
+    eventually(|| {
+        let report = run(&["cluster", "recover"]);
+        report.text().contains("no replica is left").then_some(()).ok_or(report.to_string())
+    });
+    let keep = ["cluster", "recover", "sole:0", "--keep", &node.to_string(), "--execute"];
+    assert!(run(&keep[..5]).ok().contains("starts an empty partition"));
+    run(&keep).ok();
+    run(&["produce", "sole", "after"]).ok();
+    assert_eq!(run(&["consume", "sole", "-e"]).ok(), "after\n");
 }

@@ -86,6 +86,13 @@ impl ClusterImage {
         self.forks.iter().any(|fork| fork.lost(group)) || self.partition_of_group(group).is_some_and(is_moved)
     }
 
+    /// Whether commands that only the lost nodes had may have removed this assigned replica from `node`. Its group may
+    /// then rely on votes and acknowledgements that the node has forgotten.
+    pub fn may_have_been_removed(&self, info: &PartitionInfo, node: i32) -> bool {
+        let is_before = |fork: &Fork| info.group.0 <= fork.group && info.recovery.incarnation.0 <= fork.version;
+        self.generation.node != node && self.forks.iter().any(is_before)
+    }
+
     /// Starts a new generation after the controller lost its majority.
     pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32]) -> Outcome {
         if generation > self.generation {

@@ -61,6 +61,7 @@ impl Run {
             let Some((header, batch)) = self.any(&batches) else { return Ok(()) };
             self.corruption.batches.insert((group, header.base_offset.0));
             bytes = match has_checksums {
+                true if self.random.one_in(2) => batch.start..batch.start + CRC_COVERS_FROM,
                 true if self.random.one_in(2) => batch.start..batch.start + BatchHeader::LEN,
                 true => batch,
                 false => batch.start + CRC_COVERS_FROM..batch.end,
@@ -68,6 +69,9 @@ impl Run {
         }
         self.model.seen.note(if in_segment { Count::CorruptBatches } else { Count::CorruptIndexes });
         self.flip_bit(at, &path, bytes);
+        if self.random.one_in(4) {
+            core.fetch(group, 0, 1 << 20);
+        }
         Ok(())
     }
 
@@ -94,7 +98,7 @@ impl Run {
         // After a crash, a corrupt last block of the write-ahead log looks like a torn write.
         assert!(self.machines[at].shut_down());
         let dir = Path::new(DATA_DIR).join(if self.random.one_in(3) { "controller" } else { "thalweg" });
-        let (path, content) = self.any(&files(&self.machines[at].disk, &dir)).unwrap();
+        let Some((path, content)) = self.any(&files(&self.machines[at].disk, &dir)) else { return Ok(()) };
         let used = content.iter().rposition(|byte| *byte != 0).map_or(content.len(), |last| last + 1);
         self.model.seen.note(Count::CorruptNodeFiles);
         self.flip_bit(at, &path, 0..used);

@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
-use thalweg_broker::controller::GROUP;
+use thalweg_broker::controller::{self, GROUP};
+use thalweg_broker::replication::recovery::Refusal;
 use thalweg_broker::replication::{ReplicaHost as _, recovery};
-use thalweg_model::metadata::ClusterLevel;
+use thalweg_model::metadata::{ClusterLevel, Generation, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
 
 use crate::machine::Machine;
-use crate::model::Verdict;
+use crate::model::{History, Verdict};
+use crate::operator::INTERNAL;
 use crate::run::{FOUNDERS, HOSTS, Run, user_groups};
 use crate::seen::Count;
 
 /// The longest absence of a lost host, in steps.
 const ABSENCE_STEPS_MAX: usize = 2500;
+const RECOVERY_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl Run {
     /// The drive without the write-ahead log dies.
@@ -46,7 +49,7 @@ impl Run {
     /// Creates a partition whose only replica is on a host that is down, and will return with another disk.
     pub(crate) fn create_topic_on_wiped_host(&mut self) -> Verdict {
         let (image, Some(leader)) = (self.model.image(), self.leader(GROUP)) else { return Ok(()) };
-        let is_wiped = |machine: &&Machine| machine.joined_at.is_none() && image.brokers.contains_key(&machine.node.0);
+        let is_wiped = |machine: &&Machine| machine.lineage.is_none() && image.brokers.contains_key(&machine.node.0);
         let wiped =
             self.machines.iter().find(is_wiped).map(|machine| machine.node).filter(|node| leader.is_node_down(*node));
         // A dead drive would destroy the only copy.
@@ -67,14 +70,19 @@ impl Run {
         if !self.hazards.loses_majorities {
             return Ok(());
         }
-        let is_absent = self.machines.iter().any(|machine| machine.down_until > self.steps);
-        if is_absent || self.random.one_in(2) {
+        if self.is_controller_lost() {
+            // Hosts that are only cut off make changes that the recovery will lose.
+            self.operate()?;
+        }
+        if self.is_any_absent() || self.random.one_in(2) {
+            self.recover_metadata(at);
             self.recover(at);
         } else if at < FOUNDERS.len() && self.random.one_in(2) {
-            // The controller keeps its majority.
-            let (lost, until) = ([at, FOUNDERS.len()], self.steps + self.below(ABSENCE_STEPS_MAX));
+            // The last host has no vote in the controller's group.
+            let other = if self.hazards.loses_controller { (at + 1) % FOUNDERS.len() } else { FOUNDERS.len() };
+            let (lost, until) = ([at, other], self.steps + self.below(ABSENCE_STEPS_MAX));
             lost.iter().for_each(|at| self.machines[*at].down_until = until);
-            match self.random.one_in(3) {
+            match self.random.one_in(2) {
                 true => self.network.isolate(&HOSTS, &lost.map(|at| HOSTS[at])),
                 false => lost.into_iter().try_for_each(|at| self.crash(at))?,
             }
@@ -82,9 +90,60 @@ impl Run {
         Ok(())
     }
 
+    fn is_any_absent(&self) -> bool {
+        self.machines.iter().any(|machine| machine.down_until > self.steps)
+    }
+
+    pub(crate) fn is_controller_lost(&self) -> bool {
+        self.hazards.loses_controller && self.is_any_absent()
+    }
+
+    /// Runs `cluster recover --metadata`, which may be premature. The kept log may lack any number of commands, but has
+    /// none that the others have replaced (docs/known-issues.md), and the coordinators' partitions exist.
+    fn recover_metadata(&mut self, at: usize) {
+        let at = self.kept_metadata.unwrap_or(at);
+        let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
+        let Some(log) = core.store.log(GROUP).filter(|_| self.hazards.loses_controller) else { return };
+        let (first, log, image) = (Generation::default(), log.borrow(), core.controller.image());
+        let is_prefix = self.model.is_entry_committed(History::of_metadata(first), log.last_index(), log.last_term());
+        let internal = image.topics.values().filter(|topic| topic.internal).flat_map(|topic| &topic.partitions);
+        let exists =
+            |info: &&PartitionInfo| info.replicas.iter().all(|node| self.model.has_replica(NodeId(*node), info.group));
+        let is_needed = core.controller_leader.get().is_none_or(|leader| core.is_node_down(leader));
+        if is_prefix
+            && is_needed
+            && internal.filter(exists).count() == INTERNAL.len()
+            && core.generations.own() == first
+        {
+            self.kept_metadata = Some(at);
+            let host = core.clone();
+            core.spawn(async move { _ = controller::recovery::keep_here(&host).await });
+        }
+    }
+
+    /// Recovers the leaderless partitions, also without any replica. A recovery of the metadata can leave them, if it
+    /// loses deletions or reassignments.
+    pub(crate) fn recover_after_lost_metadata(&self) {
+        let Some(core) = self.leader(GROUP).filter(|core| !core.metadata().generation.is_first()) else { return };
+        let image = core.metadata();
+        for info in user_groups(&image).into_iter().filter_map(|group| image.partition_of_group(group)) {
+            let (host, group, first) = (core.clone(), info.group, info.replicas[0]);
+            if self.leader(group).is_none() {
+                core.spawn(async move {
+                    if recovery::recover(&host, group, None, RECOVERY_TIME_MAX).await == Err(Refusal::NoReplica) {
+                        _ = recovery::recover(&host, group, Some(first), RECOVERY_TIME_MAX).await;
+                    }
+                });
+            }
+        }
+    }
+
     fn recover(&mut self, at: usize) {
         let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
         let image = core.metadata();
+        if self.hazards.loses_controller && image.generation.is_first() {
+            return;
+        }
         for info in user_groups(&image).into_iter().filter_map(|group| image.partition_of_group(group)) {
             if !recovery::has_leader(&core, info) {
                 let (host, group) = (core.clone(), info.group);
@@ -92,12 +151,12 @@ impl Run {
                 let has_log = |node: &i32| self.machines[usize::try_from(*node).unwrap()].intact_log(group).is_some();
                 let holders: Vec<i32> = info.holders().into_iter().filter(has_log).collect();
                 let node = self.any(&holders).filter(|_| self.random.one_in(3));
-                core.spawn(async move { _ = recovery::recover(&host, group, node, Duration::from_secs(1)).await });
+                core.spawn(async move { _ = recovery::recover(&host, group, node, RECOVERY_TIME_MAX).await });
             }
         }
     }
 
-    /// Whether all voters but this host have what is committed: not as their leader believes, but on their disks.
+    /// Whether the disks of all other voters have the committed entries, whatever their leader believes.
     fn others_have_all(&self, group: GroupId, node: NodeId) -> Option<bool> {
         let leader = self.leader(group)?;
         let raft = leader.replicas.raft.borrow();
@@ -109,7 +168,7 @@ impl Run {
         Some(members.voters_outgoing.is_empty() && others.into_iter().all(|voter| whole.contains(voter)))
     }
 
-    /// Whether every group has enough voters without this host, none of which is still to catch up with what a lost one promised.
+    /// Whether every group keeps two complete voters without this host.
     pub(super) fn can_spare(&self, node: NodeId) -> bool {
         let id = raft_id(node);
         let is_whole = |group: GroupId| {
@@ -125,11 +184,11 @@ impl Run {
             let is_home = |node: &i32| info.seat(*node).is_some_and(|seat| Some(seat.home) == home(node));
             !info.is_reassigning() && info.replicas.iter().all(is_home)
         });
-        // Topics that are made now must not count on disks that are gone.
+        // New topics must not be placed on disks that are gone.
         let is_known = |machine: &Machine| {
             image.brokers.get(&machine.node.0).is_some_and(|broker| broker.directory_id == machine.directory)
         };
-        let all_in = self.machines.iter().all(|machine| machine.joined_at.is_some() && is_known(machine));
+        let all_in = self.machines.iter().all(|machine| machine.lineage.is_some() && is_known(machine));
         all_in
             && settled
             && [GROUP].into_iter().chain(partitions.iter().map(|info| info.group)).all(|it| is_whole(it) == Some(true))

@@ -10,8 +10,12 @@ use thalweg_storage::io::sim::SimRandom;
 
 pub(super) use self::corruption::Corruption;
 use super::model::Verdict;
+use super::process::Tear;
 use super::run::{HOSTS, Run};
 use super::seen::Count;
+
+/// Enough to write the entries of a [`Tear`].
+const TEAR_POLLS: u64 = 20;
 
 /// The faults of one run that destroy data. Together they could destroy every copy of a record.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +27,8 @@ pub(super) struct Hazards {
     corrupts: bool,
     /// Partitions are recovered from a single replica.
     pub(super) loses_majorities: bool,
+    /// The metadata is recovered too, before any partition.
+    pub(super) loses_controller: bool,
     /// The cluster starts at this level, and is upgraded during the run.
     pub(super) first_level: ClusterLevel,
 }
@@ -36,6 +42,7 @@ impl Hazards {
             loses_drives: !loses_majorities && !corrupts,
             corrupts: !loses_majorities && corrupts,
             loses_majorities,
+            loses_controller: loses_majorities && random.one_in(2),
             first_level: if is_older { ClusterLevel::FULL_NODES } else { ClusterLevel::INCARNATIONS },
         }
     }
@@ -45,6 +52,10 @@ impl Run {
     pub(super) fn crash(&mut self, at: usize) -> Verdict {
         let (power_cut, polls) = (self.random.one_in(2), self.random.below(6));
         let Some(process) = &mut self.machines[at].live else { return self.end_process(at, power_cut) };
+        if polls == 0 && process.first().tear.get() == Tear::None {
+            process.first().tear.set(Tear::Planned);
+            return Ok(());
+        }
         // A few polls leave writes in flight.
         process.go_on(Some(polls));
         self.model.seen.note(Count::Crashes);
@@ -74,8 +85,15 @@ impl Run {
         Ok(())
     }
 
-    /// Ends a process that has met a fatal error.
+    /// Ends a process that has met a fatal error or its planned crash.
     pub(super) fn end_failed(&mut self, at: usize) -> Verdict {
+        if let Some(process) =
+            self.machines[at].live.as_mut().filter(|process| process.first().tear.get() == Tear::Done)
+        {
+            process.go_on(Some(TEAR_POLLS));
+            self.model.seen.note(Count::TornTerms);
+            return self.end_process(at, false);
+        }
         let failure = self.machines[at].live.as_ref().and_then(|process| process.first().failure.borrow().clone());
         let Some(failure) = failure else { return Ok(()) };
         tracing::warn!(node = %self.machines[at].node, error = %failure, "a process fails");

@@ -27,6 +27,14 @@ impl Run {
         self.turn(at)
     }
 
+    /// Sometimes takes the last byte, before storage can notice.
+    pub(crate) fn fill_during_migration(&mut self, at: usize) {
+        if !self.is_calm && self.machines.iter().all(|machine| machine.room == Room::Plenty) && self.random.one_in(4) {
+            self.machines[at].room = Room::None;
+            self.machines[at].leave_free(0);
+        }
+    }
+
     /// Runs storage's periodic work: the check of free space, and retention.
     fn look_for_room(&self, at: usize) {
         self.on_cores(at, async |core| {
@@ -47,7 +55,7 @@ impl Run {
         self.model.seen.add(Count::RoomsMade, has_room_again && machine.room == Room::Nearly);
     }
 
-    /// After healing a host may still be without room: it is to lead nothing that others could, and then gets some.
+    /// A host whose drive is still full after the other faults must transfer its leaderships. It then gets space.
     pub(crate) fn relieve(&mut self, round: usize) -> Verdict {
         let Some(at) = self.machines.iter().position(|machine| machine.room == Room::None) else { return Ok(()) };
         let Some(cores) = self.machines[at].live.as_ref().map(|process| process.cores.clone()) else {
@@ -69,7 +77,7 @@ impl Run {
                 let why = format!("its storage is full: {is_full}, {free_bytes} bytes are free{}", self.standing());
                 return Err(format!("host {} has no room, and still leads {leads:?}; {why}", core.birth.node));
             }
-            // It gave up files of its own before it looked, and that was enough.
+            // It deleted enough of its own files before it checked the space.
             self.machines[at].leave_room(Room::Plenty, &mut self.random);
         }
         Ok(())

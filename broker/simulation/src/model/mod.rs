@@ -5,12 +5,12 @@ mod records;
 mod tests;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
@@ -35,6 +35,11 @@ impl History {
     pub(super) fn of(log: &PartitionLog) -> Self {
         Self { group: log.group(), incarnation: log.descriptor().incarnation }
     }
+
+    /// Each generation of the controller's log is a history.
+    pub(super) fn of_metadata(generation: Generation) -> Self {
+        Self { group: GroupId::CONTROLLER, incarnation: Incarnation(generation.pack()) }
+    }
 }
 
 /// An event on a host.
@@ -49,6 +54,8 @@ pub(super) enum Observation {
     Deleted(History, i64),
     Read(History, Read),
     Migrated,
+    /// The log was removed or set aside.
+    Removed(GroupId),
 }
 
 /// A transaction whose outcome its producer has learned.
@@ -81,6 +88,8 @@ pub(super) struct Model {
     histories: BTreeMap<History, Facts>,
     /// The last known history and high watermark of each replica.
     replicas: BTreeMap<(NodeId, GroupId), (History, i64)>,
+    /// Replicas that were removed with committed records.
+    removed: BTreeSet<(NodeId, History)>,
     uncommitted: BTreeMap<(NodeId, GroupId), Vec<Bytes>>,
     leaders: BTreeMap<(GroupId, LeaderEpoch), NodeId>,
     ended: Vec<Transaction>,
@@ -103,6 +112,11 @@ impl Model {
             Observation::Deleted(history, offset) => {
                 raise(&mut self.facts(history).answered_start, offset);
                 self.seen.note(Count::Deletions);
+            }
+            Observation::Removed(group) => {
+                let removed = self.replicas.remove(&(host, group)).filter(|(_, high_watermark)| *high_watermark > 0);
+                self.removed.extend(removed.map(|(history, _)| (host, history)));
+                self.uncommitted.remove(&(host, group));
             }
             Observation::Migrated => self.seen.note(Count::Migrations),
         }
@@ -140,7 +154,8 @@ impl Model {
                 ..Facts::default()
             };
             self.histories.insert(history, facts);
-            self.seen.note(Count::Recoveries);
+            let is_metadata = history.group == GroupId::CONTROLLER;
+            self.seen.note(if is_metadata { Count::MetadataRecoveries } else { Count::Recoveries });
         }
         self.facts(history)
     }
@@ -175,6 +190,9 @@ impl Model {
             return Err(format!(
                 "host {host} has a last stable offset beyond its high watermark in {history:?}: {view:?}"
             ));
+        }
+        if view.end == 0 && view.votes_from == RaftIndex::ZERO && self.removed.contains(&(host, history)) {
+            return Err(format!("host {host} has removed its replica of {history:?}, and votes with an empty log"));
         }
         let cleanup = self.cleanup(history.group);
         let facts = self.advance(host, history, view.high_watermark);
@@ -277,6 +295,21 @@ impl Model {
         self.ended.push(transaction);
     }
 
+    pub(super) fn is_entry_committed(&self, history: History, index: RaftIndex, term: Term) -> bool {
+        self.histories.get(&history).and_then(|facts| facts.entries.get(&index)).is_some_and(|entry| entry.term == term)
+    }
+
+    /// Whether this host has opened a replica of the group.
+    pub(super) fn has_replica(&self, host: NodeId, group: GroupId) -> bool {
+        self.replicas.contains_key(&(host, group))
+    }
+
+    /// Whether a recovery of the metadata has undone the deletion of this partition.
+    fn was_deleted(&self, group: GroupId) -> bool {
+        let exists = self.images.values().map(|image| image.groups.contains_key(&group));
+        exists.skip_while(|exists| !exists).any(|exists| !exists)
+    }
+
     /// Whether these bytes are the committed batch at their offset.
     pub(super) fn is_committed(&self, history: History, batch: &[u8]) -> bool {
         self.histories.get(&history).is_some_and(|facts| facts.records.contains(batch))
@@ -289,8 +322,9 @@ impl Model {
         if !facts.acknowledged.is_empty() {
             facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
         }
-        // A recovery may lose batches and markers.
-        for transaction in self.ended.iter().filter(|_| history.incarnation == Incarnation::ZERO) {
+        // A recovery may lose batches and markers, and a deleted partition gets no markers.
+        let is_whole = history.incarnation == Incarnation::ZERO && !self.was_deleted(history.group);
+        for transaction in self.ended.iter().filter(|_| is_whole) {
             let told = if transaction.commit { Marker::Commit } else { Marker::Abort };
             for (_, offset) in transaction.written.iter().filter(|(group, _)| *group == history.group) {
                 let found = facts.records.marker_after(transaction.producer, *offset);

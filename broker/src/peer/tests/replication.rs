@@ -5,7 +5,7 @@ use thalweg_protocol::records::{BatchBuilder, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
-use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::log::LogDescriptor;
 
 use super::*;
 use crate::replication::lifecycle;
@@ -24,10 +24,7 @@ fn create(node: &TestNode) {
             dir: core.shared.place("replicated", index),
             voters: (1..=3).map(|node| raft_id(NodeId(node))).collect(),
             created: core.now(),
-            start: LogPoint::default(),
-            votes_from: thalweg_raft_types::RaftIndex::ZERO,
-            lost_log_term: thalweg_raft_types::Term::ZERO,
-            incarnation: Default::default(),
+            ..LogDescriptor::default()
         };
         lifecycle::open(&core, lifecycle::create(&core, GROUP, descriptor).await.unwrap());
     });

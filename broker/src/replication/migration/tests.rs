@@ -11,7 +11,7 @@ use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{PartitionIndex, TimestampMs};
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use thalweg_storage::io::sim::{SimDisk, SimFaults, polls};
-use thalweg_storage::log::{DirectAppends, LogConfig, LogDescriptor, LogPoint, read_entries};
+use thalweg_storage::log::{DirectAppends, LogConfig, LogDescriptor, read_entries};
 use thalweg_storage::store::{Lost, Owners, Store, StoreConfig, rehome};
 use thalweg_storage::types::WalSequence;
 use thalweg_storage::wal::WalConfig;
@@ -93,10 +93,7 @@ impl Node {
             dir: "/data/t-0".into(),
             voters: vec![1],
             created: TimestampMs(0),
-            start: LogPoint::default(),
-            votes_from: RaftIndex::ZERO,
-            lost_log_term: Term::ZERO,
-            incarnation: thalweg_raft_types::Incarnation::ZERO,
+            ..LogDescriptor::default()
         };
         node.pool.run_until(node.stores[0].create(GROUP, descriptor, LogConfig::default())).unwrap();
         node.stores[0].persist_hard_state(GROUP, HardState { term: Term(1), vote: 1, commit: RaftIndex::ZERO });

@@ -8,12 +8,13 @@ mod plan;
 use std::sync::Arc;
 
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
 pub use self::plan::Plan;
@@ -36,6 +37,10 @@ impl<H: ReplicaHost> Local for H {
 
     fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
         self.store().log(group).map(|log| log.borrow().descriptor().incarnation)
+    }
+
+    fn topic_id(&self, group: GroupId) -> Option<Uuid> {
+        self.store().log(group).map(|log| Uuid::from_bytes(log.borrow().descriptor().topic_id))
     }
 
     fn groups(&self) -> Vec<GroupId> {
@@ -65,10 +70,10 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     for (group, _) in plan.changes.iter().filter(|(_, change)| *change != Change::Configure) {
         lifecycle::close(host, *group);
     }
-    let mut recovered = Vec::new();
+    let (mut recovered, mut aside) = (Vec::new(), Vec::new());
     for (group, change) in plan.changes.iter().copied() {
         match change {
-            Change::SetAside => set_aside(host, group).await,
+            Change::SetAside(reason) => aside.push((group, reason)),
             Change::Remove => remove(host, image, group),
             Change::Fence => {}
             Change::Recover => {
@@ -80,6 +85,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     }
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
+    set_aside(host, aside).await;
     if plan.before.brokers != image.brokers {
         // A node may have lost its replicas.
         replicas.groups_where(|partition| partition.leads()).into_iter().for_each(|group| members::note(host, group));
@@ -93,7 +99,8 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
     for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
         tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
     }
-    for group in plan.creations.iter().copied() {
+    // A stopping core may have left a log that was to be set aside.
+    for group in plan.creations.iter().copied().filter(|group| host.store().log(*group).is_none()) {
         if let Err(error) = create_replica(host, image, group).await {
             postpone_for_space(host, image, group, &error);
         }
@@ -117,22 +124,50 @@ fn remove(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
     host.store().remove(group);
 }
 
-/// Retries until it succeeds, because a later replica could reuse the directory.
-async fn set_aside(host: &impl ReplicaHost, group: GroupId) {
-    while !host.is_stopping() {
-        let Some(descriptor) = host.store().log(group).map(|log| log.borrow().descriptor().clone()) else { return };
-        match host.store().set_aside(group).await {
-            Ok(Some(dir)) => tracing::warn!(
-                topic = %descriptor.topic, partition = descriptor.partition.0, dir = %dir.display(),
-                "the recovered metadata lacks this replica: its records are kept aside; read them with `thalweg log dump`"
-            ),
-            Ok(None) => {}
-            Err(error) => {
-                tracing::error!(%group, %error, "cannot set aside a replica that the recovered metadata lacks; retrying");
-                host.sleep(REMOVAL_RETRY_INTERVAL).await;
+/// Retries until it succeeds, because a later replica could reuse the directory. Only a full drive costs a fenced log:
+/// its replacement needs the space.
+async fn set_aside(host: &impl ReplicaHost, mut replicas: Vec<(GroupId, Aside)>) {
+    while !replicas.is_empty() && !host.is_stopping() {
+        let results = host.store().set_aside(&replicas).await;
+        for ((group, reason), result) in std::mem::take(&mut replicas).into_iter().zip(results) {
+            match (result, reason) {
+                (Ok(None), _) => {}
+                (Ok(Some(dir)), Aside::Stray) => tracing::warn!(
+                    dir = %dir.display(),
+                    "the recovered metadata lacks this replica: its records are kept aside; read them with `thalweg log dump`"
+                ),
+                (Ok(Some(dir)), Aside::Fenced(_)) => tracing::warn!(
+                    dir = %dir.display(),
+                    "a replica from before the partition's recovery is kept aside until its replacement has caught up"
+                ),
+                (Err(error @ StorageError::SyncFailed { .. }), _) => return host.fail_storage(error),
+                (Err(error), Aside::Fenced(_)) if error.is_disk_full() => {
+                    tracing::warn!(%group, %error, "removing a replica from before the partition's recovery");
+                    host.store().remove(group);
+                }
+                (Err(error), _) => {
+                    tracing::error!(%group, %error, "cannot set a replica aside; retrying");
+                    replicas.push((group, reason));
+                }
             }
         }
+        if !replicas.is_empty() {
+            host.sleep(REMOVAL_RETRY_INTERVAL).await;
+        }
     }
+}
+
+/// Deletes the fenced logs that were set aside and are replaced, or all of them if a drive is full.
+pub(super) fn delete_fenced(host: &impl ReplicaHost) {
+    let (replicas, image, is_full) = (host.replicas(), host.metadata(), host.store().is_disk_full());
+    if replicas.is_reconciled() {
+        host.store().delete_fenced(|group, by| is_full || plan::is_replaced(&image, replicas.node, group, by));
+    }
+}
+
+/// See [`Reconciler::report_distrusted`].
+pub(super) fn report_distrusted(host: &impl ReplicaHost) -> Vec<Command> {
+    host.replicas().reconciler.borrow().report_distrusted(host.replicas().node)
 }
 
 fn begin_incarnation(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {

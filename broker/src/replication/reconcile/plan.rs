@@ -1,13 +1,17 @@
 //! Decides what a core does with its replicas when the image changes. Sans-IO.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
-use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo, Seat, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_storage::store::Aside;
 use uuid::Uuid;
+
+/// A directory id that no node has.
+const NO_DIRECTORY: Uuid = Uuid::max();
 
 /// What a core has, and who it is.
 pub(super) trait Local {
@@ -16,6 +20,7 @@ pub(super) trait Local {
     fn owns(&self, group: GroupId) -> bool;
     /// The incarnation of the group's log, open or not.
     fn incarnation(&self, group: GroupId) -> Option<Incarnation>;
+    fn topic_id(&self, group: GroupId) -> Option<Uuid>;
     /// The groups that have logs.
     fn groups(&self) -> Vec<GroupId>;
 }
@@ -23,8 +28,8 @@ pub(super) trait Local {
 /// A step that needs no other core. These come first, because a recreated topic reuses its directory names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Change {
-    /// Keep the files under another name: recovered metadata lacks the replica, but no command deleted it.
-    SetAside,
+    /// Remove the replica, but keep its files under another name.
+    SetAside(Aside),
     Remove,
     /// Close a replica of an earlier incarnation, and keep its log in case the kept replica fails too.
     Fence,
@@ -68,6 +73,8 @@ pub(in crate::replication) struct Reconciler {
     /// Replicas to create even if their topics do not change.
     postponed: BTreeSet<GroupId>,
     lacks_space: bool,
+    /// Missing replicas that may have existed before a recovery of the metadata. Each waits for another seat.
+    distrusted: BTreeMap<GroupId, (Seat, Incarnation)>,
 }
 
 impl Reconciler {
@@ -77,6 +84,9 @@ impl Reconciler {
         self.lacks_space &= self.has_postponed();
         groups.append(&mut self.postponed);
         let is_other_history = before.generation < image.generation;
+        if is_other_history {
+            groups.extend(image.groups.keys());
+        }
         if before.version == 0 && image.version > 0 || is_other_history {
             // Replicas may have been deleted or reassigned while this node was down.
             groups.extend(local.groups().into_iter().filter(|group| *group != GroupId::CONTROLLER));
@@ -84,18 +94,26 @@ impl Reconciler {
         let mut plan =
             Plan { before, image, deleted_topics, changes: Vec::new(), creations: Vec::new(), lost: Vec::new() };
         for group in groups.into_iter().filter(|group| local.owns(*group)) {
-            let info = plan.image.partition_of_group(group);
+            let (me, info) = (local.node().0, plan.image.partition_of_group(group));
             let change = local.incarnation(group).map(|own| match change_for(info, own, local) {
-                Change::Remove if is_other_history && plan.image.may_be_lost_history(group, local.node().0) => {
-                    Change::SetAside
+                _ if is_other_history && is_of_other_topic(&plan.image, group, local) => Change::SetAside(Aside::Stray),
+                Change::Remove if is_other_history && plan.image.may_be_lost_history(group, me) => {
+                    Change::SetAside(Aside::Stray)
                 }
                 change => change,
             });
             plan.changes.extend(change.map(|change| (group, change)));
-            let is_missing = matches!(change, None | Some(Change::Remove));
-            let Some(info) = info.filter(|info| is_missing && info.replicas.contains(&local.node().0)) else {
+            let distrusted = self.distrusted.remove(&group);
+            let is_missing = matches!(change, None | Some(Change::Remove | Change::SetAside(_)));
+            let Some((info, seat)) = info.filter(|_| is_missing).and_then(|info| Some((info, *info.seat(me)?))) else {
                 continue;
             };
+            let place = (seat, info.recovery.incarnation);
+            let is_suspect = is_other_history && plan.image.may_have_been_removed(info, me);
+            if (is_suspect || distrusted == Some(place)) && info.may_open(me, local.directory()).is_some() {
+                self.distrusted.insert(group, place);
+                continue;
+            }
             match obstacle(&plan.image, info, local) {
                 None => plan.creations.push(group),
                 Some(Obstacle::Lost) => plan.lost.push(group),
@@ -104,6 +122,16 @@ impl Reconciler {
             }
         }
         plan
+    }
+
+    /// Commands that mark the distrusted replicas as lost. Their leaders then add them again, like those of a wiped node.
+    pub(super) fn report_distrusted(&self, node: NodeId) -> Vec<Command> {
+        let report = |group: &GroupId| {
+            let (name, index) = self.planned.groups.get(group)?;
+            let id = self.planned.topic(name)?.id;
+            Some(Command::ReseatReplica { id, partition: index.0, node_id: node.0, directory_id: NO_DIRECTORY })
+        };
+        self.distrusted.keys().filter_map(report).collect()
     }
 
     /// Includes the group in the next plan. Returns whether the shortage is new.
@@ -140,9 +168,29 @@ fn change_for(info: Option<&PartitionInfo>, own: Incarnation, local: &impl Local
     match (info.replicas.contains(&me), own < info.recovery.incarnation) {
         (true, false) => Change::Configure,
         (true, true) if info.is_recovered_from(me, local.directory()) => Change::Recover,
-        (false, true) if info.kept_of.contains(&me) => Change::Fence,
-        (true, true) | (false, _) => Change::Remove,
+        (true, true) => Change::SetAside(Aside::Fenced(info.recovery.incarnation)),
+        (false, true) if !is_complete(info) => Change::Fence,
+        (false, _) => Change::Remove,
     }
+}
+
+/// Whether the partition has all its replicas.
+fn is_complete(info: &PartitionInfo) -> bool {
+    info.kept_of.is_empty() && !info.is_reassigning()
+}
+
+/// Two histories of the metadata may have given one group id to different topics.
+fn is_of_other_topic(image: &ClusterImage, group: GroupId, local: &impl Local) -> bool {
+    let topic = image.groups.get(&group).and_then(|(name, _)| image.topic(name));
+    topic.is_some_and(|topic| Some(topic.id) != local.topic_id(group))
+}
+
+/// Whether a fenced log on `node` may be deleted, because its replacement is complete or its topic was deleted. If a
+/// second recovery interrupted the replacement, the log stays: it may have more records than the partition.
+pub(super) fn is_replaced(image: &ClusterImage, node: NodeId, group: GroupId, replaced_by: Incarnation) -> bool {
+    let Some(info) = image.partition_of_group(group) else { return !image.may_be_lost_history(group, node.0) };
+    let has_caught_up = info.target().contains(&node.0) && !info.adding.contains(&node.0);
+    info.recovery.incarnation == replaced_by && (has_caught_up || is_complete(info))
 }
 
 fn obstacle(image: &ClusterImage, info: &PartitionInfo, local: &impl Local) -> Option<Obstacle> {
@@ -157,137 +205,4 @@ fn obstacle(image: &ClusterImage, info: &PartitionInfo, local: &impl Local) -> O
 }
 
 #[cfg(test)]
-mod tests {
-    #![expect(clippy::unwrap_used, reason = "tests")]
-
-    use std::collections::BTreeMap;
-
-    use thalweg_model::metadata::{ClusterLevel, Command};
-
-    use super::*;
-
-    const TOPIC: Uuid = Uuid::from_u128(1);
-    const GROUP: GroupId = GroupId(1);
-
-    /// One node, which carries out its plans at once. Its directory id is nil.
-    struct Node {
-        id: i32,
-        image: ClusterImage,
-        reconciler: Reconciler,
-        logs: BTreeMap<GroupId, Incarnation>,
-    }
-
-    impl Local for Node {
-        fn node(&self) -> NodeId {
-            NodeId(self.id)
-        }
-
-        fn directory(&self) -> Uuid {
-            Uuid::nil()
-        }
-
-        fn owns(&self, _: GroupId) -> bool {
-            true
-        }
-
-        fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
-            self.logs.get(&group).copied()
-        }
-
-        fn groups(&self) -> Vec<GroupId> {
-            self.logs.keys().copied().collect()
-        }
-    }
-
-    impl Node {
-        fn new(id: i32) -> Self {
-            let mut node =
-                Self { id, image: ClusterImage::default(), reconciler: Reconciler::default(), logs: BTreeMap::new() };
-            node.after([
-                Command::RaiseLevel { level: ClusterLevel::INCARNATIONS },
-                register(1),
-                register(2),
-                register(3),
-            ]);
-            node
-        }
-
-        fn with_replica(id: i32) -> Self {
-            let mut node = Self::new(id);
-            assert_eq!(node.after([create()]), (vec![], vec![GROUP]));
-            node
-        }
-
-        /// The changes and creations for an image that includes all these commands.
-        fn after(&mut self, commands: impl IntoIterator<Item = Command>) -> (Vec<Change>, Vec<GroupId>) {
-            commands.into_iter().for_each(|command| _ = self.image.apply(command).unwrap());
-            let mut reconciler = std::mem::take(&mut self.reconciler);
-            let plan = reconciler.plan(Arc::new(self.image.clone()), self);
-            self.reconciler = reconciler;
-            self.logs.extend(plan.creations.iter().map(|group| (*group, Incarnation::ZERO)));
-            (plan.changes.into_iter().map(|(_, change)| change).collect(), plan.creations)
-        }
-
-        fn recover_from(&self, node_id: i32) -> Command {
-            let assigned = self.image.partition_of_group(GROUP).unwrap().assigned;
-            Command::RecoverPartition { id: TOPIC, partition: 0, node_id, directory_id: Uuid::nil(), assigned, term: 1 }
-        }
-    }
-
-    fn register(node_id: i32) -> Command {
-        Command::RegisterBroker { node_id, endpoints: Vec::new(), rack: None, rpc: None, directory_id: Uuid::nil() }
-    }
-
-    fn create() -> Command {
-        let (name, configs) = ("t".to_owned(), BTreeMap::new());
-        Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![1, 2, 3]], configs }
-    }
-
-    fn restore() -> [Command; 2] {
-        let (id, partition) = (TOPIC, 0);
-        [
-            Command::ReassignPartition { id, partition, replicas: Some(vec![1, 2, 3]), assigned: None },
-            Command::AdmitReplica { id, partition, node_id: 2, directory_id: Uuid::nil(), index: 9 },
-        ]
-    }
-
-    #[test]
-    fn the_kept_replica_recovers_and_the_others_are_fenced_until_they_are_assigned_again() {
-        let (mut kept, mut other) = (Node::with_replica(1), Node::with_replica(2));
-        assert_eq!(kept.after([kept.recover_from(1)]), (vec![Change::Recover], vec![]));
-        assert_eq!(other.after([other.recover_from(1)]), (vec![Change::Fence], vec![]));
-        assert_eq!(other.after(restore()), (vec![Change::Remove], vec![GROUP]));
-    }
-
-    #[test]
-    fn a_node_that_skips_the_images_in_which_it_was_unlisted_still_replaces_its_replica() {
-        let mut node = Node::with_replica(2);
-        assert_eq!(
-            node.after([node.recover_from(1)].into_iter().chain(restore())),
-            (vec![Change::Remove], vec![GROUP])
-        );
-    }
-
-    #[test]
-    fn a_fenced_replica_can_be_kept_by_a_second_recovery() {
-        let mut node = Node::with_replica(2);
-        node.after([node.recover_from(1)]);
-        assert_eq!(node.after([node.recover_from(2)]), (vec![Change::Recover], vec![]));
-    }
-
-    #[test]
-    fn a_creation_repeated_after_a_deletion_replaces_the_replicas() {
-        let mut node = Node::with_replica(1);
-        assert_eq!(
-            node.after([Command::DeleteTopic { id: TOPIC }, create()]),
-            (vec![Change::Remove], vec![GroupId(2)])
-        );
-    }
-
-    #[test]
-    fn a_node_that_was_marked_absent_creates_its_replica_after_it_has_registered() {
-        let mut node = Node::new(1);
-        assert_eq!(node.after([Command::MarkAbsent { node_id: 1 }, create()]), (vec![], vec![]));
-        assert_eq!(node.after([register(1)]), (vec![], vec![GROUP]));
-    }
-}
+mod tests;

@@ -74,7 +74,10 @@ pub(super) fn choose(
     let has_incarnations = image.level >= ClusterLevel::INCARNATIONS;
     let is_eligible = |node: i32| has_incarnations || info.replicas.contains(&node);
     let Some(node) = wanted else {
-        let rank = |end: LogEnd| (!end.is_on_dead_drive, end.incarnation, end.term, end.index, !end.is_damaged);
+        // A replica that is still copying the records from before the recovery may have fewer than a fenced one.
+        let is_current =
+            |end: LogEnd| end.incarnation >= info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
+        let rank = |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.index, !end.is_damaged);
         // Ties go to the first in the replica list.
         let best = logs(holdings).filter(|(node, _)| is_eligible(*node)).min_by_key(|(_, end)| Reverse(rank(*end)));
         return best.map(|(node, _)| node).ok_or(Refusal::NoReplica);
@@ -161,9 +164,18 @@ mod tests {
     #[test]
     fn the_most_recent_log_is_kept() {
         assert_eq!(chosen([log(0, 2, 9), log(0, 3, 5), Holding::Unknown], None), Ok(2));
-        assert_eq!(chosen([log(0, 9, 9), log(7, 3, 5), Holding::Nothing], None), Ok(2), "of a later incarnation");
         assert_eq!(chosen([Holding::Unknown, log(0, 1, 1), log(0, 1, 1)], None), Ok(2));
         assert_eq!(chosen([Holding::Nothing; 3], None), Err(Refusal::NoReplica));
+    }
+
+    #[test]
+    fn a_replica_of_the_current_incarnation_is_preferred_once_it_has_caught_up_with_the_recovery() {
+        let mut image = cluster(3);
+        assert!(command(&image, GROUP, 1, &[]).is_ok_and(|command| image.apply(command).is_ok()));
+        let (incarnation, term) = (info(&image).recovery.incarnation.0, info(&image).recovery.term.0);
+        let chosen = |fenced, current| choose(&image, info(&image), &[(2, fenced), (3, current)], None);
+        assert_eq!(chosen(log(0, term + 1, 90), log(incarnation, term, 50)), Ok(3));
+        assert_eq!(chosen(log(0, 1, 40), log(incarnation, 1, 5)), Ok(2));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use thalweg_raft_types::{GroupId, Incarnation};
 use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal};
 use self::restore::Restoration;
-use super::ReplicaHost;
+use super::{ReplicaHost, reconcile};
 
 /// The interval between checks of the recoveries in progress.
 const RESTORE_INTERVAL: Duration = Duration::from_secs(1);
@@ -117,7 +117,7 @@ pub async fn run(host: impl ReplicaHost) {
         let (image, balance) = (host.metadata(), host.settings().balance);
         let down_max = balance.enable.then_some(balance.down_max);
         restoration.check_nodes(&image, |node| host.is_node_up(node), down_max, host.instant());
-        let mut commands = Vec::new();
+        let mut commands = reconcile::report_distrusted(&host);
         for group in host.replicas().groups_where(|partition| partition.is_recovering()) {
             let Some(info) = image.partition_of_group(group) else { continue };
             if info.recovery.incarnation == Incarnation::ZERO && !forced::keep_replica(&host, info).await {

@@ -12,6 +12,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use super::cache::IndexKey;
 use super::{OffsetIndex, TimeIndex};
 use crate::error::StorageError;
+use crate::io::PlantedBug;
 use crate::log::read::piece::SegmentView;
 use crate::log::read::rules::{Cursor, Gaps};
 use crate::log::scrub::{Verdict, scrub_segment};
@@ -176,7 +177,7 @@ impl WantedIndex {
     fn is_valid(&self, bytes: &Bytes) -> bool {
         let (IndexKey { base, kind, .. }, content, bytes) = (self.key, &self.content, bytes.clone());
         let matches_sum = content.index_sum(kind).is_none_or(|sum| sum == crc32c::crc32c(&bytes));
-        matches_sum
+        (matches_sum || self.shared.disk.has_planted(PlantedBug::UncheckedIndexes))
             && match kind {
                 FileKind::TimeIndex => TimeIndex { base, bytes }.is_plausible(content.next_offset),
                 FileKind::TransactionIndex => {

@@ -73,10 +73,7 @@ fn sequences_wrap_to_zero() {
     assert_eq!(wrapping.check(&batch(0, 3, 1, 5), Claim::EXEMPT), SequenceCheck::Accept);
     let first = wrapping.get(ProducerId(7)).unwrap().batches.front().unwrap().first_sequence();
     assert_eq!(first, i32::MAX - 1);
-    assert!(matches!(
-        wrapping.check(&batch(0, i32::MAX - 1, 5, 9), Claim::EXEMPT),
-        SequenceCheck::Duplicate { .. }
-    ));
+    assert!(matches!(wrapping.check(&batch(0, i32::MAX - 1, 5, 9), Claim::EXEMPT), SequenceCheck::Duplicate { .. }));
 }
 
 #[test]
@@ -155,21 +152,13 @@ fn a_marker_ends_the_transaction_and_may_bring_a_new_epoch() {
     assert_eq!((entry.epoch, entry.coordinator_epoch), (ProducerEpoch(4), 5));
     assert_eq!(entry.transaction_first_offset, None);
     assert_eq!(state.check(&transactional(batch(4, 0, 1, 15)), Claim::EXEMPT), SequenceCheck::Accept);
-    assert_eq!(
-        state.check(&transactional(batch(4, 4, 1, 15)), Claim::EXEMPT),
-        OUT_OF_ORDER,
-        "another epoch, from 0"
-    );
+    assert_eq!(state.check(&transactional(batch(4, 4, 1, 15)), Claim::EXEMPT), OUT_OF_ORDER, "another epoch, from 0");
     let fenced = SequenceCheck::Reject(ErrorCode::InvalidProducerEpoch);
     assert_eq!(state.check(&transactional(batch(3, 4, 1, 15)), Claim::EXEMPT), fenced);
     state.undo(undo);
     assert_eq!(state, before, "a marker that Raft takes back");
     state.record(&marker(3, 14), end(5), NOW).unwrap();
-    assert_eq!(
-        state.check(&transactional(batch(3, 4, 1, 15)), Claim::EXEMPT),
-        SequenceCheck::Accept,
-        "the same epoch"
-    );
+    assert_eq!(state.check(&transactional(batch(3, 4, 1, 15)), Claim::EXEMPT), SequenceCheck::Accept, "the same epoch");
 }
 
 #[test]

@@ -12,6 +12,7 @@ use std::ops::Range;
 use thalweg_protocol::records::{BatchHeader, RecordError, compute_crc};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
+use crate::io::PlantedBug;
 use crate::log::index::OffsetIndex;
 use crate::log::{PartitionLog, Segment};
 
@@ -79,6 +80,14 @@ impl Epochs {
 impl PartitionLog {
     pub(in crate::log) fn rules(&self, segment: &Segment) -> Rules {
         let (next_offset, size_bytes) = (segment.content.next_offset, segment.content.size_bytes);
+        if self.shared.disk.has_planted(PlantedBug::UncheckedHeaders) {
+            return Rules {
+                next_offset: KafkaOffset(i64::MAX),
+                size_bytes,
+                epochs: Epochs(Vec::new()),
+                gaps: Gaps::Anywhere,
+            };
+        }
         let gaps = if segment.may_have_gaps() { Gaps::Anywhere } else { Gaps::None };
         Rules { next_offset, size_bytes, epochs: self.stored_epochs(segment.base_offset..next_offset), gaps }
     }

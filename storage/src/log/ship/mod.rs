@@ -25,7 +25,7 @@ use super::transactions::rebuild::{Locking, rebuild_transaction_index};
 use super::{FileKind, LogPoint, LogRef, PartitionLog, Segment, file_name, file_path, parse_file_name};
 use crate::codec::WriteExt as _;
 use crate::error::StorageError;
-use crate::io::{DiskFile, OpenMode};
+use crate::io::{DiskFile, OpenMode, PlantedBug};
 use crate::types::RaftIndex;
 
 mod contents;
@@ -65,7 +65,8 @@ struct Verifier {
 impl Verifier {
     fn of(log: &LogRef) -> Self {
         let held = log.borrow();
-        let views = held.segments.iter().map(|segment| (segment.base_offset, held.view(segment))).collect();
+        let checked = held.segments.iter().filter(|_| !held.shared.disk.has_planted(PlantedBug::UncheckedShipments));
+        let views = checked.map(|segment| (segment.base_offset, held.view(segment))).collect();
         Self { log: Rc::downgrade(log), views, ..Self::default() }
     }
 

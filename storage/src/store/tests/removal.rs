@@ -163,12 +163,12 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         let log = running.filled(1, 20);
         let expected = running.run(read_all(&log));
         let store = running.store.clone();
-        running.begin(turns, async move { drop(store.set_aside(GroupId(1)).await) });
+        running.begin(turns, async move { drop(store.set_aside(&[(GroupId(1), Aside::Stray)]).await) });
         drop((running, log));
         sim.power_cut();
         let mut again = Running::open(&sim);
         let store = again.store.clone();
-        again.run(store.set_aside(GroupId(1))).unwrap();
+        again.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap();
         again.settle();
         again.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
         assert!(store.log(GroupId(1)).is_none() && !exists(&sim, "/data/t-1"), "{turns} turns");
@@ -176,6 +176,27 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         let found = again.run(sim.disk().read_file(&file)).unwrap();
         assert!(found.starts_with(&expected), "{turns} turns: {} of {} bytes", found.len(), expected.len());
         assert_eq!(store.log(GroupId(2)).unwrap().borrow().last_index(), RaftIndex(20), "{turns} turns: the other one");
+    }
+}
+
+#[test]
+fn fenced_directories_outlast_a_restart_until_they_are_obsolete() {
+    let (sim, replaced) = (SimDisk::new(1), [(GroupId(1), Aside::Fenced(Incarnation(7)))]);
+    let mut running = Running::open(&sim);
+    let mut set_aside = || {
+        running.filled(1, 20);
+        let store = running.store.clone();
+        running.run(store.set_aside(&replaced)).remove(0).unwrap().unwrap().to_str().unwrap().to_owned()
+    };
+    let dirs = [set_aside(), set_aside()];
+    assert_eq!(dirs, ["7-fenced", "2-7-fenced"].map(|fate| format!("/data/t-1.{:032x}-{fate}", 1)));
+    drop(running);
+    sim.power_cut();
+    let mut again = Running::open(&sim);
+    for (obsolete, remain) in [(8, true), (7, false)] {
+        again.store.delete_fenced(|group, by| (group, by) == (GroupId(1), Incarnation(obsolete)));
+        again.run(again.store.clone().tick(TimestampMs(i64::MAX / 2))).unwrap();
+        assert_eq!(dirs.each_ref().map(|dir| exists(&sim, dir)), [remain; 2]);
     }
 }
 

@@ -1,11 +1,9 @@
 //! `thalweg cluster recover`: lists and recovers partitions that lost their majority. `--metadata` does the same for
 //! the cluster's metadata.
-//!
-//! Nothing is decided here: without `--execute` it only says what there is, and what each choice may lose.
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, Leftover};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover};
 
 use super::recover_metadata;
 use crate::cli::Global;
@@ -39,7 +37,7 @@ fn partition(text: &str) -> Result<(String, i32), String> {
 struct Report {
     /// Partitions without a leader.
     partitions: Vec<Leftover>,
-    /// The node that went on alone.
+    /// The node whose replica was kept.
     kept: Option<i32>,
 }
 
@@ -61,7 +59,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut kept = None;
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
-        if known.is_none_or(|replica| replica.end_offset.is_none()) {
+        if known.is_none_or(|replica| replica.end_offset.is_none() && !is_all_lost(wanted)) {
             return Err(Failure::new(format!("node {node} has no live replica of this partition"))
                 .hint("`thalweg cluster recover` lists the replicas"));
         }
@@ -74,20 +72,46 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&Report { partitions, kept }, |report| text_of(report, arguments))
 }
 
+fn is_all_lost(partition: &Leftover) -> bool {
+    partition.replicas.iter().all(|replica| replica.state == Some(LeftState::Missing))
+}
+
+fn state_of(replica: &LeftReplica) -> &'static str {
+    match replica.state {
+        Some(LeftState::Intact) => "intact",
+        Some(LeftState::Fenced) => "before a recovery",
+        Some(LeftState::Damaged) => "damaged",
+        Some(LeftState::OnDeadDrive) => "on a dead drive",
+        Some(LeftState::Missing) => "missing",
+        Some(LeftState::Down) => "down",
+        None => "-",
+    }
+}
+
 fn text_of(report: &Report, arguments: &Arguments) -> String {
     if report.partitions.is_empty() {
         return "every partition has a leader\n".to_owned();
     }
-    let mut table = Table::new(["topic", "partition", "node", "epoch", "end offset"]);
+    let mut table = Table::new(["topic", "partition", "node", "epoch", "end offset", "replica"]);
     for one in &report.partitions {
         for replica in &one.replicas {
-            let number = |value: Option<i64>| value.map_or_else(|| "down".to_owned(), |value| value.to_string());
+            let absent = if replica.state == Some(LeftState::Missing) { "-" } else { "down" };
+            let number = |value: Option<i64>| value.map_or_else(|| absent.to_owned(), |value| value.to_string());
             let (epoch, end) = (number(replica.epoch.map(i64::from)), number(replica.end_offset));
-            table.row([one.topic.clone(), one.partition.to_string(), replica.node.to_string(), epoch, end]);
+            let (partition, node) = (one.partition.to_string(), replica.node.to_string());
+            table.row([one.topic.clone(), partition, node, epoch, end, state_of(replica).to_owned()]);
         }
     }
+    let has_no_replica = report.partitions.iter().all(is_all_lost);
     let what = match (report.kept, arguments.keep) {
         (Some(node), _) => format!("node {node} went on alone; the other replicas copy its records when they return\n"),
+        (None, Some(node)) if has_no_replica => {
+            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0\n")
+        }
+        (None, None) if has_no_replica => {
+            "no replica is left. To continue without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
+                .to_owned()
+        }
         (None, Some(node)) => format!(
             "nothing was changed: --execute recovers from node {node} alone; records held only by other replicas \
              are then lost permanently\n"

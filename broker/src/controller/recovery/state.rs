@@ -5,32 +5,33 @@ use std::sync::Arc;
 use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
 use thalweg_model::metadata::{ClusterImage, Generation};
 
-use super::Controller;
+use crate::controller::Controller;
+use crate::replication::ReplicaHost;
 
 impl Controller {
     /// Discards the applied state. No snapshot write is in flight when this returns.
-    pub(crate) async fn give_up(&self) {
+    pub(super) async fn discard(&self, host: &impl ReplicaHost) {
         self.applied.set(None);
         self.leadership_lost();
         while self.saving.get() || self.receiving.get() {
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            host.sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         self.unsaved_bytes.set(0);
-        let given_up = self.image.take();
+        let discarded = self.image.take();
         let mut former = self.former.borrow_mut();
-        if former.as_ref().is_none_or(|former| former.version < given_up.version) {
-            *former = Some(given_up);
+        if former.as_ref().is_none_or(|former| former.version < discarded.version) {
+            *former = Some(discarded);
         }
     }
 
     /// The generation in the applied log. It lags while this node runs a recovery.
-    pub(crate) fn generation_applied(&self) -> Generation {
+    pub(super) fn generation_applied(&self) -> Generation {
         self.image.borrow().generation
     }
 
     /// The image to publish. `None` until a replacement log reaches the cores' version: an older image would make them
     /// delete replicas that were created later.
-    pub(super) fn image_for_cores(&self) -> Option<Arc<ClusterImage>> {
+    pub fn image_for_cores(&self) -> Option<Arc<ClusterImage>> {
         if let Some(former) = &*self.former.borrow() {
             let mut image = self.image.borrow_mut();
             if image.version < former.version {

@@ -1,7 +1,7 @@
 //! Metadata generations, which let a node detect that it missed a forced recovery.
 //!
 //! Each recovery from a lost majority starts a higher generation. Nodes store theirs in `meta.properties` and send it
-//! in the handshake. A node that sees a higher one ignores its controller group and rejoins the cluster (`outlived`).
+//! in the handshake. A node that sees a higher one ignores its controller group and rejoins the cluster.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -11,40 +11,50 @@ use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::RaftIndex;
 
-use super::identity::ClusterIdentity;
-
 /// After agreeing to one recovery, a node refuses others for this long.
 pub(super) const PROMISE_TIME: Duration = Duration::from_secs(30);
 
-/// The part of the cluster identity that changes at run time. Written by the first core, read by all.
+/// The part of a node's cluster identity that a recovery changes.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Lineage {
+    /// The generation of the local metadata.
+    pub generation: Generation,
+    /// The generation of a recovery that this node missed, until it has discarded its own metadata.
+    pub outlived_by: Generation,
+    /// The index of the controller's entry that added this node; zero for a founder.
+    pub joined_at: u64,
+}
+
+/// A running node's [`Lineage`]. Written by the first core, read by all.
 #[derive(Default)]
 pub struct Generations {
     /// The generation of the local metadata.
     own: AtomicU64,
     /// The highest generation that any node has reported.
     heard: AtomicU64,
-    /// See [`ClusterIdentity::joined_at`].
     joined_at: AtomicU64,
     promised: Mutex<Option<(Generation, Instant)>>,
 }
 
 impl Generations {
-    pub(crate) fn of(identity: Option<&ClusterIdentity>) -> Self {
+    pub fn of(lineage: Lineage) -> Self {
         let generations = Self::default();
-        if let Some(identity) = identity {
-            generations.take(identity);
-        }
+        generations.adopt(lineage);
         generations
     }
 
-    /// Adopts a new identity.
-    pub(crate) fn take(&self, identity: &ClusterIdentity) {
-        self.joined_at.store(identity.joined_at, Ordering::Relaxed);
-        self.heard.fetch_max(identity.generation.max(identity.outlived_by).pack(), Ordering::Relaxed);
-        self.own.store(identity.generation.pack(), Ordering::Release);
+    pub(crate) fn adopt(&self, lineage: Lineage) {
+        self.joined_at.store(lineage.joined_at, Ordering::Relaxed);
+        self.heard.fetch_max(lineage.generation.max(lineage.outlived_by).pack(), Ordering::Relaxed);
+        self.own.store(lineage.generation.pack(), Ordering::Release);
     }
 
-    pub(crate) fn own(&self) -> Generation {
+    /// The lineage without a missed recovery, which concerns no peer.
+    pub fn lineage(&self) -> Lineage {
+        Lineage { generation: self.own(), outlived_by: Generation::default(), joined_at: self.joined_at() }
+    }
+
+    pub fn own(&self) -> Generation {
         Generation::unpack(self.own.load(Ordering::Acquire))
     }
 
@@ -58,22 +68,22 @@ impl Generations {
     }
 
     /// Whether the metadata was recovered without this node.
-    pub(crate) fn is_outlived(&self) -> bool {
+    pub fn is_outlived(&self) -> bool {
         self.heard() > self.own()
     }
 
     /// Whether a node with metadata of this generation belongs to the same controller's group.
-    pub(crate) fn is_shared_with(&self, generation: Generation) -> bool {
+    pub fn is_shared_with(&self, generation: Generation) -> bool {
         generation == self.own() && !self.is_outlived()
     }
 
-    pub(crate) fn joined_at(&self) -> u64 {
+    pub fn joined_at(&self) -> u64 {
         self.joined_at.load(Ordering::Relaxed)
     }
 
     /// The controller log index before which this node must not vote, because it lost earlier state. Zero if the
     /// metadata was recovered from this node: no peer relies on its earlier votes.
-    pub(crate) fn votes_from(&self, me: NodeId) -> RaftIndex {
+    pub fn votes_from(&self, me: NodeId) -> RaftIndex {
         let own = self.own();
         let is_kept = !own.is_first() && own.node == me.0;
         RaftIndex(if is_kept { 0 } else { self.joined_at() })

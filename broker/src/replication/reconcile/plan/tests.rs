@@ -1,0 +1,174 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use thalweg_model::metadata::{ClusterLevel, Generation};
+
+use super::*;
+
+const TOPIC: Uuid = Uuid::from_u128(1);
+const DIRECTORY: Uuid = Uuid::from_u128(2);
+const GROUP: GroupId = GroupId(1);
+
+/// One node, which carries out its plans at once.
+struct Node {
+    id: i32,
+    image: ClusterImage,
+    reconciler: Reconciler,
+    logs: BTreeMap<GroupId, Incarnation>,
+}
+
+impl Local for Node {
+    fn node(&self) -> NodeId {
+        NodeId(self.id)
+    }
+
+    fn directory(&self) -> Uuid {
+        DIRECTORY
+    }
+
+    fn owns(&self, _: GroupId) -> bool {
+        true
+    }
+
+    fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
+        self.logs.get(&group).copied()
+    }
+
+    fn topic_id(&self, _: GroupId) -> Option<Uuid> {
+        Some(TOPIC)
+    }
+
+    fn groups(&self) -> Vec<GroupId> {
+        self.logs.keys().copied().collect()
+    }
+}
+
+impl Node {
+    fn new(id: i32) -> Self {
+        let mut node =
+            Self { id, image: ClusterImage::default(), reconciler: Reconciler::default(), logs: BTreeMap::new() };
+        node.after([Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }, register(1), register(2), register(3)]);
+        node
+    }
+
+    fn with_replica(id: i32) -> Self {
+        let mut node = Self::new(id);
+        assert_eq!(node.after([create()]), (vec![], vec![GROUP]));
+        node
+    }
+
+    /// The changes and creations for an image that includes all these commands.
+    fn after(&mut self, commands: impl IntoIterator<Item = Command>) -> (Vec<Change>, Vec<GroupId>) {
+        commands.into_iter().for_each(|command| _ = self.image.apply(command).unwrap());
+        let mut reconciler = std::mem::take(&mut self.reconciler);
+        let plan = reconciler.plan(Arc::new(self.image.clone()), self);
+        self.reconciler = reconciler;
+        self.logs.extend(plan.creations.iter().map(|group| (*group, Incarnation::ZERO)));
+        (plan.changes.into_iter().map(|(_, change)| change).collect(), plan.creations)
+    }
+
+    fn info(&self) -> &PartitionInfo {
+        self.image.partition_of_group(GROUP).unwrap()
+    }
+
+    fn replacement(&self) -> Change {
+        Change::SetAside(Aside::Fenced(self.info().recovery.incarnation))
+    }
+
+    fn recover_from(&self, node_id: i32) -> Command {
+        let assigned = self.info().assigned;
+        Command::RecoverPartition { id: TOPIC, partition: 0, node_id, directory_id: DIRECTORY, assigned, term: 1 }
+    }
+}
+
+fn register(node_id: i32) -> Command {
+    Command::RegisterBroker { node_id, endpoints: Vec::new(), rack: None, rpc: None, directory_id: DIRECTORY }
+}
+
+fn recover_metadata() -> Command {
+    Command::GoOnAlone { generation: Generation { number: 1, node: 1 }, voted: Vec::new() }
+}
+
+fn create() -> Command {
+    let (name, configs) = ("t".to_owned(), BTreeMap::new());
+    Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![1, 2, 3]], configs }
+}
+
+fn restore() -> [Command; 2] {
+    let (id, partition) = (TOPIC, 0);
+    [
+        Command::ReassignPartition { id, partition, replicas: Some(vec![1, 2, 3]), assigned: None },
+        Command::AdmitReplica { id, partition, node_id: 2, directory_id: DIRECTORY, index: 9 },
+    ]
+}
+
+#[test]
+fn the_kept_replica_recovers_and_the_others_are_fenced_until_they_are_assigned_again() {
+    let (mut kept, mut other) = (Node::with_replica(1), Node::with_replica(2));
+    assert_eq!(kept.after([kept.recover_from(1)]), (vec![Change::Recover], vec![]));
+    assert_eq!(other.after([other.recover_from(1)]), (vec![Change::Fence], vec![]));
+    assert_eq!(other.after(restore()), (vec![other.replacement()], vec![GROUP]));
+}
+
+#[test]
+fn a_fenced_log_is_kept_until_its_replacement_has_caught_up() {
+    let mut node = Node::with_replica(2);
+    node.after([node.recover_from(1)].into_iter().chain(restore()));
+    let (incarnation, assigned) = (node.info().recovery.incarnation, node.info().assigned);
+    let may_delete = |node: &Node| is_replaced(&node.image, NodeId(2), GROUP, incarnation);
+    assert!(!may_delete(&node));
+    node.after([Command::FinishReassignment { id: TOPIC, partition: 0, assigned }]);
+    assert!(may_delete(&node));
+    node.after([node.recover_from(2)]);
+    assert!(!may_delete(&node));
+    node.after([Command::DeleteTopic { id: TOPIC }]);
+    assert!(may_delete(&node));
+}
+
+#[test]
+fn a_replica_that_is_missing_after_a_recovery_of_the_metadata_rejoins_its_group() {
+    let mut node = Node::with_replica(2);
+    node.logs.clear();
+    assert_eq!(node.after([recover_metadata()]), (vec![], vec![]));
+    let report = node.reconciler.report_distrusted(NodeId(2));
+    assert_eq!(node.after(report), (vec![], vec![]));
+    assert!(node.image.is_lost(node.info(), NodeId(2)) && node.reconciler.distrusted.is_empty());
+    let reseat = Command::ReseatReplica { id: TOPIC, partition: 0, node_id: 2, directory_id: DIRECTORY };
+    let [_, admit] = restore();
+    assert_eq!(node.after([reseat, admit]), (vec![], vec![GROUP]));
+}
+
+#[test]
+fn a_log_whose_group_belongs_to_another_topic_in_the_recovered_metadata_is_set_aside() {
+    let mut node = Node::new(2);
+    node.logs.insert(GROUP, Incarnation::ZERO);
+    let (name, configs) = ("other".to_owned(), BTreeMap::new());
+    let other = Command::CreateTopic { name, id: Uuid::max(), internal: false, assignments: vec![vec![2]], configs };
+    assert_eq!(node.after([other, recover_metadata()]), (vec![Change::SetAside(Aside::Stray)], vec![]));
+}
+
+#[test]
+fn a_node_that_skips_the_images_in_which_it_was_unlisted_still_replaces_its_replica() {
+    let mut node = Node::with_replica(2);
+    let steps = node.after([node.recover_from(1)].into_iter().chain(restore()));
+    assert_eq!(steps, (vec![node.replacement()], vec![GROUP]));
+}
+
+#[test]
+fn a_fenced_replica_can_be_kept_by_a_second_recovery() {
+    let mut node = Node::with_replica(2);
+    node.after([node.recover_from(1)]);
+    assert_eq!(node.after([node.recover_from(2)]), (vec![Change::Recover], vec![]));
+}
+
+#[test]
+fn a_creation_repeated_after_a_deletion_replaces_the_replicas() {
+    let mut node = Node::with_replica(1);
+    assert_eq!(node.after([Command::DeleteTopic { id: TOPIC }, create()]), (vec![Change::Remove], vec![GroupId(2)]));
+}
+
+#[test]
+fn a_node_that_was_marked_absent_creates_its_replica_after_it_has_registered() {
+    let mut node = Node::new(1);
+    assert_eq!(node.after([Command::MarkAbsent { node_id: 1 }, create()]), (vec![], vec![]));
+    assert_eq!(node.after([register(1)]), (vec![], vec![GROUP]));
+}
