@@ -105,7 +105,7 @@ impl Fault {
             Self::LocalDeletes => &["deleted was up to"],
             Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
             Self::IgnoredGenerations => &["raft group 0 rejected a message", "commits something else"],
-            Self::TrustedSeats => &["votes with an empty log"],
+            Self::TrustedSeats => &["votes as a founder again"],
             Self::UnstagedOwners => &["owners.next"],
             Self::Storage(PlantedBug::UncheckedHeaders | PlantedBug::UncheckedIndexes) => {
                 &["serves", "commits something else"]

@@ -7,10 +7,11 @@ use thalweg_broker::replication::{ReplicaHost as _, reconcile};
 use thalweg_model::CoreId;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_raft_types::GroupId;
+use thalweg_storage::log::LogRef;
 use thalweg_storage::store::Owners;
 
 use super::faults::Fault;
-use super::model::Observation;
+use super::model::{History, Observation};
 use super::process::{Process, SimCore};
 
 impl SimCore {
@@ -24,10 +25,11 @@ impl SimCore {
             }
             self.is_reconciling.set(true);
             let plan = reconcile::plan(&self, self.metadata());
-            let before: Vec<GroupId> = self.store.logs().iter().map(|log| log.borrow().group()).collect();
+            let identify = |log: LogRef| (History::of(&log.borrow()), log.borrow().descriptor().created);
+            let before: Vec<_> = self.store.logs().into_iter().map(identify).collect();
             reconcile::change(&self, &plan).await;
-            let removed = before.into_iter().filter(|group| self.store.log(*group).is_none());
-            removed.for_each(|group| self.observe(Observation::Removed(group)));
+            let removed = before.into_iter().filter(|(history, _)| self.store.log(history.group).is_none());
+            removed.for_each(|(history, created)| self.observe(Observation::Removed(history, created)));
             self.dropped_version.set(plan.image.version);
             for other in cores.iter().filter(|other| other.id != self.id && plan.creates_replicas()) {
                 while other.dropped_version.get() < plan.image.version || other.store.finish_removals().await.is_err() {

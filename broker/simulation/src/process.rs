@@ -88,6 +88,8 @@ pub(super) struct Node {
     pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     /// Why this process cannot go on.
     pub(super) failure: RefCell<Option<StorageError>>,
+    /// A request to recover the metadata from this node is in flight.
+    pub(super) is_keeping: Cell<bool>,
     pub(super) tear: Cell<Tear>,
     /// Why the controller's log could not be loaded.
     pub(super) load_error: RefCell<Option<String>>,
@@ -307,6 +309,7 @@ impl Process {
             timers: RefCell::default(),
             requests: RefCell::default(),
             failure: RefCell::default(),
+            is_keeping: Cell::default(),
             tear: Cell::default(),
             load_error: RefCell::default(),
             observations: RefCell::default(),

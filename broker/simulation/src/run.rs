@@ -50,8 +50,6 @@ pub(super) struct Run {
     fault: Fault,
     pub(super) hazards: Hazards,
     pub(super) corruption: Corruption,
-    /// The only host whose metadata the operator tries to keep.
-    pub(super) kept_metadata: Option<usize>,
     pub(super) steps: usize,
     /// No turn is postponed.
     pub(super) is_calm: bool,
@@ -80,7 +78,6 @@ impl Run {
             model: Model::default(),
             hazards: Hazards::choose(&mut random),
             corruption: Corruption::default(),
-            kept_metadata: None,
             steps: 0,
             is_calm: false,
             random,

@@ -121,6 +121,10 @@ impl Run {
 
     pub(crate) fn scrub(&mut self, at: usize) -> Verdict {
         self.on_cores(at, async |core| {
+            // The scrub reads direct appends only after a flush has added them to their segments.
+            core.survive(
+                core.store.checkpoint().await.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) }),
+            );
             for group in core.replicas.groups_where(|_| true) {
                 core.store.scrub_log(group).await;
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use thalweg_broker::controller::{self, GROUP};
 use thalweg_broker::replication::recovery::Refusal;
 use thalweg_broker::replication::{ReplicaHost as _, recovery};
-use thalweg_model::metadata::{ClusterLevel, Generation, PartitionInfo};
+use thalweg_model::metadata::{ClusterLevel, Command, Generation, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
@@ -13,6 +13,7 @@ use thalweg_raft_types::GroupId;
 use crate::machine::Machine;
 use crate::model::{History, Verdict};
 use crate::operator::INTERNAL;
+use crate::process::Process;
 use crate::run::{FOUNDERS, HOSTS, Run, user_groups};
 use crate::seen::Count;
 
@@ -67,12 +68,13 @@ impl Run {
 
     /// Takes two hosts away for a long time, or runs `cluster recover` on a host. That may also be premature.
     pub(crate) fn lose_majority(&mut self, at: usize) -> Verdict {
-        if !self.hazards.loses_majorities {
+        // A cluster that loses its controller before it has records would show nothing.
+        let is_early = self.hazards.loses_controller && user_groups(&self.model.image()).len() < 2;
+        if !self.hazards.loses_majorities || is_early {
             return Ok(());
         }
         if self.is_controller_lost() {
-            // Hosts that are only cut off make changes that the recovery will lose.
-            self.operate()?;
+            self.change_lost_metadata();
         }
         if self.is_any_absent() || self.random.one_in(2) {
             self.recover_metadata(at);
@@ -90,6 +92,20 @@ impl Run {
         Ok(())
     }
 
+    /// Hosts that are only cut off can keep their controller. A recovery loses their changes.
+    fn change_lost_metadata(&mut self) {
+        let lost = self.machines.iter().filter(|machine| machine.down_until > self.steps);
+        let mut cores = lost.filter_map(|machine| machine.live.as_ref().map(Process::first));
+        let Some(leader) = cores.find(|core| core.serves(GROUP)).cloned() else { return };
+        let image = leader.controller.image();
+        let topics: Vec<_> = image.topics.values().filter(|topic| !topic.internal).map(|topic| topic.id).collect();
+        let command = match self.any(&topics).filter(|_| self.random.one_in(3)) {
+            Some(id) => Some(Command::DeleteTopic { id }),
+            None => self.operator.next(&image, self.hazards, &mut self.random),
+        };
+        drop(leader.propose_commands(command.as_slice()));
+    }
+
     fn is_any_absent(&self) -> bool {
         self.machines.iter().any(|machine| machine.down_until > self.steps)
     }
@@ -98,26 +114,33 @@ impl Run {
         self.hazards.loses_controller && self.is_any_absent()
     }
 
-    /// Runs `cluster recover --metadata`, which may be premature. The kept log may lack any number of commands, but has
+    /// Runs `cluster recover --metadata`, once in a run and perhaps prematurely. The kept log may lack any number of commands, but has
     /// none that the others have replaced (docs/known-issues.md), and the coordinators' partitions exist.
     fn recover_metadata(&mut self, at: usize) {
-        let at = self.kept_metadata.unwrap_or(at);
+        let has_begun = |machine: &Machine| match &machine.live {
+            Some(process) => {
+                process.first().is_keeping.get() || !process.first().stored_lineage.get().generation.is_first()
+            }
+            None => machine.lineage.is_some_and(|lineage| !lineage.generation.is_first()),
+        };
+        if !self.hazards.loses_controller || self.machines.iter().any(has_begun) {
+            return;
+        }
         let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
-        let Some(log) = core.store.log(GROUP).filter(|_| self.hazards.loses_controller) else { return };
+        let Some(log) = core.store.log(GROUP) else { return };
         let (first, log, image) = (Generation::default(), log.borrow(), core.controller.image());
         let is_prefix = self.model.is_entry_committed(History::of_metadata(first), log.last_index(), log.last_term());
         let internal = image.topics.values().filter(|topic| topic.internal).flat_map(|topic| &topic.partitions);
         let exists =
             |info: &&PartitionInfo| info.replicas.iter().all(|node| self.model.has_replica(NodeId(*node), info.group));
         let is_needed = core.controller_leader.get().is_none_or(|leader| core.is_node_down(leader));
-        if is_prefix
-            && is_needed
-            && internal.filter(exists).count() == INTERNAL.len()
-            && core.generations.own() == first
-        {
-            self.kept_metadata = Some(at);
+        if is_prefix && is_needed && internal.filter(exists).count() == INTERNAL.len() {
+            core.is_keeping.set(true);
             let host = core.clone();
-            core.spawn(async move { _ = controller::recovery::keep_here(&host).await });
+            core.spawn(async move {
+                _ = controller::recovery::keep_here(&host).await;
+                host.is_keeping.set(false);
+            });
         }
     }
 

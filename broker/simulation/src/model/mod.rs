@@ -5,14 +5,14 @@ mod records;
 mod tests;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::records::Marker;
-use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId};
+use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId, TimestampMs};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::PartitionLog;
 
@@ -54,8 +54,8 @@ pub(super) enum Observation {
     Deleted(History, i64),
     Read(History, Read),
     Migrated,
-    /// The log was removed or set aside.
-    Removed(GroupId),
+    /// The log with this creation time was removed or set aside. A crash can undo that.
+    Removed(History, TimestampMs),
 }
 
 /// A transaction whose outcome its producer has learned.
@@ -88,8 +88,7 @@ pub(super) struct Model {
     histories: BTreeMap<History, Facts>,
     /// The last known history and high watermark of each replica.
     replicas: BTreeMap<(NodeId, GroupId), (History, i64)>,
-    /// Replicas that were removed with committed records.
-    removed: BTreeSet<(NodeId, History)>,
+    removed: BTreeMap<(NodeId, History), TimestampMs>,
     uncommitted: BTreeMap<(NodeId, GroupId), Vec<Bytes>>,
     leaders: BTreeMap<(GroupId, LeaderEpoch), NodeId>,
     ended: Vec<Transaction>,
@@ -113,10 +112,10 @@ impl Model {
                 raise(&mut self.facts(history).answered_start, offset);
                 self.seen.note(Count::Deletions);
             }
-            Observation::Removed(group) => {
-                let removed = self.replicas.remove(&(host, group)).filter(|(_, high_watermark)| *high_watermark > 0);
-                self.removed.extend(removed.map(|(history, _)| (host, history)));
-                self.uncommitted.remove(&(host, group));
+            Observation::Removed(history, created) => {
+                self.replicas.remove(&(host, history.group));
+                self.uncommitted.remove(&(host, history.group));
+                self.removed.insert((host, history), created);
             }
             Observation::Migrated => self.seen.note(Count::Migrations),
         }
@@ -191,8 +190,9 @@ impl Model {
                 "host {host} has a last stable offset beyond its high watermark in {history:?}: {view:?}"
             ));
         }
-        if view.end == 0 && view.votes_from == RaftIndex::ZERO && self.removed.contains(&(host, history)) {
-            return Err(format!("host {host} has removed its replica of {history:?}, and votes with an empty log"));
+        let is_recreated = self.removed.get(&(host, history)).is_some_and(|created| *created != view.created);
+        if is_recreated && view.votes_from == RaftIndex::ZERO {
+            return Err(format!("host {host} has removed its replica of {history:?}, and votes as a founder again"));
         }
         let cleanup = self.cleanup(history.group);
         let facts = self.advance(host, history, view.high_watermark);

@@ -9,6 +9,7 @@ use thalweg_storage::log::producers::ProducerEntry;
 pub(crate) struct View {
     pub(super) commit: RaftIndex,
     pub(super) last_term: Term,
+    pub(super) created: TimestampMs,
     pub(super) votes_from: RaftIndex,
     /// The offset of the snapshot that this replica started from, or zero.
     pub(super) began: i64,
@@ -28,6 +29,7 @@ impl View {
         Self {
             commit: log.commit_index(),
             last_term: log.last_term(),
+            created: log.descriptor().created,
             votes_from: log.descriptor().votes_from,
             began: log.descriptor().start.next_offset.0,
             log_start: log.log_start_offset().0,
