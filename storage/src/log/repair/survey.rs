@@ -2,6 +2,9 @@
 //!
 //! A record's value can itself contain a valid batch. A batch that the search finds is therefore unconfirmed until the
 //! damaged header, an index entry or the segment's end agrees with it. Without an index, the batch after it suffices.
+//!
+//! Gaps make a wrong base offset look plausible. In a compacted segment the search therefore skips a batch unless the
+//! damaged header or the batch's own index entry confirms its offset.
 
 use bytes::Bytes;
 use thalweg_protocol::records::BatchHeader;
@@ -129,6 +132,11 @@ impl Survey {
         self.index.as_ref()?.last_offset_at(position)
     }
 
+    /// Whether a batch at `position` can follow an extent without the damaged header's confirmation.
+    fn may_resume_at(&self, position: u64) -> bool {
+        !matches!(self.view().rules.gaps, Gaps::Indexed { .. }) || self.indexed(position).is_some()
+    }
+
     fn is_unverified(&self, header: &BatchHeader, cursor: Cursor) -> bool {
         matches!(self.view().rules.gaps, Gaps::Anywhere) && header.base_offset != cursor.next_offset
     }
@@ -161,10 +169,13 @@ impl Survey {
             None => None,
         };
         let is_claimed = |(_, header): &(u64, BatchHeader)| claim.is_some_and(|claim| claim.is_followed_by(header));
-        let found = match claimed.filter(is_claimed) {
+        let mut found = match claimed.filter(is_claimed) {
             None => self.search(from, after).await?,
             claimed => claimed,
         };
+        while let Some((position, _)) = found.filter(|found| !is_claimed(found) && !self.may_resume_at(found.0)) {
+            found = self.search(position + 1, after).await?;
+        }
         let (size_bytes, next_offset) = (self.view().size_bytes, self.view().next_offset);
         let (position, offset) = found.map_or((size_bytes, next_offset), |(at, header)| (at, header.base_offset));
         self.extents.push(Extent { bytes: start.cursor.position..position, offsets: after..offset, error });
@@ -190,8 +201,13 @@ impl Survey {
             let batch = unless_damaged(self.source.read(cursor.position, header.size_bytes()).await)?;
             overlaps = batch.is_some_and(|batch| check_crc(&batch, &header).is_ok());
         }
-        let in_sequence = BatchHeader { base_offset: cursor.next_offset, ..header };
-        let next_offsets = [header.next_offset(), in_sequence.next_offset()];
+        let base_offset = match self.view().rules.gaps {
+            Gaps::Indexed { first_offset, .. } if cursor.position == 0 => first_offset,
+            _ => cursor.next_offset,
+        };
+        let in_sequence = BatchHeader { base_offset, ..header }.next_offset();
+        let next_offsets =
+            [header.next_offset(), self.indexed(cursor.position).map_or(in_sequence, |last| last.plus(1))];
         Ok(Some(Claim { end: cursor.after(&header).position, next_offsets, overlaps }))
     }
 
@@ -240,7 +256,7 @@ impl Survey {
 #[derive(Clone, Copy)]
 struct Claim {
     end: u64,
-    /// By the stored base offset, and by the end of the previous batch.
+    /// By the stored base offset, and by the index or else the end of the previous batch.
     next_offsets: [KafkaOffset; 2],
     /// The batch passes its CRC check, but starts before the end of the previous one.
     overlaps: bool,

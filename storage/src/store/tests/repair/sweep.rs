@@ -133,6 +133,25 @@ fn any_changed_byte_of_a_compacted_log_is_found_and_repaired() {
     assert!(sweep(&compacted(), true, &FileKind::ALL) > 500);
 }
 
+/// A gap makes many offsets plausible for the batch after a damaged one.
+#[test]
+fn a_changed_offset_after_a_damaged_batch_of_a_compacted_log_is_repaired() {
+    let mut peer = replica(&compacted(), true);
+    let (expected, mut pairs) = (peer.content(), Vec::new());
+    for segment in 0..peer.bases().len() - 1 {
+        let layout = peer.layout(segment);
+        pairs.extend(layout.iter().skip(1).enumerate().map(|(before, (_, position))| (segment, before, *position)));
+    }
+    assert!(pairs.len() > 5);
+    for ((segment, before, position), bit) in pairs.into_iter().flat_map(|pair| [1, 2, 4].map(|bit| (pair, bit))) {
+        let mut victim = replica(&compacted(), true);
+        victim.rot(segment, [before]);
+        victim.sim.rot(&victim.file(segment, FileKind::Log), position + 7, bit);
+        victim.scrub();
+        assert!(victim.heal(&mut [&mut peer]) && victim.content() == expected, "segment {segment}, byte {position}");
+    }
+}
+
 #[test]
 fn a_log_whose_state_has_no_checksums_is_protected_too() {
     assert!(sweep(&plain(), false, &FileKind::ALL) > 700);
