@@ -7,8 +7,10 @@
 //!
 //! The `-future` directory is also the only record of a pending move. Startup removes it and restarts the move.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
+use super::space::reserve_bytes;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::log::{LogCopy, LogRef, Moving, remove_dir};
@@ -165,6 +167,8 @@ impl Inner {
         // Direct appends have stopped. The checkpoint that names the new directory must cover their references to the
         // old one.
         self.wait_durable(self.wal.last_required()).await?;
+        let size_bytes = log.borrow().size_bytes();
+        self.check_room(future, size_bytes).await?;
         let mut copy = LogCopy::begin(LogRef::clone(log), future.to_path_buf(), token).await?;
         for _ in 0..PASSES_MAX {
             let copied_bytes = copy.pass().await?;
@@ -175,6 +179,8 @@ impl Inner {
                 copy.abandon().await?;
                 return Ok(false);
             }
+            // Appends and other cores' moves use the same drive.
+            self.check_room(future, 0).await?;
             if copied_bytes <= REST_SIZE_MAX_BYTES {
                 break;
             }
@@ -196,6 +202,16 @@ impl Inner {
             return Ok(false);
         }
         copy.finish(dir).await
+    }
+
+    /// A copy that fills its drive would stop the writes of the whole node.
+    async fn check_room(&self, future: &Path, size_bytes: u64) -> Result<(), StorageError> {
+        let log_dir = future.parent().unwrap_or(future);
+        let space = self.shared.disk.space(log_dir).await.map_err(StorageError::io("inspect", log_dir))?;
+        if space.free_bytes < size_bytes + 2 * reserve_bytes(space) {
+            return Err(StorageError::io("fit the replica into", log_dir)(io::ErrorKind::StorageFull.into()));
+        }
+        Ok(())
     }
 
     async fn give_up_move(&self, log: &LogRef, future: &Path, token: u64, error: &StorageError) {

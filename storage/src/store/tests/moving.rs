@@ -162,6 +162,18 @@ fn a_write_error_leaves_the_log_in_its_directory() {
     assert!(move_to(&mut running, "/more"), "the move can be retried");
 }
 
+#[test]
+fn a_move_that_would_fill_its_drive_is_cancelled() {
+    let sim = SimDisk::new(3);
+    let (mut running, log, _) = begin(&sim);
+    let (capacity_bytes, needed_bytes) = (100 << 20, (10 << 20) + log.borrow().size_bytes());
+    for (free_bytes, moves) in [(needed_bytes - 1, false), (needed_bytes + (1 << 20), true)] {
+        let others_bytes = capacity_bytes - sim.used_bytes() - free_bytes;
+        sim.set_faults(SimFaults { capacity_bytes: Some(capacity_bytes), others_bytes, ..SimFaults::default() });
+        assert_eq!(move_to(&mut running, "/more"), moves);
+    }
+}
+
 /// Cuts the power about `turns` turns into a move with concurrent appends. Returns whether the move had finished.
 fn cut_after(turns: u64, seed: u64) -> bool {
     let sim = SimDisk::new(seed);
