@@ -2,12 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
+
 use super::Store;
 use super::deleter::name_aside;
 use crate::error::StorageError;
 use crate::io::OpenMode;
-use crate::log::{FlushMode, flush};
-use crate::types::{GroupId, Incarnation};
+use crate::log::{FileKind, FlushMode, LogRef, file_path, flush};
+use crate::types::{EntryKind, GroupId, Incarnation};
 
 const MODE: OpenMode = OpenMode { write: true, create_new: false, durable_writes: false };
 
@@ -38,19 +40,12 @@ impl FencedDir {
 }
 
 impl Store {
-    /// Removes replicas like [`Self::remove`], but keeps their files, which other programs can read. The caller must have
-    /// stopped appending.
+    /// Removes replicas like [`Self::remove`], but keeps their files, which other programs can read. The uncommitted
+    /// batches form a last segment, because the group may have committed them. The caller must have stopped appending.
     ///
     /// Each replica's result is its new directory, or `None` if it has no records or is not on this core. After an
     /// error, such as a full disk, the replica stays in the store.
     pub async fn set_aside(&self, replicas: &[(GroupId, Aside)]) -> Vec<Result<Option<PathBuf>, StorageError>> {
-        // No other replica may be left to tell which records of a stray one were committed.
-        for log in
-            replicas.iter().filter(|(_, reason)| *reason == Aside::Stray).filter_map(|(group, _)| self.log(*group))
-        {
-            let last = log.borrow().last_index();
-            log.borrow_mut().commit(last);
-        }
         // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
         let checkpointed = self.inner.checkpoint().await;
         let mut results = Vec::with_capacity(replicas.len());
@@ -78,7 +73,7 @@ impl Store {
         let Some(log) = self.log(group) else { return Ok(None) };
         let (dir, is_empty, gate) = {
             let log = log.borrow();
-            let is_empty = log.high_watermark() == log.log_start_offset() || log.is_on_dead_drive();
+            let is_empty = log.next_offset() == log.log_start_offset() || log.is_on_dead_drive();
             (log.descriptor().dir.clone(), is_empty, log.writing.clone())
         };
         let disk = &self.inner.shared.disk;
@@ -89,6 +84,7 @@ impl Store {
         checkpointed?;
         // A damaged log leaves what it has.
         flush(&log, FlushMode::Shutdown).await.or_else(|error| if error.is_damage() { Ok(()) } else { Err(error) })?;
+        self.write_uncommitted(&log).await?;
         self.sync_all_files(&dir).await?;
         let aside = self.unused_name(&dir, group, reason).await;
         let _guard = gate.pass().await;
@@ -100,6 +96,21 @@ impl Store {
         self.remove(group);
         self.inner.deleter.fenced.borrow_mut().extend(FencedDir::parse(&aside));
         Ok(Some(aside))
+    }
+
+    /// The log must not commit these batches itself: after a crash it is an ordinary replica again.
+    async fn write_uncommitted(&self, log: &LogRef) -> Result<(), StorageError> {
+        let (path, batches) = {
+            let log = log.borrow();
+            let entries =
+                log.entries_in_memory().filter(|it| it.index > log.commit_index() && it.kind == EntryKind::Batch);
+            let batches: Vec<Bytes> = entries.filter_map(|entry| Some(log.sendable(entry)?.data)).collect();
+            (file_path(&log.descriptor().dir, log.high_watermark(), FileKind::Log), batches.concat())
+        };
+        if batches.is_empty() {
+            return Ok(());
+        }
+        self.inner.shared.disk.replace_file(&path, batches.into()).await.map_err(StorageError::io("write", &path))
     }
 
     /// A group that is set aside repeatedly gets numbered directories.

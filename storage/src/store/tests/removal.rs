@@ -161,20 +161,23 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         let mut running = Running::open(&sim);
         running.filled(2, 20);
         let log = running.filled(1, 20);
-        let expected = running.run(read_all(&log));
-        let store = running.store.clone();
+        let (store, uncommitted) = (running.store.clone(), batch(&log, 1, 2, 500));
+        let expected = [running.run(read_all(&log)), uncommitted.data.to_vec()].concat();
+        store.persist_entry(GroupId(1), uncommitted);
+        running.settle();
         running.begin(turns, async move { drop(store.set_aside(&[(GroupId(1), Aside::Stray)]).await) });
         drop((running, log));
         sim.power_cut();
         let mut again = Running::open(&sim);
         let store = again.store.clone();
+        assert!(store.log(GroupId(1)).is_none_or(|log| log.borrow().commit_index() <= RaftIndex(20)), "{turns} turns");
         again.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap();
         again.settle();
         again.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
         assert!(store.log(GroupId(1)).is_none() && !exists(&sim, "/data/t-1"), "{turns} turns");
-        let file = file_path(Path::new(&aside), KafkaOffset(0), FileKind::Log);
-        let found = again.run(sim.disk().read_file(&file)).unwrap();
-        assert!(found.starts_with(&expected), "{turns} turns: {} of {} bytes", found.len(), expected.len());
+        let segments = [0, 40].map(|base| sim.content(&file_path(Path::new(&aside), KafkaOffset(base), FileKind::Log)));
+        let found = segments.map(Option::unwrap_or_default).concat();
+        assert!(found == expected, "{turns} turns: {} of {} bytes", found.len(), expected.len());
         assert_eq!(store.log(GroupId(2)).unwrap().borrow().last_index(), RaftIndex(20), "{turns} turns: the other one");
     }
 }
