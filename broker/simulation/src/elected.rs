@@ -61,7 +61,9 @@ fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i
 
 #[test]
 fn a_leader_reports_that_its_writes_time_out() {
-    let core = Run::new(1, Fault::None).await_controller();
+    let mut run = Run::new(1, Fault::None);
+    let core = run.await_controller();
+    run.calm_rounds(10).unwrap();
     let refusal_after = |seconds| {
         let clock = core.clock.get();
         core.clock.set(Reading { steady: clock.steady + Duration::from_secs(seconds), ..clock });

@@ -92,7 +92,8 @@ impl Network {
             return None;
         }
         let at = if random.one_in(3) { usize::try_from(random.below(count)).unwrap() } else { 0 };
-        if random.one_in(30) {
+        // A join removes its host first, so it must not be repeated. The broker's connections repeat nothing.
+        if random.one_in(30) && !matches!(self.in_flight[at].payload, Payload::Question(_, Question::Join(_))) {
             let again = self.in_flight[at].clone();
             self.in_flight.push_back(again);
         }

@@ -251,6 +251,7 @@ impl SimCore {
             self.controller.propose(self, &mut log.borrow_mut(), command, self.timestamp()).ok()
         };
         let outcomes: Option<Vec<_>> = absences.iter().chain(commands).map(propose).collect();
+        tracing::debug!(node = %self.birth.node, ?absences, ?commands, accepted = outcomes.is_some(), "a proposal");
         let core = self.clone();
         async move {
             futures::future::try_join_all(outcomes?).await.ok()?;

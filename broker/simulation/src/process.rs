@@ -238,6 +238,11 @@ impl SimCore {
                 ready::note_persisted(self, self.store.wal().last_appended());
             }
         }
+        if self.tear.get() == Tear::Done {
+            // The remaining Readies were dropped, so the groups must accept nothing more.
+            let groups: Vec<GroupId> = self.replicas.raft.borrow().groups().collect();
+            groups.into_iter().for_each(|group| self.replicas.raft.borrow_mut().close(group));
+        }
         self.store.wal().flush();
     }
 
@@ -253,7 +258,9 @@ impl SimCore {
     fn show(&self, group: GroupId, model: &mut Model) -> Verdict {
         let node = self.birth.node;
         if group == GROUP {
-            return model.decides(node, &self.controller.image());
+            // Until its recovery is applied, a generation may have commands that the previous one never committed.
+            let image = self.controller.image();
+            return if image.generation == self.generations.own() { model.decides(node, &image) } else { Ok(()) };
         }
         let Some(partition) = self.partition(group) else { return Ok(()) };
         let (partition, settled) = (partition.borrow(), self.settled.borrow());

@@ -19,7 +19,7 @@ use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
 use super::machine::Machine;
 use super::model::{History, Model, Verdict};
-use super::network::{Envelope, Network, Payload};
+use super::network::{Envelope, Network, Payload, Question};
 use super::operator::{Cleanup, Operator};
 use super::process::{Process, SimCore};
 use super::reader::offset_at;
@@ -249,8 +249,16 @@ impl Run {
         let Envelope { from, generation, to, payload } = envelope;
         let place = |node| HOSTS.iter().position(|host| *host == node);
         let (Some(sender), Some(at)) = (place(from), place(to)) else { return Ok(()) };
-        // A pulse stands for a connection, which ends with its process.
-        let is_stale = matches!(&payload, Payload::Pulse(life) if life.incarnation != self.machines[sender].starts);
+        self.end_failed(at)?;
+        // Pulses and registrations stand for a connection, which ends with its process.
+        let is_stale = match &payload {
+            Payload::Pulse(life) => life.incarnation != self.machines[sender].starts,
+            Payload::Question(_, Question::Commands(commands)) => {
+                let directory = self.machines[sender].directory;
+                matches!(commands[..], [Command::RegisterBroker { directory_id, .. }] if directory_id != directory)
+            }
+            _ => false,
+        };
         match &mut self.machines[at].live {
             Some(process) if !is_stale => process.receive(from, generation, payload)?,
             _ => return Ok(()),

@@ -49,7 +49,8 @@ impl Run {
 
     /// Creates a partition whose only replica is on a host that is down, and will return with another disk.
     pub(crate) fn create_topic_on_wiped_host(&mut self) -> Verdict {
-        let (image, Some(leader)) = (self.model.image(), self.leader(GROUP)) else { return Ok(()) };
+        let Some(leader) = self.leader(GROUP) else { return Ok(()) };
+        let image = leader.controller.image();
         let is_wiped = |machine: &&Machine| machine.lineage.is_none() && image.brokers.contains_key(&machine.node.0);
         let wiped =
             self.machines.iter().find(is_wiped).map(|machine| machine.node).filter(|node| leader.is_node_down(*node));

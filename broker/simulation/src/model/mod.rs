@@ -224,6 +224,7 @@ impl Model {
     /// All hosts have the same image at the same version.
     pub(super) fn decides(&mut self, host: NodeId, image: &ClusterImage) -> Verdict {
         let first = self.images.entry(image.version).or_insert_with(|| {
+            tracing::debug!(%host, version = image.version, groups = ?image.groups, "the metadata changes");
             for topic in image.topics.values() {
                 self.cleanups.extend(topic.partitions.iter().map(|info| (info.group, Cleanup::of(topic))));
             }

@@ -161,9 +161,10 @@ pub fn is_recovering(host: &impl MetadataHost) -> bool {
 }
 
 /// Whether this node may propose these commands. Before a recovery is in the log, other commands could take ids that
-/// the lost nodes have used.
+/// the lost nodes have used. A controller that is still loading knows neither that nor the cluster level.
 pub fn may_propose(host: &impl MetadataHost, commands: &[Command]) -> bool {
-    !is_recovering(host) || matches!(commands, [Command::GoOnAlone { .. }])
+    let is_loaded = host.metadata_controller().is_some_and(|controller| controller.applied.get().is_some());
+    is_loaded && (!is_recovering(host) || matches!(commands, [Command::GoOnAlone { .. }]))
 }
 
 /// Takes leadership and commits the recovery, unless a higher generation appears.

@@ -29,12 +29,12 @@ impl Controller {
         self.image.borrow().generation
     }
 
-    /// The image to publish. `None` until a replacement log reaches the cores' version: an older image would make them
-    /// delete replicas that were created later.
+    /// The image to publish. `None` until a replacement log reaches its recovery. An earlier image would make the cores
+    /// delete replicas that were created later, and recreate those that were removed.
     pub fn image_for_cores(&self) -> Option<Arc<ClusterImage>> {
         if let Some(former) = &*self.former.borrow() {
             let mut image = self.image.borrow_mut();
-            if image.version < former.version {
+            if image.version < former.version || image.generation <= former.generation {
                 return None;
             }
             image.keep_leadership_of(former);
