@@ -70,6 +70,7 @@ fn a_leader_reports_that_its_writes_time_out() {
         in_sync::check(&core, GROUP);
         format!("{:?}", core.replicas.with(GROUP, |partition| partition.refusal(&core)).unwrap())
     };
+    assert_eq!(refusal_after(0), "None");
     drop(core.propose_commands(&[Command::nothing()]));
     assert_eq!([refusal_after(0), refusal_after(2)], ["None", "None"]);
     assert!(refusal_after(1).contains("the replicas have stopped acknowledging"));

@@ -151,8 +151,8 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (St
     match Store::open(disk, settings::store_config(&shared.config, id.0, shared.cores)).await {
         Ok(opened) => opened,
         Err(error) => {
-            let way_on = drives::failure_advice(&shared.config, id.0, &error);
-            fatal(&format!("core {} cannot open its storage: {error}{way_on}", id.0))
+            let advice = drives::failure_advice(&shared.config, id.0, &error);
+            fatal(&format!("core {} cannot open its storage: {error}{advice}", id.0))
         }
     }
 }

@@ -33,14 +33,28 @@ impl Store {
         result
     }
 
+    /// Waits until all records are durable, and leaves room for more. The gathered records can exceed the write-ahead
+    /// log, and the task that frees it has ended.
+    async fn drain_wal(&self) -> Result<(), StorageError> {
+        let (inner, wal) = (&self.inner, &self.inner.wal);
+        loop {
+            let durable = wal.durable();
+            wal.flush_all();
+            if wal.is_full() || wal.used_bytes() + wal.gathered_bytes() as u64 > wal.capacity_bytes() / 2 {
+                inner.checkpoint().await?;
+            }
+            if durable >= wal.last_appended() {
+                return Ok(());
+            }
+            wal.wait_durable(durable).await?;
+        }
+    }
+
     async fn finish(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
-        if inner.wal.is_full() {
-            // A full write-ahead log makes no record durable until a checkpoint frees it.
-            inner.checkpoint().await?;
-        }
+        self.drain_wal().await?;
         inner.deleter.finish_removals(inner).await?;
-        inner.wait_durable(inner.wal.last_appended()).await?;
+        self.drain_wal().await?;
         let covered = inner.wal.durable();
         inner.checkpoint().await?;
         // This must follow the checkpoint, which keeps the fragments safe while their blocks are overwritten.

@@ -56,6 +56,25 @@ fn after_a_clean_shutdown_the_files_hold_every_batch() {
     assert!(last.run(read_all(&log)) == whole);
 }
 
+#[test]
+fn a_clean_shutdown_writes_more_records_than_the_write_ahead_log_holds() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    let (log, store) = (running.create(1), running.store.clone());
+    for _ in 0..3 * store.wal().capacity_bytes() / 100_000 {
+        store.persist_entry(GroupId(1), batch(&log, 1, 1, 100_000));
+    }
+    let last = log.borrow().last_index();
+    let (closed, timeout) = (Box::pin(store.close()), Box::pin(crate::io::sim::polls(1_000_000)));
+    assert!(matches!(
+        running.run(futures::future::select(closed, timeout)),
+        futures::future::Either::Left((Ok(()), _))
+    ));
+    drop(running);
+    sim.power_cut();
+    assert_eq!(Running::open(&sim).recovered[0].log.borrow().last_index(), last);
+}
+
 fn file_names(sim: &SimDisk) -> Vec<String> {
     let names = block_on(sim.disk().read_dir(Path::new("/data/t-1"))).unwrap();
     names.into_iter().map(|name| name.to_str().unwrap().to_owned()).collect()
