@@ -115,9 +115,14 @@ impl Fault {
         }
     }
 
-    /// Where the search begins. Late writes do harm in about one seed of 200, so it begins at one that is known.
+    /// The start of the search. Rare faults start at a seed that is known to find them, which saves minutes.
     const fn first_seed(self) -> u64 {
-        if matches!(self, Self::LateWrites) { 260 } else { 0 }
+        match self {
+            Self::TrustedSeats | Self::UnstagedOwners => 54,
+            Self::Storage(PlantedBug::UncheckedIndexes) => 23,
+            Self::LateWrites => 309,
+            _ => 0,
+        }
     }
 
     pub(super) const fn in_storage(self) -> Option<PlantedBug> {

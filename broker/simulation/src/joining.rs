@@ -1,5 +1,4 @@
-//! The controller's group on a simulated host: its log, joins as in `cluster/join.rs`, and the host of a recovery of the
-//! metadata.
+//! The controller's group on a simulated host: its log, joins as in `cluster/join.rs`, and its [`MetadataHost`].
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! | part | modules |
 //! |---|---|
 //! | environment | `network`, `clock`, and the disk of `thalweg_storage::io::sim` |
-//! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` admits a host |
+//! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` has the controller's group |
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing drives, corruption and lost majorities |
 //! | checks | `model` after every step, `healing` at the end; `faults` has the planted bugs that the checks must find |

@@ -16,6 +16,8 @@ use crate::cores::Core;
 
 /// The interval between checks for nodes to promote.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while such a node is up.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Core {
     /// Records that a voter must regain its vote. Runs on the controller's leader before the node rejoins.
@@ -41,8 +43,12 @@ impl Core {
 
     /// On the first core: gives votes back while this node leads the controller's group.
     pub(crate) async fn run_owed_votes(self: Rc<Self>) {
+        let mut seen = 0;
         loop {
-            thalweg_reactor::sleep(LOOK_INTERVAL).await;
+            // The group has a voter less meanwhile, so a node that is back must not wait for the next check.
+            let is_back = self.image().brokers.values().any(|it| it.is_owed_vote && self.is_up(NodeId(it.node_id)));
+            let pause = if is_back { CATCH_UP_INTERVAL } else { LOOK_INTERVAL };
+            seen = thalweg_reactor::within(pause, self.view.adopted.wait(seen)).await.unwrap_or(seen);
             if self.with_partition(GROUP, |partition| partition.serves()) != Some(true) {
                 continue;
             }

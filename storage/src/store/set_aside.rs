@@ -1,4 +1,4 @@
-//! Sets aside a replica that must go, but may hold the only copy of some records. Its files are kept under another name.
+//! Sets aside a replica that must go, but may hold the only copy of some records. Its files get another name.
 
 use std::path::{Path, PathBuf};
 

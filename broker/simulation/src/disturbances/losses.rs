@@ -115,8 +115,8 @@ impl Run {
         self.hazards.loses_controller && self.is_any_absent()
     }
 
-    /// Runs `cluster recover --metadata`, once in a run and perhaps prematurely. The kept log may lack any number of commands, but has
-    /// none that the others have replaced (docs/known-issues.md), and the coordinators' partitions exist.
+    /// Runs `cluster recover --metadata`, once in a run and perhaps prematurely. The kept log may lack any number of
+    /// commands. It has none that the others have replaced (docs/known-issues.md), and has the internal topics.
     fn recover_metadata(&mut self, at: usize) {
         let has_begun = |machine: &Machine| match &machine.live {
             Some(process) => {

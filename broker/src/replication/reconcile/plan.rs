@@ -124,7 +124,7 @@ impl Reconciler {
         plan
     }
 
-    /// Commands that mark the distrusted replicas as lost. Their leaders then add them again, like those of a wiped node.
+    /// Commands that mark the distrusted replicas as lost. Their leaders then rebuild them, as after a wipe.
     pub(super) fn report_distrusted(&self, node: NodeId) -> Vec<Command> {
         let report = |group: &GroupId| {
             let (name, index) = self.planned.groups.get(group)?;
