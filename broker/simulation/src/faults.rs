@@ -118,7 +118,7 @@ impl Fault {
     /// The start of the search. Rare faults start at a seed that is known to find them, which saves minutes.
     const fn first_seed(self) -> u64 {
         match self {
-            Self::TrustedSeats | Self::UnstagedOwners => 54,
+            Self::TrustedSeats | Self::UnstagedOwners | Self::Storage(PlantedBug::UncheckedShipments) => 54,
             Self::Storage(PlantedBug::UncheckedIndexes) => 23,
             Self::LateWrites => 309,
             _ => 0,
