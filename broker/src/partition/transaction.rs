@@ -37,7 +37,7 @@ impl Partition {
         // One small record fits any batch.
         let batch = batch.map_err(|_| ErrorCode::UnknownServerError)?;
         self.lead_append(core, BytesMut::from(batch)).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-        self.verifications.end(end.producer);
+        self.verifications.end_with_marker(end);
         Ok(self.await_all())
     }
 

@@ -10,11 +10,15 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use thalweg_coordinator::Guard;
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_storage::log::producers::Claim;
 
 /// Maximum pending verifications per partition. The oldest is evicted first and must be repeated.
 const WAITING_MAX: usize = 10_000;
+
+/// The first `transaction.version` whose markers raise the epoch.
+const EPOCH_PER_TRANSACTION: i8 = 2;
 
 /// Shared by all partitions of the process. A request keeps its guard while its partition is reopened, on this core or
 /// on another.
@@ -99,6 +103,15 @@ impl Verifications {
         guard.is_some_and(|guard| guard.0 < self.first)
     }
 
+    /// Like [`Self::end`], after a marker. With an epoch per transaction, a marker has the next transaction's epoch. A
+    /// repeated one must not fail that transaction.
+    pub(super) fn end_with_marker(&mut self, end: &EndRequest) {
+        let is_next = |waiting: &Waiting| waiting.epoch_per_transaction && waiting.epoch >= end.epoch;
+        if end.transaction_version < EPOCH_PER_TRANSACTION || !self.waiting.get(&end.producer).is_some_and(is_next) {
+            self.end(end.producer);
+        }
+    }
+
     /// Invalidates the producer's guard after its transaction has opened or ended on this partition.
     pub(super) fn end(&mut self, producer: ProducerId) {
         if let Some(waiting) = self.waiting.remove(&producer) {
@@ -127,6 +140,17 @@ mod tests {
         let later = verifications.begin(beginning(1, 0, 0));
         assert!(!verifications.claim(ProducerId(1), Some(guard)).verified, "another transaction waits");
         assert!(verifications.claim(ProducerId(1), Some(later)).verified);
+    }
+
+    #[test]
+    fn a_repeated_marker_does_not_invalidate_the_next_transaction() {
+        for (transaction_version, epoch, survives) in [(2, 5, true), (2, 6, false), (1, 5, false)] {
+            let (mut verifications, producer) = (Verifications::default(), ProducerId(1));
+            let guard = verifications.begin(Beginning { epoch_per_transaction: true, ..beginning(1, 5, 0) });
+            let epoch = ProducerEpoch(epoch);
+            verifications.end_with_marker(&EndRequest { producer, epoch, coordinator_epoch: 0, transaction_version });
+            assert_eq!(verifications.claim(producer, Some(guard)).verified, survives);
+        }
     }
 
     #[test]
