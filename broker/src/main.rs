@@ -71,11 +71,11 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
         println!("These settings are good.");
         return Ok(());
     }
+    preflight::report_resources(&config);
+    let files = preflight::prepare_host(&config)?;
     if let Some(unchanged) = with_previous_cores(arguments, &config) {
         config = unchanged;
     }
-    preflight::report_resources(&config);
-    let files = preflight::prepare_host(&config)?;
     if config.adopt_file_limit(files) {
         tracing::warn!(
             connections = config.connections_max(),

@@ -175,11 +175,17 @@ fn a_vote_lost_with_the_only_drive_is_named_until_it_is_back() {
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     let lost_votes = |nodes: &Cluster| nodes.get(1).metric("thalweg_metadata_lost_votes");
     await_that("the cluster has no level", || nodes.get(1).log().contains("the cluster is at level"));
-    // The vote comes back within a second: the node has to die again before that.
+    // The vote returns as soon as the node has caught up, so it must die right after it has joined.
     let is_caught = (0..TRIES_MAX).any(|_| {
         nodes.node(3).kill9();
         fs::remove_dir_all(nodes.get(3).data_dir()).unwrap();
-        nodes.node(3).restart();
+        nodes.node(3).spawn();
+        let identity = nodes.get(3).data_dir().join("meta.properties");
+        let has_joined = |_| {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+            fs::read_to_string(&identity).is_ok_and(|text| text.contains("thalweg.joined.at"))
+        };
+        assert!((0..60_000).any(has_joined), "{}", nodes.get(3).log_tail());
         nodes.node(3).kill9();
         let report = await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
         let text = run(&["cluster", "health"]).text();

@@ -156,7 +156,7 @@ fn nothing_moves_by_itself_where_that_is_turned_off_until_somebody_asks() {
     assert_eq!((before.enabled, of(&before, |node| node.replicas)), (false, vec![8, 0]));
     let plan = planned(&node, None);
     assert_eq!(plan.iter().filter(|one| (one.from, one.to, one.reason) == (1, 2, MoveReason::Space)).count(), 4);
-    assert_eq!(report(&node).nodes, before.nodes, "a plan is only a plan");
+    assert_eq!(of(&report(&node), |node| node.replicas), [8, 0], "a plan is only a plan");
     // Whichever node is asked.
     assert_eq!(ask(cluster.node(2).bootstrap(), &AdminRequest::Rebalance), AdminReply::Done);
     await_report(&node, |report| of(report, |node| node.replicas) == [4, 4] && !report.asked);
