@@ -11,3 +11,10 @@ pub struct EndRequest {
     /// `transaction.version` of the transaction.
     pub transaction_version: i8,
 }
+
+impl EndRequest {
+    /// Whether each transaction of this producer ends with a higher epoch, as from `transaction.version` 2 (KIP-890).
+    pub fn raises_epoch(&self) -> bool {
+        self.transaction_version >= 2
+    }
+}

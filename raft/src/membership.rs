@@ -50,6 +50,11 @@ impl Membership {
         state
     }
 
+    /// Whether this id decides alone, also in a joint configuration.
+    pub fn is_sole_voter(&self, id: u64) -> bool {
+        self.voters == [id] && self.voters_outgoing.iter().all(|voter| *voter == id)
+    }
+
     /// Whether this id is in any of the lists.
     pub fn contains(&self, id: u64) -> bool {
         [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next].iter().any(|ids| ids.contains(&id))

@@ -519,7 +519,12 @@ impl Inner {
     }
 
     fn wants_checkpoint(&self) -> bool {
-        self.wal.is_full() || self.wal.used_bytes() + self.direct.uncovered_bytes() > self.wal.capacity_bytes() / 2
+        self.is_half_full_with(self.direct.uncovered_bytes())
+    }
+
+    /// Whether the write-ahead log is half full with this many more bytes.
+    fn is_half_full_with(&self, bytes: u64) -> bool {
+        self.wal.is_full() || self.wal.used_bytes() + bytes > self.wal.capacity_bytes() / 2
     }
 
     fn note_error(&self, error: &StorageError) {

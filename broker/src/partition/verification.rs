@@ -17,9 +17,6 @@ use thalweg_storage::log::producers::Claim;
 /// Maximum pending verifications per partition. The oldest is evicted first and must be repeated.
 const WAITING_MAX: usize = 10_000;
 
-/// The first `transaction.version` whose markers raise the epoch.
-const EPOCH_PER_TRANSACTION: i8 = 2;
-
 /// Shared by all partitions of the process. A request keeps its guard while its partition is reopened, on this core or
 /// on another.
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
@@ -107,7 +104,7 @@ impl Verifications {
     /// repeated one must not fail that transaction.
     pub(super) fn end_with_marker(&mut self, end: &EndRequest) {
         let is_next = |waiting: &Waiting| waiting.epoch_per_transaction && waiting.epoch >= end.epoch;
-        if end.transaction_version < EPOCH_PER_TRANSACTION || !self.waiting.get(&end.producer).is_some_and(is_next) {
+        if !end.raises_epoch() || !self.waiting.get(&end.producer).is_some_and(is_next) {
             self.end(end.producer);
         }
     }

@@ -40,7 +40,7 @@ impl Store {
         loop {
             let durable = wal.durable();
             wal.flush_all();
-            if wal.is_full() || wal.used_bytes() + wal.gathered_bytes() as u64 > wal.capacity_bytes() / 2 {
+            if inner.is_half_full_with(wal.gathered_bytes() as u64) {
                 inner.checkpoint().await?;
             }
             if durable >= wal.last_appended() {

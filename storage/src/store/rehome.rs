@@ -60,9 +60,12 @@ pub async fn cores_on_full_drive(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Op
             return None;
         }
     }
+    if !is_full {
+        return None;
+    }
     let old = find_cores(disk.as_ref(), log_dirs).await.ok()?;
     let is_whole = find_missing(disk.as_ref(), log_dirs, &old).await.ok()?.is_none();
-    (is_full && is_whole && !old.is_empty() && are_in_place(&old, log_dirs, old.len())).then_some(old.len())
+    (is_whole && !old.is_empty() && are_in_place(&old, log_dirs, old.len())).then_some(old.len())
 }
 
 fn are_in_place(found: &[(usize, PathBuf)], log_dirs: &[PathBuf], cores: usize) -> bool {

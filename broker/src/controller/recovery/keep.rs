@@ -156,7 +156,7 @@ pub fn is_recovering(host: &impl MetadataHost) -> bool {
     };
     // After a crash the log can end in the joint configuration, which needs the lost voters.
     let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
-    let needs_lost = members.voters == [raft_id(me)] && members.voters_outgoing.iter().any(|id| *id != raft_id(me));
+    let needs_lost = members.voters == [raft_id(me)] && !members.is_sole_voter(raft_id(me));
     controller.generation_applied() < own || needs_lost
 }
 

@@ -14,7 +14,7 @@ pub(super) async fn keep_replica(host: &impl ReplicaHost, info: &PartitionInfo) 
     let (me, group) = (host.replicas().node, info.group);
     let members = host.replicas().raft.borrow().membership(group).unwrap_or_default();
     // After a crash the log can end in the joint configuration, which needs the lost voters.
-    let is_alone = members.voters == [raft_id(me)] && members.voters_outgoing.iter().all(|id| *id == raft_id(me));
+    let is_alone = members.is_sole_voter(raft_id(me));
     if info.kept_of.is_empty() || info.replicas != [me.0] || is_alone {
         return true;
     }

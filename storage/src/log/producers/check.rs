@@ -7,9 +7,6 @@ use thalweg_protocol::{ErrorCode, KafkaOffset, ProducerEpoch, ProducerId, Timest
 
 use super::{ProducerBatch, ProducerEntry, ProducerState};
 
-/// From this version of `transaction.version` on, each transaction ends with a new epoch (KIP-890).
-const EPOCH_PER_TRANSACTION: i8 = 2;
-
 /// The result of validating a client's batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SequenceCheck {
@@ -103,7 +100,7 @@ impl ProducerState {
     pub fn check_end(&self, end: &EndRequest) -> Result<(), ErrorCode> {
         let Some(entry) = self.get(end.producer) else { return Ok(()) };
         let is_again = entry.transaction_first_offset.is_none() || end.epoch.0 == i16::MAX;
-        let is_late = end.transaction_version >= EPOCH_PER_TRANSACTION && end.epoch == entry.epoch && !is_again;
+        let is_late = end.raises_epoch() && end.epoch == entry.epoch && !is_again;
         if end.epoch < entry.epoch || is_late {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
