@@ -136,6 +136,7 @@ fn merge_steps(steps: &[(i64, &Step)]) -> Result<Step> {
     Ok(Step {
         offered_records_s: (!offered.is_empty()).then(|| offered.iter().sum()),
         measured_s: steps.iter().map(|(_, step)| step.measured_s).fold(0.0, f64::max),
+        caught_up_s: steps.iter().filter_map(|(_, step)| step.caught_up_s).reduce(f64::max),
         flows,
     })
 }

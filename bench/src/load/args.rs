@@ -94,6 +94,9 @@ struct ProduceFlags {
     /// Rates to run in sequence, such as 10000,20000
     #[arg(long, value_delimiter = ',', conflicts_with = "rate")]
     steps: Vec<u64>,
+    /// End a closed loop after this many records, over all producers
+    #[arg(long, conflicts_with_all = ["rate", "steps"])]
+    records: Option<u64>,
     /// Bytes of each record's value
     #[arg(long)]
     size: Option<u32>,
@@ -157,6 +160,9 @@ struct ConsumeFlags {
     /// Consumers that read from the beginning
     #[arg(long, value_name = "CONSUMERS")]
     catch_up: Option<u32>,
+    /// Number of groups; each has that many consumers and reads every record
+    #[arg(long)]
+    groups: Option<u32>,
     /// Whether catch-up consumers restart when they reach the end
     #[arg(long)]
     repeat: Option<bool>,
@@ -227,6 +233,7 @@ impl ProduceFlags {
         if !self.steps.is_empty() {
             (to.rate, to.steps) = (None, self.steps.clone());
         }
+        to.records = self.records.or(to.records);
         if self.size.is_some() {
             (to.size, to.sizes) = (self.size, Vec::new());
         }
@@ -270,6 +277,7 @@ impl ConsumeFlags {
     }
 
     fn apply(&self, to: &mut Consume) {
+        set(&mut to.groups, self.groups.as_ref());
         set(&mut to.fetch_min_bytes, self.fetch_min_bytes.as_ref());
         set(&mut to.fetch_wait_ms, self.fetch_wait_ms.as_ref());
         set(&mut to.fetch_max_bytes, self.fetch_max_bytes.as_ref());

@@ -75,11 +75,15 @@ fn measure(
     }
     shared.begin();
     let ends_ns = if producers.is_empty() { shared.plan.ends_ns() } else { 0 };
+    // A run of catch-up consumers alone ends when they have read everything.
+    let only_catches_up = producers.is_empty() && shared.scenario.tail.is_none();
+    let early_end_ns = || shared.catch_up.finished_ns().filter(|_| only_catches_up);
     let producing = |shared: &Shared| {
-        producers.iter().any(|producer| !producer.is_finished()) || (shared.now_ns() < ends_ns && !shared.has_failed())
+        producers.iter().any(|producer| !producer.is_finished())
+            || (shared.now_ns() < ends_ns && !shared.has_failed() && early_end_ns().is_none())
     };
     watch(&shared, producing, &progress)?;
-    let ended_ns = shared.now_ns();
+    let ended_ns = early_end_ns().unwrap_or_else(|| shared.now_ns());
     shared.end_producing();
     watch(&shared, |_| consumers.iter().any(|consumer| !consumer.is_finished()), &progress)?;
     for thread in producers.into_iter().chain(consumers) {
@@ -90,6 +94,12 @@ fn measure(
     let failure = shared.take_failure();
     let mut steps = shared.recorder.finish(ended_ns)?;
     consume::tell_missing(&shared, &mut steps);
+    if let Some(finished_ns) = shared.catch_up.finished_ns()
+        && let Some(step) = steps.get_mut(shared.plan.place(finished_ns).step)
+    {
+        step.caught_up_s =
+            Some(Duration::from_nanos(finished_ns.saturating_sub(shared.plan.measured_ns())).as_secs_f64());
+    }
     let result = RunResult {
         format: FORMAT.to_owned(),
         version: thalweg_version::VERSION.to_owned(),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use super::consume::Arrivals;
+use super::consume::{Arrivals, CatchUpProgress};
 use super::plan::Plan;
 use super::recorder::Recorder;
 use super::scenario::Scenario;
@@ -19,6 +19,7 @@ pub(crate) struct Shared {
     pub(crate) process_id: u32,
     pub(crate) recorder: Recorder,
     pub(crate) arrivals: Arrivals,
+    pub(crate) catch_up: CatchUpProgress,
     begun: OnceLock<Begun>,
     producing: AtomicBool,
     failure: Mutex<Option<anyhow::Error>>,
@@ -44,6 +45,7 @@ impl Shared {
             scenario,
             recorder: Recorder::new(Arc::clone(&plan)),
             arrivals: Arrivals::default(),
+            catch_up: CatchUpProgress::default(),
             plan,
             begun: OnceLock::new(),
             producing: AtomicBool::new(true),

@@ -49,7 +49,7 @@ pub(crate) fn flow(role: Role, names: &[&str], rate: f64, low_us: u64) -> Flow {
 }
 
 fn step(rate: f64, flows: Vec<Flow>) -> Step {
-    Step { offered_records_s: Some(rate), measured_s: MEASURED_S as f64, flows }
+    Step { offered_records_s: Some(rate), measured_s: MEASURED_S as f64, caught_up_s: None, flows }
 }
 
 fn run(name: &str, steps: Vec<Step>) -> RunResult {

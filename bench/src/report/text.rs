@@ -19,6 +19,9 @@ pub(crate) fn text(result: &RunResult, limits: Option<&Limits>) -> String {
                 let _ = writeln!(text, "limit      {}", sentence(limits, result, step, flow));
             }
         }
+        if let Some(seconds) = step.caught_up_s {
+            let _ = writeln!(text, "caught up  after {seconds:.2} s");
+        }
     }
     for note in notes(result) {
         let _ = writeln!(text, "note       {note}");

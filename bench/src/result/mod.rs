@@ -49,6 +49,9 @@ pub(crate) struct Step {
     pub(crate) offered_records_s: Option<f64>,
     /// Length of what was measured, behind the warm-up, in seconds.
     pub(crate) measured_s: f64,
+    /// Seconds that catch-up consumers took to read every partition once, if they finished in this step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) caught_up_s: Option<f64>,
     pub(crate) flows: Vec<Flow>,
 }
 

@@ -85,6 +85,7 @@ impl Lane {
         if said.error_code == 0 {
             if !self.manner.repeat {
                 self.session.remove(said.slot);
+                self.shared.catch_up.finish_partition(self.shared.now_ns());
             } else if (0..said.end).contains(&said.start) {
                 self.session.seek(said.slot, said.start);
             }

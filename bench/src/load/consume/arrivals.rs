@@ -27,9 +27,9 @@ impl Arrivals {
 
     /// Acknowledged records that did not arrive at the tail, when consumers there have ended. Records that arrived
     /// without having been acknowledged (their answer was lost) may make up for some: it is a count, not a proof.
-    pub(crate) fn missing(&self) -> u64 {
+    pub(crate) fn missing(&self, groups: u64) -> u64 {
         let [acknowledged, arrived, hidden] =
             [&self.acknowledged, &self.arrived, &self.hidden].map(|count| count.load(Ordering::Relaxed));
-        acknowledged.saturating_sub(arrived + hidden)
+        (acknowledged * groups).saturating_sub(arrived + hidden)
     }
 }

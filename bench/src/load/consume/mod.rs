@@ -10,6 +10,7 @@ mod drain;
 mod lane;
 mod moved;
 mod peers;
+mod progress;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ use thalweg_client::{error_name, topic_name};
 pub(crate) use self::arrivals::Arrivals;
 use self::lane::{Lane, Manner};
 use self::peers::Peers;
+pub(crate) use self::progress::CatchUpProgress;
 use super::scenario::Consume;
 use super::shared::Shared;
 use super::topics::Cluster;
@@ -64,7 +66,8 @@ pub(super) fn tell_missing(shared: &Shared, steps: &mut [Step]) {
         return;
     }
     let flows = steps.last_mut().map(|step| step.flows.as_mut_slice()).unwrap_or_default();
-    let missing = shared.arrivals.missing();
+    let groups = shared.scenario.tail.as_ref().map_or(0, |tail| tail.groups);
+    let missing = shared.arrivals.missing(groups.into());
     if let Some(tail) = flows.iter_mut().find(|flow| flow.role == Role::Tail && missing > 0) {
         tail.refused.insert(NEVER_ARRIVED.to_owned(), missing);
     }
@@ -85,7 +88,7 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
     };
     let offsets = offsets(&shared.scenario.access, cluster, &manner.topics, begin)?;
     let mut lanes = Vec::new();
-    for consumer in 0..consume.consumers as usize {
+    for consumer in (0..consume.groups).flat_map(|_| 0..consume.consumers as usize) {
         let peers = Arc::new(Peers::default());
         for (leader, partitions) in dealt(cluster, consumer, consume.consumers as usize) {
             let peer = address(cluster, leader)?;
@@ -93,6 +96,9 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
             for partition in partitions {
                 let offset = *offsets.get(&partition).context("the broker left out a partition's offset")?;
                 lane.add(partition, offset);
+                if role == Role::CatchUp {
+                    shared.catch_up.add_partition();
+                }
             }
             lanes.push(lane);
         }

@@ -115,6 +115,7 @@ impl Producer {
                     return Ok(());
                 }
             }
+            let over = over || self.records.is_exhausted();
             let ending =
                 self.session.as_ref().is_some_and(|session| session.is_due(now_ns) || over && session.is_open());
             if !ending && (!over || self.records.is_open_loop()) {

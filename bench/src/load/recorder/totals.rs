@@ -111,6 +111,7 @@ impl Totals {
                 #[expect(clippy::cast_precision_loss, reason = "rates are far below 2^53")]
                 offered_records_s: stretch.rate.map(|rate| rate as f64),
                 measured_s: self.plan.measured(step, ended_ns).as_secs_f64(),
+                caught_up_s: None,
                 flows: flows.collect::<Result<_>>()?,
             });
         }

@@ -28,6 +28,8 @@ pub(crate) struct Records {
     index: u64,
     producers: u64,
     taken: u64,
+    /// The record limit of all producers together.
+    limit: Option<u64>,
     next_due_ns: Option<u64>,
     random: Random,
     sizes: Sizes,
@@ -69,6 +71,7 @@ impl Records {
             index: u64::from(index),
             producers: u64::from(produce.producers),
             taken: 0,
+            limit: produce.records,
             next_due_ns: None,
             random: Random::new(seed << 32),
             payload: Payload::new(sizes.largest(), produce.compressible, seed),
@@ -89,9 +92,14 @@ impl Records {
         self.schedule.is_some()
     }
 
+    /// Whether this producer has taken its share of `produce.records`.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.limit.is_some_and(|limit| self.number() >= limit)
+    }
+
     /// When the next record is due: in a closed loop at once, and `None` behind the last.
     pub(crate) fn next_due_ns(&self) -> Option<u64> {
-        if self.is_open_loop() { self.next_due_ns } else { Some(0) }
+        if self.is_open_loop() { self.next_due_ns } else { (!self.is_exhausted()).then_some(0) }
     }
 
     /// Passes over the next record of the schedule; answers with when it was due.
@@ -104,6 +112,9 @@ impl Records {
 
     /// The next record, if it is due.
     pub(crate) fn take(&mut self, now_ns: u64) -> Option<Due<'_>> {
+        if self.is_exhausted() {
+            return None;
+        }
         let due_ns =
             if self.schedule.is_some() { self.next_due_ns.filter(|due_ns| *due_ns <= now_ns)? } else { now_ns };
         let number = self.number();

@@ -76,6 +76,12 @@ fn check_produce(produce: &mut Produce) -> Result<()> {
     for rate in produce.rate.iter().chain(&produce.steps) {
         within("a rate", *rate, 1..=RATE_MAX)?;
     }
+    if let Some(records) = produce.records {
+        within("produce.records", records, 1..=1 << 40)?;
+        if produce.rate.is_some() || !produce.steps.is_empty() {
+            bail!("produce.records limits a closed loop: remove produce.rate and produce.steps");
+        }
+    }
     check_sizes(produce)?;
     within("produce.compressible", produce.compressible, 0..=100)?;
     within("produce.key_count", produce.key_count, 1..=1 << 40)?;
@@ -126,6 +132,8 @@ fn check_transactions(produce: &mut Produce) -> Result<()> {
 
 fn check_consume(section: &str, consume: &Consume) -> Result<()> {
     within(&format!("{section}.consumers"), consume.consumers, 1..=1000)?;
+    within(&format!("{section}.groups"), consume.groups, 1..=1000)?;
+    within(&format!("{section}.groups × {section}.consumers"), consume.groups * consume.consumers, 1..=1000)?;
     within(&format!("{section}.fetch_min_bytes"), consume.fetch_min_bytes, 0..=i32::MAX)?;
     within(&format!("{section}.fetch_wait_ms"), consume.fetch_wait_ms, 0..=60_000)?;
     within(&format!("{section}.fetch_max_bytes"), consume.fetch_max_bytes, 1..=i32::MAX)?;

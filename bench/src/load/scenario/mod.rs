@@ -102,10 +102,13 @@ impl Topics {
     }
 }
 
-/// Consumers: the partitions of all topics are dealt out among them, without a group.
+/// Consumer settings. A group's consumers split the partitions of all topics, without a coordinator.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Consume {
+    /// Each group reads every record.
+    pub(crate) groups: u32,
+    /// Consumers per group.
     pub(crate) consumers: u32,
     pub(crate) fetch_min_bytes: i32,
     pub(crate) fetch_wait_ms: i32,
@@ -120,6 +123,7 @@ pub(crate) struct Consume {
 impl Default for Consume {
     fn default() -> Self {
         Self {
+            groups: 1,
             consumers: 1,
             fetch_min_bytes: 1,
             fetch_wait_ms: 500,

@@ -14,6 +14,9 @@ pub(crate) struct Produce {
     /// Rates that are offered one after the other.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) steps: Vec<u64>,
+    /// Ends a closed loop after this many records, over all producers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) records: Option<u64>,
     /// A way to write one size; the check turns it into `sizes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) size: Option<u32>,
@@ -45,6 +48,7 @@ impl Default for Produce {
             producers: 1,
             rate: None,
             steps: Vec::new(),
+            records: None,
             size: None,
             sizes: Vec::new(),
             compressible: 0,

@@ -79,6 +79,10 @@ fn what_cannot_be_is_refused_with_the_key_and_what_it_may_be() {
         ("[produce]\ntransactional = true\nacks = 1", "must be all"),
         ("[produce]\nabort_percent = 5", "needs produce.transactional"),
         ("[tail]\nrepeat = true", "tail.repeat"),
+        ("[tail]\ngroups = 0", "tail.groups"),
+        ("[catch_up]\ngroups = 100\nconsumers = 100", "catch_up.groups ×"),
+        ("[produce]\nrecords = 0", "produce.records"),
+        ("[produce]\nrecords = 5\nrate = 5", "closed loop"),
         ("[topics]\ncount = 10000\npartitions = 10000\n[produce]", "topics.count × topics.partitions"),
     ];
     for (text, said) in refused {
@@ -101,6 +105,7 @@ fn the_readme_names_every_key() {
     let keys = |value: &serde_json::Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
     let produce =
         Produce { rate: Some(1), steps: vec![1], size: Some(1), spread: Some(Spread::Key), ..Produce::default() };
+    let produce = Produce { records: Some(1), ..produce };
     let consume = Consume { repeat: Some(true), ..Consume::default() };
     let scenario = Scenario { produce: Some(produce), tail: Some(consume), ..Scenario::default() };
     let json = serde_json::to_value(&scenario).unwrap();

@@ -106,6 +106,34 @@ fn who_catches_up_reads_everything_and_begins_again_if_he_is_to() {
 }
 
 #[test]
+fn each_group_reads_every_record() {
+    let brokers = Brokers::start(1, |_| Deed::Serve);
+    brokers.state().lose = 1;
+    let tail = consume(2).map(|consume| Consume { groups: 3, ..consume });
+    let (result, failure) = run(Scenario { produce: produce(1000), tail, ..scenario(&brokers, 1) });
+    assert_eq!(failure, None);
+    let tail = flow(&result, Role::Tail);
+    let missing = tail.refused[NEVER_ARRIVED];
+    assert_eq!((tail.records + missing, missing % 3), (3000, 0));
+}
+
+#[test]
+fn a_record_limit_and_a_single_read_end_their_runs_early() {
+    let brokers = Brokers::start(1, |_| Deed::Serve);
+    let began = Instant::now();
+    let limited =
+        Produce { producers: 3, records: Some(1000), size: Some(100), linger_ms: 60_000, ..Produce::default() };
+    let (result, failure) = run(Scenario { produce: Some(limited), ..scenario(&brokers, 60) });
+    assert_eq!((failure, flow(&result, Role::Produce).records), (None, 1000));
+
+    let once = consume(2).map(|consume| Consume { groups: 2, repeat: Some(false), ..consume });
+    let (result, failure) = run(Scenario { catch_up: once, ..scenario(&brokers, 60) });
+    assert_eq!((failure, flow(&result, Role::CatchUp).records), (None, 2000));
+    assert_eq!(result.steps[0].caught_up_s, Some(result.steps[0].measured_s));
+    assert!(began.elapsed() < Duration::from_secs(50));
+}
+
+#[test]
 fn a_stall_of_fetches_alone_shows_at_the_tail() {
     let stalled = std::sync::atomic::AtomicBool::new(false);
     let brokers = Brokers::start(1, move |since| {
