@@ -57,6 +57,16 @@ pub(crate) fn keep_to(cores: &[usize]) -> Result<()> {
     sched_setaffinity(None, &set).context("cannot set the CPU affinity to the given cores")
 }
 
+/// Calls `spawn` with this thread on `cores`, so that the new process sees only those CPUs from its start.
+pub(crate) fn spawn_on<T>(cores: Option<&[usize]>, spawn: impl FnOnce() -> Result<T>) -> Result<T> {
+    let Some(cores) = cores else { return spawn() };
+    let before = allowed_cores()?;
+    keep_to(cores)?;
+    let spawned = spawn();
+    keep_to(&before)?;
+    spawned
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

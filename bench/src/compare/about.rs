@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::session::Bench;
-use crate::compare::systems::{Kind, Source};
+use crate::compare::systems::Source;
 use crate::host::host;
 
 pub(super) fn lines(bench: &Bench) -> Vec<String> {
@@ -19,22 +19,22 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     let programs = &bench.programs;
     for system in &bench.systems {
         let version = match &system.source {
-            Source::Start(Kind::Thalweg) if system.program.is_some() => "another build of thalwegd".to_owned(),
-            Source::Start(Kind::Thalweg) => format!(
+            Source::Start(_) if system.program.is_some() => "another build of thalwegd".to_owned(),
+            Source::Start(kind) if kind.is_thalweg() => format!(
                 "{}, commit {}",
                 programs.thalweg_version().unwrap_or_else(|| "version unknown".to_owned()),
                 said("git", &["describe", "--always", "--dirty"])
             ),
-            Source::Start(kind) => format!(
-                "{} on {}{}",
+            Source::Start(_) => format!(
+                "{} on {}",
                 programs.kafka_version().unwrap_or_default(),
                 programs.java_version().unwrap_or_default(),
-                if *kind == Kind::KafkaDurable { ", topics with flush.messages=1" } else { "" }
             ),
             Source::Address { bootstrap, .. } => format!("at {bootstrap}"),
         };
         let settings = system.settings.iter().map(|(key, value)| format!(", {key}={value}"));
-        lines.push(format!("- {}: {version}{}", system.name, settings.collect::<String>()));
+        let topics = system.topic_config().map_or_else(String::new, |config| format!(", topics with {config}"));
+        lines.push(format!("- {}: {version}{topics}{}", system.name, settings.collect::<String>()));
     }
     lines
 }

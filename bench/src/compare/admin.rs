@@ -45,29 +45,38 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
     Ok(check(&format!("{key} of topic {topic}"), answer.error_code)?)
 }
 
-/// The records ever written to a topic's partitions; none while one of them is not led by this broker yet: Kafka says in
-/// its metadata that it leads a partition before it does.
+/// The number of records ever written to a topic, or `None` unless this broker leads all its partitions.
 pub(super) fn records(bootstrap: &str, topic: &str, partitions: u64) -> Result<Option<i64>> {
+    let ends = end_offsets(bootstrap, topic, partitions)?;
+    Ok((ends.len() as u64 == partitions).then(|| ends.iter().sum()))
+}
+
+/// The end offsets of the partitions that this broker leads. Kafka's metadata names a leader before it serves.
+fn end_offsets(bootstrap: &str, topic: &str, partitions: u64) -> Result<Vec<i64>> {
     let topics = [FetchedTopic { name: topic_name(topic), id: uuid::Uuid::nil() }];
     let asked: Vec<(usize, i32)> = (0..i32::try_from(partitions)?).map(|partition| (0, partition)).collect();
     let mut connection = Access::default().open(bootstrap, LIMIT)?;
     let ends = list_offsets(&mut connection, &topics, &asked, Moment::Latest { read_committed: false })?;
-    if ends.len() != asked.len() {
-        return Ok(None);
-    }
-    Ok(ends.into_iter().map(|(_, end)| end.ok()).sum())
+    Ok(ends.into_iter().filter_map(|(_, end)| end.ok()).collect())
 }
 
-/// Waits until this broker leads every partition of a topic.
+/// Waits until each partition of a topic is served by one of the brokers.
 pub(super) fn await_led(
-    bootstrap: &str,
+    brokers: &[String],
     topic: &str,
     partitions: u64,
     limit: Duration,
     interrupt: &Interrupt,
 ) -> Result<()> {
     let deadline = Instant::now() + limit;
-    while records(bootstrap, topic, partitions)?.is_none() {
+    loop {
+        let mut led = 0;
+        for broker in brokers {
+            led += end_offsets(broker, topic, partitions)?.len() as u64;
+        }
+        if led >= partitions {
+            return Ok(());
+        }
         interrupt.check()?;
         ensure!(
             Instant::now() < deadline,
@@ -76,7 +85,6 @@ pub(super) fn await_led(
         );
         std::thread::sleep(Duration::from_millis(10));
     }
-    Ok(())
 }
 
 /// Tries until partition 0 of the topic has taken a record.

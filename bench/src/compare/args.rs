@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
+use super::goals::Goal;
 use super::meter::parse_cores;
 use super::phases::Phase;
 use super::sizes::{Scale, Sizes};
@@ -15,8 +16,11 @@ pub(crate) struct Args {
     /// The phases to run; by default, all
     #[arg(value_enum, value_name = "PHASE")]
     phases: Vec<Phase>,
-    /// The systems to start
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Kind::Thalweg, Kind::Kafka, Kind::KafkaDurable])]
+    /// Measure the performance goals instead of phases: all of them, or those named
+    #[arg(long, value_enum, value_name = "GOAL", value_delimiter = ',', num_args = 0.., conflicts_with = "phases")]
+    goals: Option<Vec<Goal>>,
+    /// The systems to start; by default all, and with --goals all but kafka-durable
+    #[arg(long, value_enum, value_delimiter = ',')]
     systems: Vec<Kind>,
     /// Start no broker; measure only those given with --address
     #[arg(long, requires = "address")]
@@ -66,7 +70,10 @@ pub(crate) struct Args {
     /// Seconds that `idle` measures a broker; the broker first settles for the same time, at most 5 s
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600))]
     idle: Option<u64>,
-    /// Number of warm-up records
+    /// Maximum seconds to warm a broker whose figures do not settle
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600), conflicts_with = "warm_records")]
+    warm_max: Option<u64>,
+    /// Warm every broker with this many records, instead of until its figures settle
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     warm_records: Option<u64>,
     /// Records per run of `latency`
@@ -84,7 +91,19 @@ pub(crate) struct Args {
     /// Partition counts for `partitions`; the first is the baseline
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=100_000))]
     partitions: Vec<u64>,
-    /// Records per run of Kafka's tools
+    /// Data that `first-read` and `tls` write and read, in MB
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    first_read_mb: Option<u64>,
+    /// The broker's memory limit in `sustained`, with its page cache, in MiB; 0 is no limit
+    #[arg(long, value_parser = clap::value_parser!(u64).range(0..=16_777_216))]
+    memory_mib: Option<u64>,
+    /// Seconds to measure each load of `sustained`
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    sustained: Option<u64>,
+    /// The backlog of `openmessaging`, in MiB
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
+    backlog_mib: Option<u64>,
+    /// Records per run of Kafka's tools and kcat
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     java_records: Option<u64>,
     /// File system size for `retention`, in MiB
@@ -97,17 +116,21 @@ pub(crate) struct Args {
 
 impl Args {
     pub(super) fn phases(&self) -> Vec<Phase> {
-        let mut phases = self.phases.clone();
-        if phases.is_empty() {
-            phases = <Phase as clap::ValueEnum>::value_variants().to_vec();
-        }
-        phases.sort_unstable();
-        phases.dedup();
-        phases
+        chosen_or_all(&self.phases)
+    }
+
+    pub(super) fn goals(&self) -> Option<Vec<Goal>> {
+        self.goals.as_deref().map(chosen_or_all)
     }
 
     pub(super) fn systems(&self) -> Vec<Kind> {
-        if self.no_systems { Vec::new() } else { self.systems.clone() }
+        if self.no_systems {
+            return Vec::new();
+        }
+        if self.systems.is_empty() && self.goals.is_some() {
+            return vec![Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
+        }
+        chosen_or_all(&self.systems)
     }
 
     pub(super) fn cores(&self) -> Result<Vec<usize>> {
@@ -115,13 +138,18 @@ impl Args {
     }
 
     pub(super) fn sizes(&self) -> Sizes {
-        let mut sizes = Sizes::of(self.scale);
+        let mut sizes = if self.goals.is_some() { Sizes::of_goals(self.scale) } else { Sizes::of(self.scale) };
         let set = |size: &mut u64, given: Option<u64>| *size = given.unwrap_or(*size);
         sizes.reps = self.reps.unwrap_or(sizes.reps);
         set(&mut sizes.measure_s, self.measure);
         set(&mut sizes.quiet_s, self.quiet);
         set(&mut sizes.idle_s, self.idle);
-        set(&mut sizes.warm_records, self.warm_records);
+        sizes.warm_records = self.warm_records;
+        set(&mut sizes.warm_max_s, self.warm_max);
+        set(&mut sizes.first_read_mb, self.first_read_mb);
+        set(&mut sizes.memory_mib, self.memory_mib);
+        set(&mut sizes.sustained_s, self.sustained);
+        set(&mut sizes.backlog_mib, self.backlog_mib);
         set(&mut sizes.latency_records, self.latency_records);
         set(&mut sizes.tail_rate, self.tail_rate);
         set(&mut sizes.java_records, self.java_records);
@@ -136,4 +164,9 @@ impl Args {
         }
         sizes
     }
+}
+
+/// The chosen values in their declared order, or all values if none is chosen.
+fn chosen_or_all<T: clap::ValueEnum + PartialEq>(chosen: &[T]) -> Vec<T> {
+    T::value_variants().iter().filter(|value| chosen.is_empty() || chosen.contains(value)).cloned().collect()
 }

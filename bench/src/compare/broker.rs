@@ -9,7 +9,7 @@ use super::interrupt::Interrupt;
 use super::launch::Launch;
 use super::process::Process;
 use super::programs::Programs;
-use crate::host::now_s;
+use crate::host::{now_s, spawn_on};
 use crate::ready::await_ready;
 
 const READY_LIMIT: Duration = Duration::from_secs(300);
@@ -33,12 +33,6 @@ struct Own {
 }
 
 impl Broker {
-    pub(super) fn start(launch: Launch, programs: &Programs, interrupt: &Interrupt) -> Result<Self> {
-        let bootstrap = launch.bootstrap();
-        let (process, started_s, ready_ms) = up(&launch, programs, interrupt)?;
-        Ok(Self { bootstrap, ready_ms, started_s, own: Some(Own { launch, process }), foreign_pid: None })
-    }
-
     /// Several that need each other to serve: all are started before one is waited for.
     pub(super) fn start_together(
         launches: Vec<Launch>,
@@ -60,6 +54,10 @@ impl Broker {
 
     pub(super) fn pid(&self) -> Option<u32> {
         self.own.as_ref().map(|own| own.process.pid()).or(self.foreign_pid)
+    }
+
+    pub(super) fn tls_bootstrap(&self) -> Option<String> {
+        self.own.as_ref()?.launch.tls_bootstrap()
     }
 
     pub(super) fn dir(&self) -> Option<&Path> {
@@ -106,8 +104,13 @@ fn up(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Pr
 fn begin(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64)> {
     let mut command = launch.command(programs, interrupt)?;
     let what = format!("the broker ({})", command.get_program().display());
+    if let Some(cap) = &launch.setup.memory_cap {
+        command = cap.wrap(&command);
+    }
     let began = now_s();
-    Ok((Process::start(&mut command, &what, &launch.log())?, began))
+    let process =
+        spawn_on(launch.setup.broker_cores.as_deref(), || Process::start(&mut command, &what, &launch.log()))?;
+    Ok((process, began))
 }
 
 /// Waits until it serves; gives the milliseconds since it began.

@@ -4,11 +4,14 @@ use std::fmt::Write as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use super::disk::Disk;
 use super::interrupt::Interrupt;
+use super::memory_cap::MemoryCap;
 use super::process::output;
 use super::programs::Programs;
 use super::systems::{Kind, System};
@@ -32,6 +35,45 @@ const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
 const CLUSTER_ID: &str = "dGhhbHdlZy1iZW5jaC0wMA";
 const FORMAT_LIMIT: Duration = Duration::from_secs(120);
 
+/// Deleted topics free their space at once. Kafka's default of 60 s would move that work into a later measurement.
+const DELETE_DELAY: (&str, &str) = ("log.segment.delete.delay.ms", "200");
+
+/// A phase's requirements of its brokers.
+#[derive(Clone)]
+pub(super) struct Setup {
+    /// Names the setup in the warm-up's table.
+    pub(super) description: &'static str,
+    pub(super) nodes: u16,
+    pub(super) settings: Vec<(&'static str, &'static str)>,
+    /// The broker's CPUs; by default, those of the comparison.
+    pub(super) broker_cores: Option<Vec<usize>>,
+    /// The load's CPUs; by default, those of the comparison.
+    pub(super) load_cores: Option<Vec<usize>>,
+    pub(super) memory_cap: Option<Rc<MemoryCap>>,
+    /// The file system for the data, instead of the work directory.
+    pub(super) disk: Option<Rc<Disk>>,
+    /// A PEM file with key and certificate. It adds a TLS listener.
+    pub(super) key_store: Option<PathBuf>,
+}
+
+impl Setup {
+    pub(super) const fn single(description: &'static str) -> Self {
+        Self {
+            description,
+            nodes: 1,
+            settings: Vec::new(),
+            broker_cores: None,
+            load_cores: None,
+            memory_cap: None,
+            disk: None,
+            key_store: None,
+        }
+    }
+}
+
+/// Plain text, then Thalweg's admin listener or Kafka's controller, then Thalweg's RPC listener, then TLS.
+type Ports = [u16; 4];
+
 /// One of several brokers, each a controller too.
 #[derive(Clone)]
 struct Member {
@@ -50,7 +92,8 @@ impl Member {
 pub(super) struct Launch {
     pub(super) kind: Kind,
     pub(super) dir: PathBuf,
-    ports: [u16; 3],
+    ports: Ports,
+    pub(super) setup: Setup,
     /// Of several that form one cluster.
     member: Option<Member>,
     /// Broker settings beyond those that all get.
@@ -60,40 +103,40 @@ pub(super) struct Launch {
 }
 
 /// What a phase asks of a broker, before what makes the system what it is.
-fn settings_of(system: &System, phase: &[(&str, &str)]) -> Vec<(String, String)> {
-    let phase = phase.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+fn settings_of(system: &System, setup: &Setup) -> Vec<(String, String)> {
+    let key_store = setup.key_store.as_ref().map(|path| path.display().to_string());
+    let tls =
+        key_store.iter().flat_map(|path| [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", path.as_str())]);
+    let phase = std::iter::once(DELETE_DELAY).chain(setup.settings.iter().copied());
+    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    let phase = phase.map(owned).chain(tls.map(owned));
     phase.chain(system.settings.iter().cloned()).collect()
 }
 
 impl Launch {
-    pub(super) fn new(kind: Kind, system: &System, dir: &Path, settings: &[(&str, &str)]) -> Result<Self> {
+    pub(super) fn new(kind: Kind, system: &System, dir: &Path, setup: &Setup) -> Result<Self> {
         let ports = free_ports(1)?.into_iter().next().context("no ports are assigned to the broker")?;
-        Self::at(kind, system, dir, ports, settings)
+        Self::at(kind, system, dir, ports, setup)
     }
 
-    fn at(kind: Kind, system: &System, dir: &Path, ports: [u16; 3], settings: &[(&str, &str)]) -> Result<Self> {
+    fn at(kind: Kind, system: &System, dir: &Path, ports: Ports, setup: &Setup) -> Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         Ok(Self {
             kind,
             dir: dir.to_owned(),
             ports,
             member: None,
-            settings: settings_of(system, settings),
+            setup: setup.clone(),
+            settings: settings_of(system, setup),
             program: system.program.clone(),
         })
     }
 
     /// So many of them, which form one cluster, each in a directory of its own.
-    pub(super) fn cluster(
-        kind: Kind,
-        system: &System,
-        dir: &Path,
-        nodes: u16,
-        settings: &[(&str, &str)],
-    ) -> Result<Vec<Self>> {
-        let places = (1..=nodes).zip(free_ports(usize::from(nodes))?);
+    pub(super) fn cluster(kind: Kind, system: &System, dir: &Path, setup: &Setup) -> Result<Vec<Self>> {
+        let places = (1..=setup.nodes).zip(free_ports(usize::from(setup.nodes))?);
         let mut launches: Vec<Self> = places
-            .map(|(node, ports)| Self::at(kind, system, &dir.join(node.to_string()), ports, settings))
+            .map(|(node, ports)| Self::at(kind, system, &dir.join(node.to_string()), ports, setup))
             .collect::<Result<_>>()?;
         let peers: Vec<u16> = launches.iter().map(Self::peer_port).collect();
         for (node, launch) in (1..).zip(&mut launches) {
@@ -104,9 +147,9 @@ impl Launch {
 
     /// On which it listens for the other members.
     fn peer_port(&self) -> u16 {
-        let [_, second, third] = self.ports;
+        let [_, second, third, _] = self.ports;
         match self.kind {
-            Kind::Thalweg => third,
+            Kind::Thalweg | Kind::ThalwegCached => third,
             Kind::Kafka | Kind::KafkaDurable => second,
         }
     }
@@ -116,15 +159,25 @@ impl Launch {
         format!("127.0.0.1:{port}")
     }
 
+    pub(super) fn tls_bootstrap(&self) -> Option<String> {
+        let [.., port] = self.ports;
+        self.setup.key_store.is_some().then(|| format!("127.0.0.1:{port}"))
+    }
+
+    fn client_listeners(&self) -> String {
+        let tls = self.tls_bootstrap().map_or_else(String::new, |address| format!(",SSL://{address}"));
+        format!("PLAINTEXT://{}{tls}", self.bootstrap())
+    }
+
     pub(super) fn log(&self) -> PathBuf {
         self.dir.join("broker.log")
     }
 
     /// What tells that it serves.
     pub(super) fn sign(&self) -> Sign {
-        let [_, second, _] = self.ports;
+        let [_, second, ..] = self.ports;
         match self.kind {
-            Kind::Thalweg => Sign::Http(format!("127.0.0.1:{second}")),
+            Kind::Thalweg | Kind::ThalwegCached => Sign::Http(format!("127.0.0.1:{second}")),
             Kind::Kafka | Kind::KafkaDurable => Sign::Metadata(self.bootstrap()),
         }
     }
@@ -132,19 +185,19 @@ impl Launch {
     /// The command that starts it. What it needs beforehand and only once is done here: Kafka formats its directory.
     pub(super) fn command(&self, programs: &Programs, interrupt: &Interrupt) -> Result<Command> {
         match self.kind {
-            Kind::Thalweg => Ok(self.thalweg(programs)),
+            Kind::Thalweg | Kind::ThalwegCached => Ok(self.thalweg(programs)),
             Kind::Kafka | Kind::KafkaDurable => self.kafka(programs, interrupt),
         }
     }
 
     fn thalweg(&self, programs: &Programs) -> Command {
-        let [port, admin, rpc] = self.ports;
+        let [_, admin, rpc, _] = self.ports;
         let mut command = Command::new(self.program.as_ref().unwrap_or(&programs.thalwegd));
         let mut set = |key: &str, value: String| {
             command.args(["--override", &format!("{key}={value}")]);
         };
-        set("listeners", format!("PLAINTEXT://127.0.0.1:{port}"));
-        set("advertised.listeners", format!("PLAINTEXT://127.0.0.1:{port}"));
+        set("listeners", self.client_listeners());
+        set("advertised.listeners", self.client_listeners());
         set("thalweg.admin.listener", format!("127.0.0.1:{admin}"));
         set("thalweg.rpc.listener", format!("127.0.0.1:{rpc}"));
         set("log.dirs", self.dir.join("data").display().to_string());
@@ -177,7 +230,8 @@ impl Launch {
 
     /// A combined broker and controller with the values of the shipped server.properties.
     fn server_properties(&self) -> String {
-        let [port, controller, _] = self.ports;
+        let [_, controller, ..] = self.ports;
+        let listeners = self.client_listeners();
         let node = self.member.as_ref().map_or(1, |member| member.node);
         let quorum = match &self.member {
             None => format!("controller.quorum.bootstrap.servers=127.0.0.1:{controller}"),
@@ -190,8 +244,9 @@ impl Launch {
             "process.roles=broker,controller
 node.id={node}
 {quorum}
-listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
+listeners={listeners},CONTROLLER://127.0.0.1:{controller}
+advertised.listeners={listeners},CONTROLLER://127.0.0.1:{controller}
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
 inter.broker.listener.name=PLAINTEXT
 controller.listener.names=CONTROLLER
 num.network.threads=3
@@ -200,6 +255,7 @@ socket.send.buffer.bytes=102400
 socket.receive.buffer.bytes=102400
 log.dirs={}
 num.partitions=1
+log.initial.task.delay.ms=1000
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -232,16 +288,16 @@ pub(super) fn tool(programs: &Programs, dir: &Path, class: &str) -> Result<Comma
     Ok(java)
 }
 
-fn free_ports(wanted: usize) -> Result<Vec<[u16; 3]>> {
+fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
     let count = PORTS.end - PORTS.start;
     // Runs beside each other begin at different ports.
     let first = u16::try_from(std::process::id().wrapping_mul(31) % u32::from(count))?;
     let free: Vec<u16> = (0..count)
         .map(|step| PORTS.start + (first + step) % count)
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .take(3 * wanted)
+        .take(4 * wanted)
         .collect();
-    let sets: Vec<[u16; 3]> = free.chunks_exact(3).filter_map(|ports| ports.try_into().ok()).collect();
-    ensure!(sets.len() == wanted, "no {} ports are free from {} to {}", 3 * wanted, PORTS.start, PORTS.end);
+    let sets: Vec<Ports> = free.chunks_exact(4).filter_map(|ports| ports.try_into().ok()).collect();
+    ensure!(sets.len() == wanted, "no {} ports are free from {} to {}", 4 * wanted, PORTS.start, PORTS.end);
     Ok(sets)
 }

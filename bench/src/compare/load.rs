@@ -22,7 +22,9 @@ pub(super) const FILL: &str = "fill";
 /// What a load measured, and what it cost.
 pub(super) struct Measured {
     flows: Vec<Flow>,
-    seconds: f64,
+    pub(super) seconds: f64,
+    /// The time that catch-up consumers took to read everything once.
+    pub(super) caught_up_s: Option<f64>,
     pub(super) usage: Usage,
 }
 
@@ -43,13 +45,13 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
         bail!("{}: {failure}", scenario.name);
     }
     if session.rep == plots::REPETITION && scenario.name != FILL {
-        session.bench.plots.add(&scenario.name, &session.system.name, result.clone());
+        session.bench.plots.add(&scenario.name, &session.deployment.system.name, result.clone());
     }
     let step = result.steps.into_iter().next_back().context("the load generator measured nothing")?;
     let acknowledged = step.flows.iter().any(|flow| flow.role == Role::Produce && flow.records > 0);
-    // Who writes until there is enough goes on.
+    // A broker that has just started may acknowledge nothing in a short warm-up load.
     ensure!(
-        acknowledged || scenario.name == FILL,
+        acknowledged || scenario.produce.is_none() || scenario.name == FILL,
         "{}: no record was acknowledged in the {:.1} s that were measured",
         scenario.name,
         step.measured_s
@@ -57,7 +59,7 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
     #[expect(clippy::cast_precision_loss, reason = "milliseconds since 1970 and seconds of a run")]
     let begin_s = result.began_ms as f64 / 1000.0 + scenario.warmup_s as f64;
     let usage = samples.between(begin_s, begin_s + step.measured_s);
-    Ok(Measured { flows: step.flows, seconds: step.measured_s, usage })
+    Ok(Measured { flows: step.flows, seconds: step.measured_s, caught_up_s: step.caught_up_s, usage })
 }
 
 /// The generator's command line for a scenario, which is left in `file`.
@@ -65,6 +67,9 @@ pub(super) fn command(session: &Session<'_>, scenario: &Scenario, file: &Path) -
     std::fs::write(file, toml::to_string(scenario)?).with_context(|| format!("cannot write {}", file.display()))?;
     let mut command = Command::new(&session.bench.programs.bench);
     command.arg("run").arg(file).arg("--json");
+    if let Some(config) = &session.client_config {
+        command.arg("--command-config").arg(config);
+    }
     Ok(command)
 }
 
@@ -76,6 +81,12 @@ impl Measured {
 
     pub(super) fn records(&self, role: Role) -> f64 {
         self.flow(role).map_or(0.0, |flow| flow.records as f64)
+    }
+
+    pub(super) fn expect_records(&self, role: Role, expected: u64) -> Result<()> {
+        let (records, refused) = self.flow(role).map(|flow| (flow.records, flow.refused.clone())).unwrap_or_default();
+        ensure!(records == expected, "{}: {records} records instead of {expected}; errors: {refused:?}", role.name());
+        Ok(())
     }
 
     pub(super) fn bytes(&self, role: Role) -> f64 {
@@ -110,7 +121,17 @@ impl Measured {
 
     /// The broker's processor time per record and byte produced, its memory, and the load beside.
     pub(super) fn cost(&self) -> Metrics {
-        cost(&self.usage, self.records(Role::Produce), self.bytes(Role::Produce))
+        self.cost_of(Role::Produce)
+    }
+
+    /// As [`Self::cost`], per record and byte of any flow.
+    pub(super) fn cost_of(&self, role: Role) -> Metrics {
+        cost(&self.usage, self.records(role), self.bytes(role))
+    }
+
+    /// The broker's CPU seconds in the measured period.
+    pub(super) fn cpu_s(&self) -> Result<f64> {
+        Ok(self.usage.broker.context("the broker's process is not known: give --pid")?.cpu_s)
     }
 }
 

@@ -5,9 +5,12 @@ mod admin;
 mod args;
 mod broker;
 mod device;
+mod disk;
+mod goals;
 mod interrupt;
 mod launch;
 mod load;
+mod memory_cap;
 mod meter;
 mod phases;
 mod plots;
@@ -20,6 +23,8 @@ mod sizes;
 mod stalls;
 mod systems;
 mod tables;
+mod topics;
+mod warm_up;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -77,7 +82,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     for text in about::lines(&bench) {
         bench.results.add(Line::About { text })?;
     }
-    let ended = repetitions(&mut bench, &phases);
+    let ended = match args.goals() {
+        Some(goals) => goals::run(&mut bench, &goals),
+        None => repetitions(&mut bench, &phases),
+    };
     let tables = tables::markdown(&bench.results.lines);
     std::fs::write(bench.out.join("tables.md"), &tables).context("cannot write the tables")?;
     print!("{tables}");
@@ -113,7 +121,7 @@ fn out_dir(args: &Args) -> Result<PathBuf> {
 
 /// What would only be missed after an hour.
 fn require(programs: &Programs, systems: &[System], phases: &[Phase], out: &Path, interrupt: &Interrupt) -> Result<()> {
-    if systems.iter().any(|system| system.kind() == Some(Kind::Thalweg)) {
+    if systems.iter().any(System::is_thalweg) {
         programs.require_thalweg()?;
     }
     let starts_kafka = systems.iter().any(|system| matches!(system.kind(), Some(Kind::Kafka | Kind::KafkaDurable)));

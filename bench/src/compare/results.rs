@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 /// Figures by name, in the order of their columns.
 pub(super) type Metrics = Vec<(String, f64)>;
 
+/// A measurement that is not yet a row: the description of its load, and its figures.
+pub(super) type Case = (String, Metrics);
+
 /// On which side of a ratio a row stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -76,6 +79,15 @@ impl Results {
         self.lines.push(line);
         Ok(())
     }
+}
+
+/// One figure of one system over all repetitions of a phase.
+pub(super) fn values(lines: &[Line], phase: &str, system: &str, metric: &str) -> Vec<f64> {
+    let rows = lines.iter().filter_map(|line| match line {
+        Line::Row(row) if row.phase == phase && row.system == system => Some(&row.metrics),
+        _ => None,
+    });
+    rows.flatten().filter(|(name, _)| name == metric).map(|(_, value)| *value).collect()
 }
 
 pub(super) fn read(path: &Path) -> Result<Vec<Line>> {

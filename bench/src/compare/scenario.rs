@@ -17,6 +17,11 @@ pub(super) fn large(rate: Option<u64>) -> Produce {
     Produce { batch_bytes: 256 << 10, linger_ms: 20, ..plain(1024, rate) }
 }
 
+/// Records of 1 KiB with the defaults of Kafka 4's Java producer.
+pub(super) fn java_defaults(rate: Option<u64>) -> Produce {
+    Produce { idempotent: true, linger_ms: 5, ..plain(1024, rate) }
+}
+
 /// A reader of everything.
 pub(super) fn one_reader() -> Consume {
     Consume::default()

@@ -4,28 +4,26 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 
-use super::admin;
 use super::broker::Broker;
 use super::interrupt::Interrupt;
-use super::launch::Launch;
+use super::launch::{Launch, Setup};
 use super::load::{self, Measured};
 use super::meter::{Cores, Meter, Samples};
 use super::plots::Plots;
 use super::process::Tool;
 use super::programs::Programs;
-use super::results::{Line, Metrics, Results, Row, Side};
-use super::scenario::{keyed, plain};
+use super::results::{Case, Line, Metrics, Results, Row, Side};
 use super::sizes::Sizes;
 use super::stalls::Watch;
 use super::systems::{Kind, Source, System};
-use crate::client::{Access, Target};
+use crate::host::spawn_on;
 use crate::load::scenario::{Produce, Scenario, Topics};
 use crate::result::Role;
-use crate::topic;
 
-const CREATE_LIMIT_S: u64 = 300;
+/// The time limit of a load that writes or reads a fixed number of records.
+pub(super) const TRANSFER_LIMIT_S: u64 = 900;
 
 /// What all sessions of a comparison share.
 pub(super) struct Bench {
@@ -51,9 +49,18 @@ pub(super) struct Bench {
 }
 
 impl Bench {
-    /// Something failed: it is kept among the results, and the comparison goes on.
-    pub(super) fn missing(&mut self, phase: &str, system: &str, rep: u32, why: String) -> Result<()> {
+    /// Records that a measurement could not be taken on this host. It does not count as a failure.
+    pub(super) fn skip(&mut self, phase: &str, system: &str, rep: u32, why: &str) -> Result<()> {
+        let why = format!("left out: {why}");
+        self.results.add(Line::Missing { phase: phase.to_owned(), system: system.to_owned(), rep, why })
+    }
+
+    /// Records a failed measurement. Only an interrupt ends the comparison.
+    pub(super) fn note(&mut self, phase: &str, system: &str, rep: u32, outcome: Result<()>) -> Result<()> {
+        self.interrupt.check()?;
+        let Err(error) = outcome else { return Ok(()) };
         self.failures += 1;
+        let why = format!("{error:#}");
         self.results.add(Line::Missing { phase: phase.to_owned(), system: system.to_owned(), rep, why })
     }
 
@@ -82,139 +89,95 @@ impl Drop for Scratch {
     }
 }
 
+/// The running brokers of one system. They can outlive a [`Session`], and then keep their warm-up.
+pub(super) struct Deployment {
+    pub(super) system: System,
+    /// The broker that clients bootstrap from. Drop order matters: the brokers, their data, then the setup.
+    pub(super) broker: Broker,
+    /// The other brokers of a cluster.
+    pub(super) others: Vec<Broker>,
+    _scratch: Scratch,
+    pub(super) setup: Setup,
+    /// The topics created since the last deletion.
+    pub(super) topics: Vec<String>,
+    /// The number of deletions so far. It is part of topic names, so that no name is reused.
+    pub(super) generation: u32,
+    pub(super) is_warm: bool,
+}
+
+impl Deployment {
+    /// Starts the brokers on empty directories, or attaches to an `--address` broker.
+    pub(super) fn start(bench: &Bench, system: &System, setup: &Setup) -> Result<Self> {
+        let parent = setup.disk.as_ref().map_or(&bench.work, |disk| &disk.mounted);
+        let scratch = Scratch(parent.join(format!("data-{}", system.name)));
+        let dir = &scratch.0;
+        let brokers = match &system.source {
+            Source::Address { bootstrap, pid } => vec![Broker::foreign(bootstrap, *pid)],
+            Source::Start(kind) => {
+                bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
+                let launches = match setup.nodes {
+                    1 => vec![Launch::new(*kind, system, dir, setup)?],
+                    _ => Launch::cluster(*kind, system, dir, setup)?,
+                };
+                Broker::start_together(launches, &bench.programs, &bench.interrupt)?
+            }
+        };
+        let mut brokers = brokers.into_iter();
+        Ok(Self {
+            system: system.clone(),
+            broker: brokers.next().context("the cluster has no brokers")?,
+            others: brokers.collect(),
+            _scratch: scratch,
+            setup: setup.clone(),
+            topics: Vec::new(),
+            generation: 0,
+            is_warm: false,
+        })
+    }
+
+    /// Stops the brokers. An `--address` broker keeps running, and loses the benchmark's topics.
+    pub(super) fn end(mut self) -> Result<()> {
+        if self.system.kind().is_none() && !self.topics.is_empty() {
+            return super::admin::delete_topics(&self.broker.bootstrap, &self.topics);
+        }
+        // The data is discarded, and a cluster's last Kafka broker would wait for its stopped controllers.
+        self.others.iter_mut().try_for_each(Broker::kill)?;
+        self.broker.kill()
+    }
+}
+
+/// One repetition's measurements on a [`Deployment`].
 pub(super) struct Session<'a> {
     pub(super) bench: &'a mut Bench,
-    pub(super) system: System,
+    pub(super) deployment: &'a mut Deployment,
     pub(super) rep: u32,
-    // Before the directory that it lies in.
-    pub(super) broker: Broker,
-    /// The others of its cluster.
-    pub(super) others: Vec<Broker>,
-    _scratch: Option<Scratch>,
-    topics: Vec<String>,
-    warm: bool,
+    /// The `--command-config` file of the loads.
+    pub(super) client_config: Option<PathBuf>,
 }
 
 impl<'a> Session<'a> {
-    /// The system on an empty directory, or where it runs already.
-    pub(super) fn begin(bench: &'a mut Bench, system: &System, rep: u32) -> Result<Self> {
-        let dir = bench.work.join(format!("{}-{rep}", system.name));
-        let scratch = Scratch(dir.clone());
-        Self::begin_in(bench, system, rep, dir, &[], Some(scratch))
-    }
-
-    /// In a given directory, which must be empty, with settings of its own.
-    pub(super) fn begin_in(
-        bench: &'a mut Bench,
-        system: &System,
-        rep: u32,
-        dir: PathBuf,
-        settings: &[(&str, &str)],
-        scratch: Option<Scratch>,
-    ) -> Result<Self> {
-        let broker = match &system.source {
-            Source::Address { bootstrap, pid } => Broker::foreign(bootstrap, *pid),
-            Source::Start(kind) => {
-                bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
-                Broker::start(Launch::new(*kind, system, &dir, settings)?, &bench.programs, &bench.interrupt)?
-            }
-        };
-        Ok(Self::of(bench, system, rep, broker, Vec::new(), scratch))
-    }
-
-    /// So many brokers that form one cluster, on empty directories.
-    pub(super) fn begin_cluster(
-        bench: &'a mut Bench,
-        system: &System,
-        kind: Kind,
-        rep: u32,
-        nodes: u16,
-        settings: &[(&str, &str)],
-    ) -> Result<Self> {
-        let dir = bench.work.join(format!("{}-{rep}-cluster", system.name));
-        let scratch = Scratch(dir.clone());
-        bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
-        let launches = Launch::cluster(kind, system, &dir, nodes, settings)?;
-        let mut brokers = Broker::start_together(launches, &bench.programs, &bench.interrupt)?.into_iter();
-        let broker = brokers.next().context("the cluster has no brokers")?;
-        Ok(Self::of(bench, system, rep, broker, brokers.collect(), Some(scratch)))
-    }
-
-    fn of(
-        bench: &'a mut Bench,
-        system: &System,
-        rep: u32,
-        broker: Broker,
-        others: Vec<Broker>,
-        scratch: Option<Scratch>,
-    ) -> Self {
-        Self { bench, system: system.clone(), rep, broker, others, _scratch: scratch, topics: Vec::new(), warm: false }
+    pub(super) fn new(bench: &'a mut Bench, deployment: &'a mut Deployment, rep: u32) -> Self {
+        Self { bench, deployment, rep, client_config: None }
     }
 
     /// The broker and the others of its cluster, those whose process is known.
     pub(super) fn pids(&self) -> Vec<u32> {
-        std::iter::once(&self.broker).chain(&self.others).filter_map(Broker::pid).collect()
+        self.brokers().filter_map(Broker::pid).collect()
     }
 
-    /// Takes the topics away from a broker that goes on.
-    pub(super) fn end(mut self) -> Result<()> {
-        if self.system.kind().is_none() && !self.topics.is_empty() {
-            return admin::delete_topics(&self.broker.bootstrap, &self.topics);
-        }
-        self.others.iter_mut().try_for_each(Broker::stop)?;
-        self.broker.stop()
+    pub(super) fn brokers(&self) -> impl Iterator<Item = &Broker> {
+        std::iter::once(&self.deployment.broker).chain(&self.deployment.others)
     }
 
     pub(super) fn is_durable(&self) -> bool {
-        self.system.kind() == Some(Kind::KafkaDurable)
-    }
-
-    /// The name of a topic: one of its own on a broker that others use too.
-    pub(super) fn topic(&self, name: &str) -> String {
-        match self.system.kind() {
-            Some(_) => name.to_owned(),
-            None => format!("thalweg-bench-{}-{}-{name}", std::process::id(), self.rep),
-        }
-    }
-
-    /// A topic as the system has them for what is measured. How long it took until all its partitions were led.
-    pub(super) fn create(&mut self, name: &str, partitions: u64, config: &[(&str, &str)]) -> Result<Duration> {
-        let config: Vec<(&str, &str)> = self.system.topic_config().into_iter().chain(config.iter().copied()).collect();
-        self.create_plain(name, partitions, &config)
-    }
-
-    fn create_plain(&mut self, name: &str, partitions: u64, config: &[(&str, &str)]) -> Result<Duration> {
-        let topic = self.topic(name);
-        let began = Instant::now();
-        let created = topic::create(&topic::Args {
-            target: Target {
-                bootstrap: self.broker.bootstrap.clone(),
-                topic: topic.clone(),
-                access: Access::default(),
-            },
-            partitions: i32::try_from(partitions)?,
-            // Of a cluster, a replica on each broker.
-            replication: i16::try_from(1 + self.others.len())?,
-            config: config.iter().map(|(key, value)| format!("{key}={value}")).collect(),
-            seconds: CREATE_LIMIT_S,
-        });
-        self.topics.push(topic.clone());
-        let led = match self.system.kind() {
-            Some(_) if self.others.is_empty() => created.and_then(|_| {
-                let limit = Duration::from_secs(CREATE_LIMIT_S);
-                admin::await_led(&self.broker.bootstrap, &topic, partitions, limit, &self.bench.interrupt)
-            }),
-            // Its partitions may be led by any of its brokers.
-            _ => created.map(drop),
-        };
-        self.explain(led.map(|()| began.elapsed()))
+        self.deployment.system.kind() == Some(Kind::KafkaDurable)
     }
 
     /// A load on an existing topic.
     pub(super) fn scenario(&self, name: &str, topic: &str, produce: Produce) -> Scenario {
         Scenario {
             name: name.to_owned(),
-            bootstrap: self.broker.bootstrap.clone(),
+            bootstrap: self.deployment.broker.bootstrap.clone(),
             warmup_s: self.bench.sizes.settle_s,
             duration_s: self.bench.sizes.measure_s,
             topics: Topics { name: self.topic(topic), create: false, ..Topics::default() },
@@ -235,42 +198,11 @@ impl<'a> Session<'a> {
         load::run(self, &scenario)
     }
 
-    /// Writes until so many records of this size are acknowledged.
-    pub(super) fn fill(&mut self, topic: &str, records: u64, produce: &Produce) -> Result<()> {
-        const PIECE_S: u64 = 2;
-        const IN_VAIN_MAX_S: u64 = 60;
-        let mut left = records;
-        let (mut seconds, mut in_vain) = (PIECE_S, 0);
-        while left > 0 {
-            let done = self.write_for(topic, produce, seconds)?;
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a number of records")]
-            let (taken, rate) = (done.records(Role::Produce) as u64, done.records_s(Role::Produce) as u64);
-            left = left.saturating_sub(taken);
-            if taken == 0 {
-                // Three brokers that have just started on few cores may take longer than such a piece for an answer.
-                in_vain += seconds;
-                ensure!(in_vain < IN_VAIN_MAX_S, "no record was acknowledged in {in_vain} s");
-                seconds *= 2;
-                continue;
-            }
-            seconds = (left / rate.max(1)).clamp(1, 60);
-        }
-        Ok(())
-    }
-
-    /// Kafka's compilers need work before their broker is at its speed (its processor time per record halves over the
-    /// first million and a half): every system gets the same, unrecorded, once.
-    pub(super) fn warm_up(&mut self) -> Result<()> {
-        if self.warm {
-            return Ok(());
-        }
-        self.warm = true;
-        let records = self.bench.sizes.warm_records;
-        // Not durable where a system can do without: the work is the same, and takes a fifth of the time.
-        self.create_plain("warm", 6, &[])?;
-        self.fill("warm", records, &plain(1024, None))?;
-        self.create_plain("warm-small", 100, &[])?;
-        self.fill("warm-small", records / 3, &keyed(100, None))
+    /// Writes exactly `records` records in a closed loop, without waiting for a quiet host.
+    pub(super) fn fill(&mut self, topic: &str, records: u64, produce: &Produce) -> Result<Measured> {
+        let done = self.write_for(topic, &Produce { records: Some(records), ..produce.clone() }, TRANSFER_LIMIT_S)?;
+        done.expect_records(Role::Produce, records)?;
+        Ok(done)
     }
 
     /// Writes to the device what other loads have left in memory, and gives the machine time to come to rest.
@@ -284,29 +216,40 @@ impl<'a> Session<'a> {
     pub(super) fn beside(&mut self, command: &mut Command, what: &str, limit: Duration) -> Result<Watched> {
         let Bench { cores, interrupt, out, programs, .. } = &*self.bench;
         let stalls = Watch::start(&programs.bench, out);
-        let tool = Tool::start(command, what, out)?;
+        let began = Instant::now();
+        let tool = spawn_on(self.deployment.setup.load_cores.as_deref(), || Tool::start(command, what, out))?;
         let meter = Meter::start(self.pids(), tool.pid(), cores, stalls);
-        let broker = &mut self.broker;
+        let broker = &mut self.deployment.broker;
         let done = tool.finish(limit, || interrupt.check().and_then(|()| broker.check()));
+        let elapsed = began.elapsed();
         let samples = meter.finish()?;
         let (text, failure) = self.explain(done)?;
         let outcome = self.explain(failure.map_or(Ok(()), |failure| Err(anyhow!(failure))));
-        Ok(Watched { text, outcome, samples })
+        Ok(Watched { text, outcome, samples, elapsed })
     }
 
     /// A failure that the broker's end explains is told as that.
     pub(super) fn explain<T>(&mut self, outcome: Result<T>) -> Result<T> {
-        outcome.map_err(|error| self.broker.check().err().unwrap_or(error))
+        outcome.map_err(|error| self.deployment.broker.check().err().unwrap_or(error))
     }
 
     pub(super) fn restart(&mut self) -> Result<()> {
-        self.broker.stop()?;
-        self.broker.start_again(&self.bench.programs, &self.bench.interrupt)
+        self.deployment.broker.stop()?;
+        self.deployment.broker.start_again(&self.bench.programs, &self.bench.interrupt)
     }
 
     pub(super) fn row(&mut self, phase: &str, case: &str, metrics: Metrics) -> Result<()> {
-        let (name, side) = (self.system.name.clone(), self.system.side());
+        let (name, side) = (self.deployment.system.name.clone(), self.deployment.system.side());
         self.row_of(phase, case, &name, side, metrics)
+    }
+
+    /// Records that a measurement could not be taken on this host.
+    pub(super) fn skip(&mut self, phase: &str, why: &str) -> Result<()> {
+        self.bench.skip(phase, &self.deployment.system.name, self.rep, why)
+    }
+
+    pub(super) fn record(&mut self, phase: &str, (case, metrics): Case) -> Result<()> {
+        self.row(phase, &case, metrics)
     }
 
     pub(super) fn row_of(&mut self, phase: &str, case: &str, system: &str, side: Side, metrics: Metrics) -> Result<()> {
@@ -319,15 +262,15 @@ impl<'a> Session<'a> {
     pub(super) fn run_file(&self, name: &str) -> PathBuf {
         let dir = self.bench.out.join("runs");
         let free = |number: &u32| {
-            let file = dir.join(format!("{}-{}-{name}-{number}.toml", self.rep, self.system.name));
+            let file = dir.join(format!("{}-{}-{name}-{number}.toml", self.rep, self.deployment.system.name));
             !file.exists()
         };
         let number = (1..).find(free).unwrap_or_default();
-        dir.join(format!("{}-{}-{name}-{number}.toml", self.rep, self.system.name))
+        dir.join(format!("{}-{}-{name}-{number}.toml", self.rep, self.deployment.system.name))
     }
 
     pub(super) fn pid(&self) -> Result<u32> {
-        self.broker.pid().context("the broker's process is not known: give --pid")
+        self.deployment.broker.pid().context("the broker's process is not known: give --pid")
     }
 }
 
@@ -338,6 +281,7 @@ pub(super) struct Watched {
     /// Why it failed.
     pub(super) outcome: Result<()>,
     pub(super) samples: Samples,
+    pub(super) elapsed: Duration,
 }
 
 impl Watched {

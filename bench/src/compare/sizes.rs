@@ -4,7 +4,7 @@
 pub(crate) enum Scale {
     /// A few minutes; rough figures only
     Quick,
-    /// About an hour with three repetitions
+    /// Several hours for all phases, with three repetitions
     Full,
 }
 
@@ -14,8 +14,10 @@ pub(super) struct Sizes {
     /// Before each load, at most so many seconds until the machine is quiet.
     pub(super) quiet_s: u64,
     pub(super) idle_s: u64,
-    /// Records of 1 KiB, and a third as many of 100 B, before anything is measured.
-    pub(super) warm_records: u64,
+    /// A fixed warm-up: this many records of 1 KiB, and a third as many of 100 B. Without it, the broker must settle.
+    pub(super) warm_records: Option<u64>,
+    /// No warm-up round starts after this time.
+    pub(super) warm_max_s: u64,
     /// Of each load: behind its own warm-up, what is measured.
     pub(super) measure_s: u64,
     pub(super) settle_s: u64,
@@ -29,6 +31,13 @@ pub(super) struct Sizes {
     pub(super) partitions: Vec<u64>,
     pub(super) small_partitions: Vec<u64>,
     pub(super) catch_up_mib: u64,
+    pub(super) first_read_mb: u64,
+    pub(super) session_partitions: u64,
+    pub(super) fan_out_groups: Vec<u32>,
+    /// The broker's memory limit in `sustained`; 0 is no limit.
+    pub(super) memory_mib: u64,
+    pub(super) sustained_s: u64,
+    pub(super) backlog_mib: u64,
     pub(super) java_records: u64,
     pub(super) java_durable_records: u64,
     /// Of the file system of `retention`.
@@ -41,13 +50,22 @@ pub(super) struct Sizes {
 }
 
 impl Sizes {
+    /// Shorter loads for `--goals`. Its brokers stay warm, and five repetitions replace the length of each.
+    pub(super) fn of_goals(scale: Scale) -> Self {
+        match scale {
+            Scale::Full => Self { reps: 5, quiet_s: 5, measure_s: 5, settle_s: 1, ..Self::of(scale) },
+            Scale::Quick => Self::of(scale),
+        }
+    }
+
     pub(super) fn of(scale: Scale) -> Self {
         match scale {
             Scale::Full => Self {
                 reps: 3,
                 quiet_s: 20,
                 idle_s: 15,
-                warm_records: 1_500_000,
+                warm_records: None,
+                warm_max_s: 150,
                 measure_s: 8,
                 settle_s: 2,
                 latency_records: 10_000,
@@ -57,6 +75,12 @@ impl Sizes {
                 partitions: vec![1, 100, 1_000, 10_000],
                 small_partitions: vec![100, 1_000],
                 catch_up_mib: 256,
+                first_read_mb: 1_400,
+                session_partitions: 5_000,
+                fan_out_groups: vec![1, 4, 16],
+                memory_mib: 2_048,
+                sustained_s: 60,
+                backlog_mib: 1_024,
                 java_records: 500_000,
                 java_durable_records: 150_000,
                 image_mib: 4_096,
@@ -69,7 +93,8 @@ impl Sizes {
                 reps: 1,
                 quiet_s: 2,
                 idle_s: 2,
-                warm_records: 20_000,
+                warm_records: None,
+                warm_max_s: 5,
                 measure_s: 2,
                 settle_s: 1,
                 latency_records: 500,
@@ -79,6 +104,12 @@ impl Sizes {
                 partitions: vec![1, 100, 1_000],
                 small_partitions: vec![100],
                 catch_up_mib: 16,
+                first_read_mb: 100,
+                session_partitions: 500,
+                fan_out_groups: vec![4],
+                memory_mib: 2_048,
+                sustained_s: 5,
+                backlog_mib: 32,
                 java_records: 20_000,
                 java_durable_records: 5_000,
                 image_mib: 2_048,

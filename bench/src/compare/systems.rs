@@ -9,11 +9,29 @@ use super::results::Side;
 /// The systems that `compare` can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub(crate) enum Kind {
+    /// Thalweg with its defaults: acknowledged records are durable
     Thalweg,
+    /// Thalweg with thalweg.write.caching=true: responses do not wait for the drive
+    ThalwegCached,
     /// Kafka with its defaults: responses do not wait for the drive
     Kafka,
     /// Kafka with flush.messages=1: acknowledged records are durable, as in Thalweg
     KafkaDurable,
+}
+
+impl Kind {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Thalweg => "thalweg",
+            Self::ThalwegCached => "thalweg-cached",
+            Self::Kafka => "kafka",
+            Self::KafkaDurable => "kafka-durable",
+        }
+    }
+
+    pub(super) const fn is_thalweg(self) -> bool {
+        matches!(self, Self::Thalweg | Self::ThalwegCached)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,12 +56,7 @@ pub(super) struct System {
 
 impl System {
     pub(super) fn of(kind: Kind) -> Self {
-        let name = match kind {
-            Kind::Thalweg => "thalweg",
-            Kind::Kafka => "kafka",
-            Kind::KafkaDurable => "kafka-durable",
-        };
-        Self { name: name.to_owned(), source: Source::Start(kind), settings: Vec::new(), program: None }
+        Self { name: kind.name().to_owned(), source: Source::Start(kind), settings: Vec::new(), program: None }
     }
 
     pub(super) fn kind(&self) -> Option<Kind> {
@@ -53,13 +66,21 @@ impl System {
         }
     }
 
-    pub(super) fn side(&self) -> Side {
-        if self.kind() == Some(Kind::Thalweg) && self.program.is_none() { Side::Ours } else { Side::Theirs }
+    pub(super) fn is_thalweg(&self) -> bool {
+        self.kind().is_some_and(Kind::is_thalweg)
     }
 
-    /// What every topic of a load gets.
-    pub(super) fn topic_config(&self) -> Option<(&'static str, &'static str)> {
-        (self.kind() == Some(Kind::KafkaDurable)).then_some(("flush.messages", "1"))
+    pub(super) fn side(&self) -> Side {
+        if self.is_thalweg() && self.program.is_none() { Side::Ours } else { Side::Theirs }
+    }
+
+    /// The `key=value` setting of every measured topic.
+    pub(super) fn topic_config(&self) -> Option<&'static str> {
+        match self.kind()? {
+            Kind::ThalwegCached => Some("thalweg.write.caching=true"),
+            Kind::KafkaDurable => Some("flush.messages=1"),
+            Kind::Thalweg | Kind::Kafka => None,
+        }
     }
 }
 
@@ -97,8 +118,8 @@ pub(super) fn systems(
             bail!("--pid {given}: there is no such process on this machine");
         }
     }
-    if kinds.contains(&Kind::Thalweg) {
-        systems.push(System::of(Kind::Thalweg));
+    for kind in [Kind::Thalweg, Kind::ThalwegCached].into_iter().filter(|kind| kinds.contains(kind)) {
+        systems.push(System::of(kind));
     }
     add_variants(variants, &mut systems)?;
     if systems.is_empty() {
@@ -143,7 +164,8 @@ fn check_name(name: &str, systems: &[System]) -> Result<()> {
     if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         bail!("a name may contain only letters, digits, `-`, `_` and `.`");
     }
-    if ["thalweg", "kafka", "kafka-durable"].contains(&name) || systems.iter().any(|system| system.name == name) {
+    let is_reserved = <Kind as clap::ValueEnum>::value_variants().iter().any(|kind| kind.name() == name);
+    if is_reserved || systems.iter().any(|system| system.name == name) {
         bail!("there is a system of that name already");
     }
     Ok(())
@@ -174,6 +196,15 @@ mod tests {
         assert_eq!(names, ["kafka", "other", "thalweg"]);
         let other = Source::Address { bootstrap: "127.0.0.1:9092".to_owned(), pid: Some(own) };
         assert!(systems.iter().any(|system| system.source == other));
+    }
+
+    #[test]
+    fn both_modes_of_thalweg_are_numerators_and_only_one_caches() {
+        let systems = systems(&[Kind::ThalwegCached, Kind::Thalweg, Kind::Kafka], &[], &[], &[]).unwrap();
+        let seen: Vec<_> =
+            systems.iter().map(|system| (system.name.as_str(), system.side(), system.topic_config())).collect();
+        let cached = ("thalweg-cached", Side::Ours, Some("thalweg.write.caching=true"));
+        assert_eq!(seen, [("kafka", Side::Theirs, None), ("thalweg", Side::Ours, None), cached]);
     }
 
     #[test]

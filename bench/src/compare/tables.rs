@@ -5,8 +5,17 @@ use std::fmt::Write as _;
 use super::results::{Line, Row, Side};
 
 /// What says how a run was made, not how it went.
-const NO_RATIO: [&str; 8] =
-    ["count", "records", "others_pct", "offered_s", "refused", "stalled_pct", "stall_max_ms", "floor_p50_us"];
+const NO_RATIO: [&str; 9] = [
+    "produced_mib",
+    "count",
+    "records",
+    "others_pct",
+    "offered_s",
+    "refused",
+    "stalled_pct",
+    "stall_max_ms",
+    "floor_p50_us",
+];
 /// A row beside which others took more of the machine than this, in per cent, is marked.
 const OTHERS_PCT_MAX: f64 = 5.0;
 
@@ -34,6 +43,7 @@ pub(super) fn markdown(lines: &[Line]) -> String {
     }
     let cases = gather(lines);
     out.extend(cases.iter().map(render));
+    out.push_str(&super::goals::summary(lines));
     if cases.iter().any(|case| case.systems.iter().any(System::is_disturbed)) {
         let _ = writeln!(
             out,
@@ -121,7 +131,7 @@ impl System {
     }
 }
 
-fn median(values: &[f64]) -> Option<f64> {
+pub(super) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let upper = *sorted.get(sorted.len() / 2)?;
@@ -149,7 +159,7 @@ fn ratio(ours: &[f64], theirs: &[f64]) -> String {
     }
 }
 
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     match value.abs() {
         size if size >= 100.0 => format!("{value:.0}"),
         size if size >= 10.0 => format!("{value:.1}"),

@@ -104,6 +104,20 @@ fn phases_are_measured_kept_and_made_into_tables() {
 }
 
 #[test]
+fn goals_are_measured_on_one_broker_and_summarised() {
+    let run = Run::new();
+    let args = ["--goals", "p99,first-read,sessions", "--reps", "2", "--measure", "1", "--first-read-mb", "2"];
+    let done = wait(run.start(Program::Broker.path(), &args));
+    let (out, err) = (text(&done.stdout), text(&done.stderr));
+    assert!(done.status.success(), "{err}");
+    for goal in ["1k", "p99", "first-read", "sessions"] {
+        assert_eq!(run.rows(&format!("goal {goal}")).len(), 2, "{goal}: {err}");
+    }
+    assert!(out.contains("### Goals") && out.contains("| CPU with a consumer of many partitions"), "{out}");
+    run.assert_clean();
+}
+
+#[test]
 fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
     let run = Run::new();
     let (old, started) = (run.path("old.sh"), run.path("started"));
@@ -164,6 +178,7 @@ fn what_cannot_be_meant_is_refused_before_anything_starts() {
         assert!(!done.status.success() && err.contains(said), "{args:?}: {err}");
     };
     refused(&["nonsense"], "nonsense");
+    refused(&["tail", "--goals"], "cannot be used with");
     refused(&["--cores", "x"], "0-3,6");
     refused(&["--cores", "1000"], "core 1000");
     refused(&["--systems", "thalweg", "--thalwegd", "/nowhere/thalwegd"], "cargo build --profile dist");

@@ -8,7 +8,6 @@ use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     session.create("catch-up", 6, &[])?;
     let (mib, rate) = (session.bench.sizes.catch_up_mib, session.bench.sizes.tail_rate);
     session.fill("catch-up", mib * 1024, &plain(1024, None))?;

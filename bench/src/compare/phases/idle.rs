@@ -11,13 +11,13 @@ const SETTLE: Duration = Duration::from_secs(5);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let pid = session.pid()?;
-    session.broker.check()?;
+    session.deployment.broker.check()?;
     let cpu = || cpu_s(pid).context("the broker's processor time cannot be read");
     let sizes = &session.bench.sizes;
     session.bench.interrupt.sleep(SETTLE.min(Duration::from_secs(sizes.idle_s)))?;
     let (before, began) = (cpu()?, std::time::Instant::now());
     session.bench.interrupt.sleep(Duration::from_secs(sizes.idle_s))?;
-    session.broker.check()?;
+    session.deployment.broker.check()?;
     let used = cpu()? - before;
     let metrics = vec![
         ("rss_mib".to_owned(), rss_mib(pid).context("the broker's memory cannot be read")?),

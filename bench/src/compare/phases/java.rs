@@ -5,19 +5,18 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use super::{Phase, left_out};
 use crate::compare::launch::tool;
 use crate::compare::load::cost;
 use crate::compare::results::Metrics;
+use crate::compare::scenario::plain;
 use crate::compare::session::Session;
 
 const LIMIT: Duration = Duration::from_secs(600);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if session.bench.programs.kafka_version().is_none() {
-        return left_out(session, Phase::Java, "Kafka's jars are missing");
+        return session.skip("java", "Kafka's jars are missing");
     }
-    session.warm_up()?;
     let records = session.bench.sizes.java_records;
     let large = if session.is_durable() { session.bench.sizes.java_durable_records } else { records };
     session.create("java-1k", 6, &[])?;
@@ -37,15 +36,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 /// A broker that has just started reads another topic first, so that it is not its compilers that are measured.
 fn from_device(session: &mut Session<'_>, records: u64) -> Result<()> {
-    if session.system.kind().is_none() || !rustix::process::geteuid().is_root() {
-        return left_out(
-            session,
-            Phase::Java,
-            "reading from the device: only root can drop caches, and only of brokers started here",
-        );
+    if session.deployment.system.kind().is_none() || !rustix::process::geteuid().is_root() {
+        return session
+            .skip("java", "reading from the device: only root can drop caches, and only of brokers started here");
     }
+    session.create("java-warm", 6, &[])?;
+    session.fill("java-warm", 3 * records, &plain(1024, None))?;
     session.restart()?;
-    consume(session, "warm", session.bench.sizes.warm_records)?;
+    consume(session, "java-warm", 3 * records)?;
     rustix::fs::sync();
     std::fs::write("/proc/sys/vm/drop_caches", "3").context("cannot drop caches")?;
     let metrics = consume(session, "java-1k", records)?;
@@ -55,7 +53,7 @@ fn from_device(session: &mut Session<'_>, records: u64) -> Result<()> {
 fn produce(session: &mut Session<'_>, topic: &str, records: u64, size: u64, properties: &[&str]) -> Result<Metrics> {
     let class = "org.apache.kafka.tools.ProducerPerformance";
     let mut command = tool(&session.bench.programs, &session.bench.out, class)?;
-    command.args(["--bootstrap-server", &session.broker.bootstrap, "--topic", &session.topic(topic)]);
+    command.args(["--bootstrap-server", &session.deployment.broker.bootstrap, "--topic", &session.topic(topic)]);
     command.args(["--num-records", &records.to_string(), "--record-size", &size.to_string()]);
     command.args(["--throughput", "-1", "--reporting-interval", "600000", "--command-property", "acks=all"]);
     command.args(properties.iter().flat_map(|property| ["--command-property", property]));
@@ -70,7 +68,7 @@ fn produce(session: &mut Session<'_>, topic: &str, records: u64, size: u64, prop
 fn consume(session: &mut Session<'_>, topic: &str, records: u64) -> Result<Metrics> {
     let class = "org.apache.kafka.tools.ConsumerPerformance";
     let mut command = tool(&session.bench.programs, &session.bench.out, class)?;
-    command.args(["--bootstrap-server", &session.broker.bootstrap, "--topic", &session.topic(topic)]);
+    command.args(["--bootstrap-server", &session.deployment.broker.bootstrap, "--topic", &session.topic(topic)]);
     command.args(["--num-records", &records.to_string(), "--timeout", "60000"]);
     session.settle()?;
     let (text, samples) = session.beside(&mut command, "kafka-consumer-perf-test", LIMIT)?.successful()?;

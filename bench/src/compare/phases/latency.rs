@@ -23,10 +23,9 @@ fn figures(line: &str) -> Option<(String, Metrics)> {
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     session.create("latency", 1, &[])?;
     // A broker that runs already may be on another host, with another device.
-    let floor = session.broker.dir().is_some().then(|| session.bench.work.clone());
+    let floor = session.deployment.broker.dir().is_some().then(|| session.bench.work.clone());
     let metrics = measure(session, "latency", "0", floor.as_deref())?;
     session.row("latency", CASE, metrics)
 }
@@ -42,7 +41,7 @@ pub(super) fn measure(
     let records = session.bench.sizes.latency_records;
     let mut command = Command::new(&session.bench.programs.bench);
     command.args(["latency", "--size", "100", "--seconds", "120", "--tsv", "--partitions", partitions]);
-    command.args(["--bootstrap", &session.broker.bootstrap, "--topic", &session.topic(topic)]);
+    command.args(["--bootstrap", &session.deployment.broker.bootstrap, "--topic", &session.topic(topic)]);
     command.args(["--records", &records.to_string(), "--warmup", &(records / 5).to_string()]);
     if let Some(dir) = floor {
         command.arg("--floor").arg(dir);

@@ -2,24 +2,32 @@
 
 mod catch_up;
 mod cluster;
+pub(super) mod dedicated;
+mod fan_out;
+pub(super) mod first_read;
 mod idle;
 mod java;
+mod java_defaults;
+mod kcat;
 mod latency;
 mod partitions;
-mod rates;
+pub(super) mod rates;
 mod recovery;
 mod retention;
-mod small;
+pub(super) mod sessions;
+pub(super) mod small;
 mod start;
+mod sustained;
 mod tail;
-mod throughput;
+pub(super) mod throughput;
+mod tls;
 mod transactions;
-mod writes;
+pub(super) mod writes;
 
 use anyhow::Result;
 
-use super::results::Line;
-use super::session::{Bench, Session};
+use super::launch::Setup;
+use super::session::{Bench, Deployment, Session};
 use super::systems::{Kind, Source, System};
 
 /// The phases, in running order.
@@ -45,14 +53,33 @@ pub(crate) enum Phase {
     CatchUp,
     /// Transactions at a fixed rate, with a read_committed consumer
     Transactions,
+    /// Several groups that read the same records
+    FanOut,
+    /// The first read of data just written to 100 partitions
+    FirstRead,
+    /// CPU time with a consumer of thousands of partitions, and of one
+    Sessions,
+    /// Throughput and latency with the Java producer's defaults: idempotence and a linger of 5 ms
+    JavaDefaults,
+    /// kcat, on librdkafka, as producer and consumer
+    Kcat,
     /// Kafka's own performance tools as clients
     Java,
+    /// Maximum throughput with the broker on one CPU and the load on the others
+    Dedicated,
+    /// CPU time with TLS and with plain text
+    Tls,
+    /// A run longer than the page cache, with retention, under a memory limit
+    Sustained,
     /// Scaling from 1 to 10 000 partitions
     Partitions,
     /// Retention on a file system that is 80 % full
     Retention,
     /// Start with data, after a stop and after kill -9 under load
     Recovery,
+    /// Three brokers, 100 partitions, four producers, four consumers and a backlog
+    #[value(name = "openmessaging")]
+    OpenMessaging,
     /// Three brokers, three replicas: throughput, latency, failover, idle partitions
     Cluster,
 }
@@ -63,18 +90,44 @@ impl Phase {
         value.map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// Who does it. What flush.messages cannot change is done once per kind of broker, and what restarts a broker only
-    /// with those that are started here.
-    fn is_for(self, system: &System) -> bool {
-        let starts = matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Cluster);
+    const fn stage(self) -> Stage {
+        match self {
+            Self::Dedicated => Stage::Dedicated,
+            Self::Tls => Stage::Tls,
+            Self::Sustained => Stage::Sustained,
+            Self::Partitions => Stage::Partitions,
+            Self::Retention => Stage::Retention,
+            Self::Recovery => Stage::Recovery,
+            Self::OpenMessaging | Self::Cluster => Stage::Cluster,
+            _ => Stage::Shared,
+        }
+    }
+
+    fn applies_to(self, system: &System) -> bool {
+        let needs_start =
+            matches!(self, Self::Start | Self::Idle) || !matches!(self.stage(), Stage::Shared | Stage::Partitions);
+        // `flush.messages` does not change what these phases measure.
+        let same_as_kafka = matches!(
+            self,
+            Self::Start
+                | Self::Idle
+                | Self::FirstRead
+                | Self::Sessions
+                | Self::Tls
+                | Self::Partitions
+                | Self::Retention
+                | Self::Recovery
+        );
         match &system.source {
-            Source::Address { .. } => !starts,
-            Source::Start(Kind::KafkaDurable) => self == Self::Cluster || (!starts && self != Self::Partitions),
-            Source::Start(Kind::Thalweg | Kind::Kafka) => true,
+            Source::Address { pid, .. } => !needs_start && (pid.is_some() || self != Self::Sessions),
+            Source::Start(kind) => *kind != Kind::KafkaDurable || !same_as_kafka,
         }
     }
 
     fn run(self, session: &mut Session<'_>) -> Result<()> {
+        if !matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery) {
+            session.warm_up()?;
+        }
         match self {
             Self::Start => start::run(session),
             Self::Idle => idle::run(session),
@@ -86,67 +139,93 @@ impl Phase {
             Self::Tail => tail::run(session),
             Self::CatchUp => catch_up::run(session),
             Self::Transactions => transactions::run(session),
+            Self::FanOut => fan_out::run(session),
+            Self::FirstRead => first_read::measure(session).and_then(|case| session.record("first-read", case)),
+            Self::Sessions => sessions::measure(session).and_then(|case| session.record("sessions", case)),
+            Self::JavaDefaults => java_defaults::run(session),
+            Self::Kcat => kcat::run(session),
             Self::Java => java::run(session),
+            Self::Dedicated => dedicated::measure(session).and_then(|case| session.record("dedicated", case)),
+            Self::Tls => tls::run(session),
+            Self::Sustained => sustained::run(session),
             Self::Partitions => partitions::run(session),
+            Self::Retention => retention::run(session),
             Self::Recovery => recovery::run(session),
-            // They bring sessions of their own.
-            Self::Retention | Self::Cluster => Ok(()),
+            Self::OpenMessaging => cluster::open_messaging::run(session),
+            Self::Cluster => cluster::run(session),
         }
     }
 }
 
-/// One repetition on one system. What fails is noted, and the rest goes on; only an interruption ends it all.
+/// The phases of a stage share their brokers. A phase has its own stage if it needs other brokers, or changes them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Stage {
+    Shared,
+    Dedicated,
+    Tls,
+    Sustained,
+    Partitions,
+    Retention,
+    Recovery,
+    Cluster,
+}
+
+impl Stage {
+    /// Fails if the host lacks something that the stage needs.
+    fn setup(self, bench: &Bench) -> Result<Setup> {
+        match self {
+            Self::Shared => Ok(Setup::single("one broker")),
+            Self::Dedicated => dedicated::setup(bench),
+            Self::Tls => tls::setup(bench),
+            Self::Sustained => sustained::setup(bench),
+            Self::Partitions => Ok(Setup::single("one broker, for partitions")),
+            Self::Retention => retention::setup(bench),
+            Self::Recovery => Ok(Setup::single("one broker, for recovery")),
+            Self::Cluster => Ok(cluster::setup()),
+        }
+    }
+
+    /// Starts the stage's brokers. If that is impossible, it records the reason under `phase` and returns `None`.
+    pub(super) fn deploy(
+        self,
+        bench: &mut Bench,
+        system: &System,
+        phase: &str,
+        rep: u32,
+    ) -> Result<Option<Deployment>> {
+        let setup = match self.setup(bench) {
+            Ok(setup) => setup,
+            Err(error) => {
+                bench.interrupt.check()?;
+                return bench.skip(phase, &system.name, rep, &format!("{error:#}")).map(|()| None);
+            }
+        };
+        match Deployment::start(bench, system, &setup) {
+            Ok(deployment) => Ok(Some(deployment)),
+            Err(error) => bench.note(phase, &system.name, rep, Err(error)).map(|()| None),
+        }
+    }
+}
+
+/// Runs one repetition on one system. A failure is recorded, and the next phase runs.
 pub(super) fn repetition(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> Result<()> {
-    let wanted: Vec<Phase> = phases.iter().copied().filter(|phase| phase.is_for(system)).collect();
-    // A broker of its own for what leaves one unlike others behind.
-    let alone = [Phase::Partitions, Phase::Recovery];
-    let own_session = [Phase::Retention, Phase::Cluster];
-    let (apart, together): (Vec<Phase>, Vec<Phase>) =
-        wanted.into_iter().filter(|phase| !own_session.contains(phase)).partition(|phase| alone.contains(phase));
-    let groups = std::iter::once(together).chain(apart.into_iter().map(|phase| vec![phase]));
-    for group in groups.filter(|group| !group.is_empty()) {
-        on_one_broker(bench, system, rep, &group)?;
-    }
-    if phases.contains(&Phase::Retention) && Phase::Retention.is_for(system) {
-        let outcome = retention::run(bench, system, rep);
-        note(bench, system, rep, Phase::Retention, outcome)?;
-    }
-    if phases.contains(&Phase::Cluster) && Phase::Cluster.is_for(system) {
-        let outcome = cluster::run(bench, system, rep);
-        note(bench, system, rep, Phase::Cluster, outcome)?;
-    }
-    Ok(())
+    let phases: Vec<Phase> = phases.iter().copied().filter(|phase| phase.applies_to(system)).collect();
+    phases
+        .chunk_by(|one, next| one.stage() == next.stage())
+        .try_for_each(|phases| run_stage(bench, system, rep, phases))
 }
 
-fn on_one_broker(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> Result<()> {
-    let first = phases.first().copied().unwrap_or(Phase::Start);
-    let mut session = match Session::begin(bench, system, rep) {
-        Ok(session) => session,
-        Err(error) => return note(bench, system, rep, first, Err(error)),
-    };
+fn run_stage(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> Result<()> {
+    let (Some(first), Some(last)) = (phases.first(), phases.last()) else { return Ok(()) };
+    let Some(mut deployment) = first.stage().deploy(bench, system, &first.name(), rep)? else { return Ok(()) };
     for phase in phases {
-        let outcome = phase.run(&mut session);
-        note(session.bench, system, rep, *phase, outcome)?;
-        if session.broker.is_gone() {
-            break;
+        let mut session = Session::new(bench, &mut deployment, rep);
+        let outcome = session.delete_topics().and_then(|()| phase.run(&mut session));
+        let outcome = session.explain(outcome);
+        bench.note(&phase.name(), &system.name, rep, outcome)?;
+        if deployment.broker.is_gone() {
+            return Ok(());
         }
     }
-    // That it is gone has been said.
-    let outcome = if session.broker.is_gone() { Ok(()) } else { session.end() };
-    note(bench, system, rep, phases.last().copied().unwrap_or(first), outcome)
-}
-
-/// Keeps what went wrong among the results.
-fn note(bench: &mut Bench, system: &System, rep: u32, phase: Phase, outcome: Result<()>) -> Result<()> {
-    bench.interrupt.check()?;
-    match outcome {
-        Ok(()) => Ok(()),
-        Err(error) => bench.missing(&phase.name(), &system.name, rep, format!("{error:#}")),
-    }
-}
-
-/// What a phase leaves out for want of something that is not the broker's fault.
-fn left_out(session: &mut Session<'_>, phase: Phase, why: &str) -> Result<()> {
-    let (name, rep) = (session.system.name.clone(), session.rep);
-    session.bench.results.add(Line::Missing { phase: phase.name(), system: name, rep, why: format!("left out: {why}") })
+    bench.note(&last.name(), &system.name, rep, deployment.end())
 }

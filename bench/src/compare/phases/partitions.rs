@@ -10,12 +10,11 @@ use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     let counts = session.bench.sizes.partitions.clone();
     for count in &counts {
         step(session, *count, counts.first() == Some(count))?;
     }
-    if session.system.kind().is_some() {
+    if session.deployment.system.kind().is_some() {
         restarts(session, counts.iter().sum())?;
     }
     Ok(())
@@ -33,7 +32,7 @@ fn step(session: &mut Session<'_>, count: u64, is_base: bool) -> Result<()> {
     metrics.extend(done.cost());
     let load = format!("{rate} records/s of 100 B with keys");
     session.row("partitions", &format!("{count}, {load}"), metrics.clone())?;
-    let name = session.system.name.clone();
+    let name = session.deployment.system.name.clone();
     let flat = format!("{name}, {load}");
     // Above the line what many cost, below it what one did.
     let side = if is_base { Side::Theirs } else { Side::Ours };
@@ -57,11 +56,11 @@ fn partitions_of(count: u64) -> String {
 fn restarts(session: &mut Session<'_>, count: u64) -> Result<()> {
     for kill in [false, true] {
         if kill {
-            session.broker.kill()?;
+            session.deployment.broker.kill()?;
         }
         session.restart()?;
         let rss = rss_mib(session.pid()?).context("the broker's memory cannot be read")?;
-        let metrics = vec![("ready_ms".to_owned(), session.broker.ready_ms), ("rss_mib".to_owned(), rss)];
+        let metrics = vec![("ready_ms".to_owned(), session.deployment.broker.ready_ms), ("rss_mib".to_owned(), rss)];
         let how = if kill { "kill -9" } else { "SIGTERM" };
         session.row("partitions restart", &format!("{count} partitions, after {how}"), metrics)?;
     }

@@ -5,38 +5,43 @@
 use anyhow::Result;
 
 use super::throughput;
-use crate::compare::results::Metrics;
+use crate::compare::results::{Case, Metrics};
 use crate::compare::scenario::plain;
 use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
-    session.create("rates", 6, &[])?;
-    for (case, rate) in cases(session)? {
-        let scenario = session.scenario("rates", "rates", plain(1024, Some(rate)));
-        let done = session.load(&scenario)?;
-        #[expect(clippy::cast_precision_loss, reason = "a rate")]
-        let mut metrics: Metrics = vec![("offered_s".to_owned(), rate as f64)];
-        metrics.extend(done.throughput(Role::Produce, ""));
-        metrics.extend(done.latency(Role::Produce, "latency", ""));
-        metrics.extend(done.refused());
-        metrics.extend(done.cost());
-        session.row("rates", &case, metrics)?;
+    for (origin, rate) in offered_rates(session)? {
+        let case = measure(session, &origin, rate)?;
+        session.record("rates", case)?;
+        session.delete_topics()?;
     }
     Ok(())
 }
 
-fn cases(session: &mut Session<'_>) -> Result<Vec<(String, u64)>> {
-    let title = |of: &str, rate: u64| format!("1 KiB, 6 partitions, acks=all, {of}{rate} records/s");
+/// `origin` explains the rate in the title, and ends with a separator unless it is empty.
+pub(in crate::compare) fn measure(session: &mut Session<'_>, origin: &str, rate: u64) -> Result<Case> {
+    session.create("rates", 6, &[])?;
+    let scenario = session.scenario("rates", "rates", plain(1024, Some(rate)));
+    let done = session.load(&scenario)?;
+    #[expect(clippy::cast_precision_loss, reason = "a rate")]
+    let mut metrics: Metrics = vec![("offered_s".to_owned(), rate as f64)];
+    metrics.extend(done.throughput(Role::Produce, ""));
+    metrics.extend(done.latency(Role::Produce, "latency", ""));
+    metrics.extend(done.refused());
+    metrics.extend(done.cost());
+    Ok((format!("1 KiB, 6 partitions, acks=all, {origin}{rate} records/s"), metrics))
+}
+
+fn offered_rates(session: &mut Session<'_>) -> Result<Vec<(String, u64)>> {
     if !session.bench.rates.is_empty() {
-        return Ok(session.bench.rates.iter().map(|rate| (title("", *rate), *rate)).collect());
+        return Ok(session.bench.rates.iter().map(|rate| (String::new(), *rate)).collect());
     }
     let mut cases = Vec::new();
     for (name, maximum) in maxima(session)? {
         for percent in &session.bench.sizes.rate_percents {
             let rate = share(maximum, *percent);
-            cases.push((title(&format!("{percent} % of {name}'s maximum, "), rate), rate));
+            cases.push((format!("{percent} % of {name}'s maximum, "), rate));
         }
     }
     Ok(cases)
@@ -44,16 +49,17 @@ fn cases(session: &mut Session<'_>) -> Result<Vec<(String, u64)>> {
 
 /// Whose shares this system is offered.
 fn maxima(session: &mut Session<'_>) -> Result<Vec<(String, f64)>> {
-    let known: Vec<_> = session.bench.offered(&session.system, &session.bench.maxima).into_iter().cloned().collect();
+    let known: Vec<_> =
+        session.bench.offered(&session.deployment.system, &session.bench.maxima).into_iter().cloned().collect();
     if known.is_empty() {
-        return Ok(vec![(session.system.name.clone(), throughput::maximum(session)?)]);
+        return Ok(vec![(session.deployment.system.name.clone(), throughput::maximum(session)?)]);
     }
     Ok(known)
 }
 
 /// In whole hundreds of records per second.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss, reason = "a rate")]
-pub(super) fn share(maximum: f64, percent: u64) -> u64 {
+pub(in crate::compare) fn share(maximum: f64, percent: u64) -> u64 {
     ((maximum * percent as f64 / 10_000.0).round() as u64).max(1) * 100
 }
 

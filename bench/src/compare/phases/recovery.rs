@@ -34,20 +34,23 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let mut command: Command = load::command(session, &scenario, &file)?;
     let mut load = Process::start(&mut command, "the load", &file.with_extension("log"))?;
     session.bench.interrupt.sleep(UNDER_LOAD)?;
-    session.broker.check()?;
+    session.deployment.broker.check()?;
     anyhow::ensure!(load.alive(), "{}", load.obituary());
-    session.broker.kill()?;
+    session.deployment.broker.kill()?;
     load.kill()?;
-    session.broker.start_again(&session.bench.programs, &session.bench.interrupt)?;
+    session.deployment.broker.start_again(&session.bench.programs, &session.bench.interrupt)?;
     row(session, "recovery", &format!("{mib} MiB in 6 partitions, kill -9 under {RATE} records/s"))
 }
 
 fn row(session: &mut Session<'_>, phase: &str, case: &str) -> Result<()> {
     let topic = session.topic("recovery");
-    let outcome = await_acknowledged(&session.broker.bootstrap, &topic, ACKNOWLEDGED, &session.bench.interrupt);
-    let acknowledged_ms = (now_s() - session.broker.started_s) * 1000.0;
+    let outcome =
+        await_acknowledged(&session.deployment.broker.bootstrap, &topic, ACKNOWLEDGED, &session.bench.interrupt);
+    let acknowledged_ms = (now_s() - session.deployment.broker.started_s) * 1000.0;
     session.explain(outcome).with_context(|| format!("after {:.0} ms", acknowledged_ms))?;
-    let metrics =
-        vec![("ready_ms".to_owned(), session.broker.ready_ms), ("acknowledged_ms".to_owned(), acknowledged_ms)];
+    let metrics = vec![
+        ("ready_ms".to_owned(), session.deployment.broker.ready_ms),
+        ("acknowledged_ms".to_owned(), acknowledged_ms),
+    ];
     session.row(phase, case, metrics)
 }

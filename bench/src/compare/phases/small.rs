@@ -3,18 +3,22 @@
 use anyhow::Result;
 
 use super::throughput;
+use crate::compare::results::Case;
 use crate::compare::scenario::keyed;
 use crate::compare::session::Session;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     for partitions in session.bench.sizes.small_partitions.clone() {
-        let topic = format!("small-{partitions}");
-        session.create(&topic, partitions, &[])?;
-        let scenario = session.scenario(&topic, &topic, keyed(100, None));
-        let done = session.load(&scenario)?;
-        let case = format!("100 B with keys, {partitions} partitions, linger 0, acks=all");
-        session.row("small", &case, throughput::metrics(&done))?;
+        let case = measure(session, partitions)?;
+        session.record("small", case)?;
     }
     Ok(())
+}
+
+pub(in crate::compare) fn measure(session: &mut Session<'_>, partitions: u64) -> Result<Case> {
+    let topic = format!("small-{partitions}");
+    session.create(&topic, partitions, &[])?;
+    let scenario = session.scenario(&topic, &topic, keyed(100, None));
+    let done = session.load(&scenario)?;
+    Ok((format!("100 B with keys, {partitions} partitions, linger 0, acks=all"), throughput::metrics(&done)))
 }

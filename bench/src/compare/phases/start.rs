@@ -5,6 +5,6 @@ use anyhow::Result;
 use crate::compare::session::Session;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let ready_ms = session.broker.ready_ms;
+    let ready_ms = session.deployment.broker.ready_ms;
     session.row("start", "empty directory, to readiness", vec![("ready_ms".to_owned(), ready_ms)])
 }

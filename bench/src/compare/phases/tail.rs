@@ -9,7 +9,6 @@ use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     session.create("tail", 6, &[])?;
     let rate = session.bench.sizes.tail_rate;
     let mut scenario = session.scenario("tail", "tail", plain(1024, Some(rate)));

@@ -3,16 +3,26 @@
 use anyhow::Result;
 
 use crate::compare::load::Measured;
-use crate::compare::results::Metrics;
+use crate::compare::results::{Case, Metrics};
 use crate::compare::scenario::plain;
 use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     largest_1k(session)?;
-    let done = closed_loop(session, "p100", 100)?;
-    let metrics = metrics(&done);
-    session.row("throughput", "100 B, 6 partitions, acks=all", metrics)
+    let case = measure(session, 100)?;
+    session.record("throughput", case)
+}
+
+pub(in crate::compare) fn measure(session: &mut Session<'_>, size: u32) -> Result<Case> {
+    let done = closed_loop(session, size)?;
+    Ok((describe(session, size), metrics(&done)))
+}
+
+fn describe(session: &Session<'_>, size: u32) -> String {
+    let size = if size == 1024 { "1 KiB".to_owned() } else { format!("{size} B") };
+    let replicas = if session.deployment.others.is_empty() { "" } else { ", 3 replicas" };
+    format!("{size}, 6 partitions{replicas}, acks=all")
 }
 
 /// The records of 1 KiB per second that the system takes. What was found first holds for the whole comparison, so that
@@ -25,25 +35,24 @@ pub(super) fn maximum(session: &mut Session<'_>) -> Result<f64> {
 }
 
 fn known(session: &Session<'_>) -> Option<f64> {
-    let name = &session.system.name;
+    let name = &session.deployment.system.name;
     session.bench.maxima.iter().find(|(system, _)| system == name).map(|(_, maximum)| *maximum)
 }
 
 fn largest_1k(session: &mut Session<'_>) -> Result<f64> {
-    let done = closed_loop(session, "p1k", 1024)?;
+    let done = closed_loop(session, 1024)?;
     let maximum = done.records_s(Role::Produce);
     if known(session).is_none() {
-        session.bench.maxima.push((session.system.name.clone(), maximum));
+        session.bench.maxima.push((session.deployment.system.name.clone(), maximum));
     }
-    let metrics = metrics(&done);
-    session.row("throughput", "1 KiB, 6 partitions, acks=all", metrics)?;
+    session.record("throughput", (describe(session, 1024), metrics(&done)))?;
     Ok(maximum)
 }
 
-pub(super) fn closed_loop(session: &mut Session<'_>, topic: &str, size: u32) -> Result<Measured> {
-    session.warm_up()?;
-    session.create(topic, 6, &[])?;
-    let scenario = session.scenario(&format!("throughput-{size}"), topic, plain(size, None));
+pub(super) fn closed_loop(session: &mut Session<'_>, size: u32) -> Result<Measured> {
+    let topic = format!("throughput-{size}");
+    session.create(&topic, 6, &[])?;
+    let scenario = session.scenario(&topic, &topic, plain(size, None));
     session.load(&scenario)
 }
 

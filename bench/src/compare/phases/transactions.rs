@@ -13,7 +13,6 @@ const RECORDS: u64 = 100;
 const LENGTH_MS: u64 = 20;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.warm_up()?;
     session.create("transactions", 6, &[])?;
     let rate = session.bench.sizes.tail_rate;
     let produce = Produce {

@@ -1,5 +1,6 @@
 //! Three brokers on one host, with replication factor 3.
 
+pub(super) mod open_messaging;
 mod probes;
 mod replicas;
 mod stops;
@@ -10,11 +11,11 @@ use anyhow::{Context, Result};
 
 use self::stops::How;
 use super::{rates, tail, throughput};
+use crate::compare::launch::Setup;
 use crate::compare::meter::{cpu_s, rss_mib, sum};
 use crate::compare::results::Metrics;
 use crate::compare::scenario::{one_reader, plain};
-use crate::compare::session::{Bench, Session};
-use crate::compare::systems::System;
+use crate::compare::session::Session;
 use crate::result::Role;
 
 const NODES: u16 = 3;
@@ -24,21 +25,22 @@ const WHAT: &str = "1 KiB, 6 partitions, 3 replicas, acks=all";
 /// Until brokers have come to rest behind a creation.
 const SETTLE: Duration = Duration::from_secs(10);
 
-pub(super) fn run(bench: &mut Bench, system: &System, rep: u32) -> Result<()> {
-    let Some(kind) = system.kind() else { return Ok(()) };
-    let mut session = Session::begin_cluster(bench, system, kind, rep, NODES, &SETTINGS)?;
-    largest(&mut session)?;
-    at_rates(&mut session)?;
-    at_the_tail(&mut session)?;
-    stops::run(&mut session, How::Kill)?;
-    stops::run(&mut session, How::Stop)?;
-    idle(&mut session)?;
-    session.end()
+pub(super) fn setup() -> Setup {
+    Setup { nodes: NODES, settings: SETTINGS.to_vec(), ..Setup::single("three brokers") }
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    largest(session)?;
+    at_rates(session)?;
+    at_the_tail(session)?;
+    stops::run(session, How::Kill)?;
+    stops::run(session, How::Stop)?;
+    idle(session)
 }
 
 fn largest(session: &mut Session<'_>) -> Result<()> {
-    let done = throughput::closed_loop(session, "p1k", 1024)?;
-    let name = session.system.name.clone();
+    let done = throughput::closed_loop(session, 1024)?;
+    let name = session.deployment.system.name.clone();
     if session.bench.cluster_maxima.iter().all(|(known, _)| *known != name) {
         session.bench.cluster_maxima.push((name, done.records_s(Role::Produce)));
     }
@@ -49,7 +51,7 @@ fn largest(session: &mut Session<'_>) -> Result<()> {
 fn at_rates(session: &mut Session<'_>) -> Result<()> {
     session.create("rates", 6, &[])?;
     let maxima = session.bench.cluster_maxima.clone();
-    for (name, maximum) in session.bench.offered(&session.system, &maxima) {
+    for (name, maximum) in session.bench.offered(&session.deployment.system, &maxima) {
         let rate = rates::share(*maximum, 70);
         let scenario = session.scenario("cluster-rates", "rates", plain(1024, Some(rate)));
         let done = session.load(&scenario)?;

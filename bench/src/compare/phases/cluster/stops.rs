@@ -8,7 +8,7 @@ use super::NODES;
 use super::probes::Probes;
 use super::replicas::{await_in_sync, leader};
 use crate::compare::broker::Broker;
-use crate::compare::session::Session;
+use crate::compare::session::{Deployment, Session};
 use crate::host::now_s;
 
 const TOPIC: &str = "outage";
@@ -33,7 +33,7 @@ struct Seen {
 pub(super) fn run(session: &mut Session<'_>, how: How) -> Result<()> {
     let topic = format!("{TOPIC}-{how:?}").to_lowercase();
     session.create(&topic, PARTITIONS.into(), &[])?;
-    let brokers = bootstraps(session);
+    let (topic, brokers) = (session.topic(&topic), bootstraps(session));
     let probes = Probes::start(&brokers, &topic, PARTITIONS);
     let mut seen = Seen::default();
     for _ in 0..session.bench.sizes.cluster_stops {
@@ -71,7 +71,8 @@ fn once(session: &mut Session<'_>, how: How, topic: &str, probes: &Probes, seen:
     }
     probes.await_all_since(probes.now(), LIMIT, &session.bench.interrupt)?;
     seen.outage_ms.push(probes.longest().as_secs_f64() * 1000.0);
-    let Session { bench, broker, others, .. } = session;
+    let Session { bench, deployment, .. } = session;
+    let Deployment { broker, others, .. } = deployment;
     let broker = std::iter::once(broker).chain(others).find(|broker| broker.bootstrap == leader);
     let broker = broker.context("the leader is not a known broker")?;
     broker.start_again(&bench.programs, &bench.interrupt)?;
@@ -82,10 +83,10 @@ fn once(session: &mut Session<'_>, how: How, topic: &str, probes: &Probes, seen:
 }
 
 fn bootstraps(session: &Session<'_>) -> Vec<String> {
-    std::iter::once(&session.broker).chain(&session.others).map(|broker| broker.bootstrap.clone()).collect()
+    session.brokers().map(|broker| broker.bootstrap.clone()).collect()
 }
 
 fn member<'a>(session: &'a mut Session<'_>, address: &str) -> Result<&'a mut Broker> {
-    let mut all = std::iter::once(&mut session.broker).chain(&mut session.others);
+    let mut all = std::iter::once(&mut session.deployment.broker).chain(&mut session.deployment.others);
     all.find(|broker| broker.bootstrap == address).context("the leader is not a known broker")
 }

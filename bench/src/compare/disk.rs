@@ -1,0 +1,86 @@
+//! A fixed-size file system for one broker.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use super::process::output;
+use super::session::{Bench, Scratch};
+
+const LIMIT: Duration = Duration::from_secs(60);
+/// Options of mkfs.ext4 that prevent background writes after the mount.
+const NO_LAZY_INIT: &str = "lazy_itable_init=0,lazy_journal_init=0";
+
+/// An ext4 in a file, mounted; gone when dropped.
+///
+/// As near to a disk as a file comes: all of it written once, so that no write allocates, and with direct I/O, so that a
+/// flush of the one does not wait for whatever the page cache holds of the other.
+pub(super) struct Disk {
+    pub(super) mounted: PathBuf,
+    _scratch: Scratch,
+}
+
+impl Disk {
+    pub(super) fn mount(bench: &Bench) -> Result<Self> {
+        ensure!(rustix::process::geteuid().is_root(), "mounting one needs root");
+        let dir = bench.work.join("disk");
+        let scratch = Scratch(dir.clone());
+        let (image, mounted) = (dir.join("image"), dir.join("mounted"));
+        std::fs::create_dir_all(&mounted)?;
+        write_zeros(&image, bench.sizes.image_mib)?;
+        let run = |command: &mut Command, what: &str| output(command, what, &dir, LIMIT, &bench.interrupt);
+        // No reserve for root: full is full.
+        run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", NO_LAZY_INIT]).arg(&image), "mkfs.ext4")?;
+        run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mounted), "mount")?;
+        let disk = Self { mounted, _scratch: scratch };
+        run(Command::new("losetup").arg("--direct-io=on").arg(device_of(&disk.mounted)?), "losetup")?;
+        Ok(disk)
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "numbers of blocks")]
+    pub(super) fn used_pct(&self) -> Result<f64> {
+        let space = rustix::fs::statvfs(&self.mounted).context("cannot read the file system's usage")?;
+        let used = space.f_blocks.saturating_sub(space.f_bfree);
+        Ok(100.0 * used as f64 / space.f_blocks.max(1) as f64)
+    }
+}
+
+/// Every block of the file allocated and written.
+fn write_zeros(image: &Path, mib: u64) -> Result<()> {
+    let zeros = vec![0; 1 << 20];
+    let mut file = std::fs::File::create(image)?;
+    for _ in 0..mib {
+        file.write_all(&zeros).with_context(|| format!("cannot write {} MiB to {}", mib, image.display()))?;
+    }
+    Ok(file.sync_all()?)
+}
+
+/// The loop device behind a mounted directory.
+fn device_of(mounted: &Path) -> Result<String> {
+    let found = thalweg_host::Mount::of(mounted)?.map(|mount| mount.source.display().to_string());
+    found.with_context(|| format!("{} is not among the mounted file systems", mounted.display()))
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        if let Err(error) = unmount(&self.mounted) {
+            eprintln!("thalweg-bench: cannot unmount {}: {error:#}", self.mounted.display());
+        }
+    }
+}
+
+/// A broker that was just killed may hold its files a moment longer.
+fn unmount(mounted: &Path) -> Result<()> {
+    for _ in 0..50 {
+        if Command::new("umount").arg(mounted).output()?.status.success() {
+            return Ok(());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    let done = Command::new("umount").arg("-l").arg(mounted).output()?;
+    ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr).trim());
+    Ok(())
+}

@@ -1,0 +1,55 @@
+//! Loads that outgrow the page cache, with retention, so that every system writes to the drive and deletes segments.
+//!
+//! A memory limit shrinks the page cache, which keeps the run short.
+
+use std::rc::Rc;
+
+use anyhow::{Context, Result};
+
+use super::retention::CHECK_INTERVAL;
+use super::{tail, writes};
+use crate::compare::launch::Setup;
+use crate::compare::memory_cap::MemoryCap;
+use crate::compare::scenario::{large, one_reader, plain};
+use crate::compare::session::{Bench, Session};
+use crate::host::host;
+use crate::result::Role;
+
+const TOPIC: &str = "sustained";
+const PARTITIONS: u64 = 6;
+const SEGMENT_BYTES: u64 = 64 << 20;
+
+pub(super) fn setup(bench: &Bench) -> Result<Setup> {
+    let mib = bench.sizes.memory_mib;
+    let cap = (mib > 0).then(|| MemoryCap::create(mib)).transpose();
+    let memory_cap = cap.context("cannot limit the broker's memory; --memory-mib 0 runs without a limit")?.map(Rc::new);
+    Ok(Setup { settings: vec![CHECK_INTERVAL], memory_cap, ..Setup::single("one broker, for sustained") })
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    let sizes = session.bench.sizes.clone();
+    let memory_mib = if sizes.memory_mib == 0 { host().memory_mib } else { sizes.memory_mib };
+    // The topic retains as much as the broker has memory, so no record is deleted while it is only in the page cache.
+    let retention_bytes = ((memory_mib << 20) / PARTITIONS).to_string();
+    let config = [("segment.bytes", &SEGMENT_BYTES.to_string()[..]), ("retention.bytes", &retention_bytes)];
+    session.create(TOPIC, PARTITIONS, &config)?;
+    // After this, the page cache is full and retention is active.
+    session.fill(TOPIC, memory_mib * 1024, &large(None))?;
+    let load = format!("1 KiB, {PARTITIONS} partitions, acks=all, {memory_mib} MiB of memory and of retention");
+
+    let mut scenario = session.scenario("sustained", TOPIC, plain(1024, None));
+    scenario.duration_s = sizes.sustained_s;
+    let (done, device) = writes::load_with_device_counters(session, &scenario)?;
+    let mut metrics = done.throughput(Role::Produce, "");
+    metrics.push(("produced_mib".to_owned(), done.bytes(Role::Produce) / f64::from(1 << 20)));
+    metrics.extend(device);
+    metrics.extend(done.refused());
+    metrics.extend(done.cost());
+    session.row("sustained", &format!("{load}, closed loop"), metrics)?;
+
+    let rate = 12 * sizes.tail_rate;
+    let mut scenario = session.scenario("sustained-tail", TOPIC, plain(1024, Some(rate)));
+    (scenario.duration_s, scenario.tail) = (sizes.sustained_s, Some(one_reader()));
+    let done = session.load(&scenario)?;
+    session.row("sustained", &format!("{load}, {rate} records/s to a consumer"), tail::metrics(&done))
+}
