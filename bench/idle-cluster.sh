@@ -1,14 +1,14 @@
 #!/bin/sh
-# What a cluster costs in which nothing happens: three nodes on loopback, so many partitions with three replicas each, one minute.
+# Measures an idle cluster for one minute: three nodes on loopback, and many partitions with three replicas each.
 #   bench/idle-cluster.sh THALWEGD THALWEG [PARTITIONS] [SECONDS]
-# CPU time is the processes' own (/proc/PID/stat), so that other load on the machine hardly counts; bytes and frames between nodes are
-# what the nodes say they sent (/metrics).
+# CPU time comes from /proc/PID/stat, so other load on the host hardly affects it. Bytes and frames between the nodes come
+# from their own counters (/metrics).
 set -eu
 daemon=$1 tool=$2 partitions=${3:-3000} seconds=${4:-60}
 dir=$(mktemp -d)
 pids=
 trap 'for pid in $pids; do kill -9 "$pid" 2>/dev/null || true; done; rm -rf "$dir"' EXIT
-# Below the ports that the kernel gives to whoever asks for any.
+# These are below the kernel's ephemeral ports.
 base=$((10000 + $$ % 2000 * 9))
 port() { echo $((base + $1 * 3 + $2)); }
 servers=127.0.0.1:$(port 0 1),127.0.0.1:$(port 1 1),127.0.0.1:$(port 2 1)
@@ -27,7 +27,7 @@ for n in 0 1 2; do
   done
 done
 "$tool" --bootstrap 127.0.0.1:$(port 0 0) --timeout 300 topic create idle -p "$partitions" --replication-factor 3
-# Elections, and the time until all of it is quiet.
+# Waits for the elections, and for the replicas to become quiet.
 sleep 30
 cpu() { for pid in $pids; do awk '{ sub(/.*\) /, ""); print $12 + $13 }' "/proc/$pid/stat"; done | awk '{ s += $1 } END { print s }'; }
 sum() { for n in 0 1 2; do curl -s "http://127.0.0.1:$(port $n 2)/metrics"; done | awk -v name="thalweg_$1" 'index($1, name) == 1 { s += $2 } END { printf "%d", s }'; }

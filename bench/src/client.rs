@@ -66,12 +66,12 @@ pub(crate) fn frame<Q: Request>(request: &Q, version: i16, correlation_id: i32) 
     Ok(thalweg_client::frame::encode(request, version, correlation_id, &StrBytes::from_static_str(CLIENT_ID))?)
 }
 
-/// Brokers, and the topic if one is named.
+/// Fetches the brokers, and the topic if one is named.
 pub(crate) fn metadata(connection: &mut Connection, topic: Option<&str>) -> Result<MetadataResponse> {
     Ok(connection.call_in(&thalweg_client::metadata::request(Some(topic.as_slice())), METADATA_VERSION)?)
 }
 
-/// How many partitions the topic has, all of them led by the one broker whose `host:port` is given too.
+/// The topic's partition count and its leader's `host:port`. Fails unless one broker leads all partitions.
 pub(crate) fn single_leader(answer: &MetadataResponse) -> Result<(i32, String)> {
     let topic = answer.topics.first().context("the broker's response omits the topic")?;
     check("the topic", topic.error_code)?;

@@ -7,7 +7,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 use crate::result::Host;
 
-/// The machine that the load comes from.
+/// Describes this machine.
 pub(crate) fn host() -> Host {
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let memory_kib = value("/proc/meminfo", "MemTotal").and_then(|text| text.trim_end_matches(" kB").parse().ok());
@@ -26,7 +26,7 @@ fn value(file: &str, name: &str) -> Option<String> {
     Some(line.split_once(':')?.1.trim().to_owned())
 }
 
-/// Ticks of processor time (user and system, all threads) in a process's `stat`. The name before them may hold anything,
+/// The CPU ticks (user and system, all threads) in a process's `stat`. The name before them may contain any character,
 /// even a bracket.
 pub(crate) fn used_ticks(stat: &str) -> Option<u64> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
@@ -39,7 +39,7 @@ pub(crate) fn seconds(ticks: u64) -> f64 {
     ticks as f64 / rustix::param::clock_ticks_per_second() as f64
 }
 
-/// Seconds since 1970.
+/// The Unix time in seconds.
 pub(crate) fn now_s() -> f64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0.0, |time| time.as_secs_f64())
 }
@@ -50,7 +50,7 @@ pub(crate) fn allowed_cores() -> Result<Vec<usize>> {
     Ok((0..CpuSet::MAX_CPU).filter(|core| set.is_set(*core)).collect())
 }
 
-/// Keeps this thread, and what it starts from now on, on these cores.
+/// Pins this thread, and the threads and processes that it starts from now on, to these cores.
 pub(crate) fn keep_to(cores: &[usize]) -> Result<()> {
     let mut set = CpuSet::new();
     cores.iter().for_each(|core| set.set(*core));

@@ -1,10 +1,10 @@
 //! Latency of one record at a time: one Produce request in flight over one connection.
 //!
-//! A closed loop, so a stall delays what follows it instead of adding to it: right for "what does one record take",
-//! wrong for "what does a given rate take", which needs an open loop.
+//! This is a closed loop, so a stall delays later records without adding to their latency. It measures the cost of one
+//! record. Latency at a given rate needs an open loop.
 //!
-//! A device may take twice as long from one second to the next. Beside it stands therefore, on request, what a request takes at least:
-//! a few records and a few such round trips, in turn.
+//! A device's latency can double within a second. `--floor` therefore alternates a few records with a few round trips
+//! of the floor.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
@@ -23,9 +23,9 @@ use crate::load::Payload;
 use crate::probe::FloorTrips;
 use crate::summary::{Output, Timings, print};
 
-/// Records, or round trips of the floor, until it is the other's turn.
+/// Records and round trips of the floor alternate in turns of this length.
 const TURN: u64 = 20;
-/// The first of a turn, which do not count: they find everything cold.
+/// The first requests of a turn find cold caches, and are not measured.
 const TURN_WARMUP: u64 = 2;
 /// One request is in flight, so one id is enough.
 const CORRELATION: i32 = 1;
@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let answer = metadata(&mut connection, Some(&args.target.topic))?;
     let (count, leader) = single_leader(&answer).with_context(|| format!("topic {}", args.target.topic))?;
     let partitions = parse_partitions(&args.partitions, count)?;
-    // The leader itself, by its advertised address, as any client would.
+    // Connects to the leader's advertised address, as any client would.
     let mut connection = args.target.access.open(&leader, timeout)?;
     let mut payload = Payload::new(args.size as usize, 0, 1);
     let value = payload.next(args.size as usize, &[0; 16]);
@@ -98,7 +98,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     print(args.output, &summaries)
 }
 
-/// Sends one record. Building the request and reading the answer's fields are not in the time.
+/// Sends one record. The time excludes encoding the request and decoding the response.
 fn one(connection: &mut Connection, args: &Args, partition: i32, value: &[u8]) -> Result<Duration> {
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(value)?));
     let topic = TopicProduceData::default().with_name(topic_name(&args.target.topic)).with_partition_data(vec![data]);
@@ -124,7 +124,7 @@ fn batch(value: &[u8]) -> Result<Bytes> {
     Ok(batch.build()?.freeze())
 }
 
-/// Without acknowledgement there would be no latency to measure.
+/// Refuses acks=0, which has no latency to measure.
 pub(crate) fn parse_acks(text: &str) -> Result<i16, String> {
     match text {
         "-1" | "all" => Ok(-1),

@@ -89,7 +89,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// With the exit code of a panic that unwinds, and without a core dump.
+/// Exits with the code of an unwinding panic, and without a core dump.
 #[cfg(panic = "abort")]
 fn exit_on_panic() {
     let report = std::panic::take_hook();
@@ -100,7 +100,7 @@ fn exit_on_panic() {
 }
 
 fn print_completion(shell: clap_complete::Shell) -> anyhow::Result<()> {
-    // Into memory first: clap's generator panics when stdout is closed.
+    // The script is buffered, because clap's generator panics when stdout is closed.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "thalweg-bench", &mut script);
     Ok(std::io::stdout().write_all(&script)?)

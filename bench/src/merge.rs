@@ -1,7 +1,7 @@
 //! `thalweg-bench merge`: combines the results of processes or hosts that loaded one broker at the same time.
 //!
-//! Counts and histograms are added, and percentiles are those of the added histograms. A result keeps no histogram for
-//! each second: of the processes' p50, p99 and maximum the largest stands, which for p50 and p99 is an upper bound.
+//! Counts and histograms are added, and percentiles come from the sums. A result has no per-second histograms, so each
+//! second keeps the largest p50, p99 and maximum of any process. For p50 and p99, that is an upper bound.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,9 +12,9 @@ use serde_json::Value;
 use crate::report::input;
 use crate::result::{Flow, Latency, Role, RunResult, Second, Step};
 
-/// Where processes of one load may differ: where they find the broker, and when they were told to begin.
+/// The scenario keys in which the processes of one load may differ.
 const MAY_DIFFER: [&str; 3] = ["name", "bootstrap", "start_at_ms"];
-/// What a process may lack altogether, as producers and consumers may run on different hosts.
+/// The sections that a process may lack, because producers and consumers can run on different hosts.
 const MAY_LACK: [&str; 3] = ["produce", "tail", "catch_up"];
 
 #[derive(clap::Args, Debug)]
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     std::fs::write(&args.out, text).with_context(|| format!("cannot write {}", args.out.display()))
 }
 
-/// Results and what errors call them.
+/// Each result comes with its name for error messages.
 fn merge(parts: &[(String, RunResult)]) -> Result<RunResult> {
     let (name, first) = parts.first().context("nothing to merge")?;
     for (other_name, other) in parts.iter().skip(1) {
@@ -66,31 +66,31 @@ fn merge(parts: &[(String, RunResult)]) -> Result<RunResult> {
     })
 }
 
-/// Rounded: series of different processes are apart by up to half a second.
+/// Rounds, so the series of different processes are misaligned by up to half a second.
 fn whole_seconds(ms: i64) -> i64 {
     (ms + 500).div_euclid(1000)
 }
 
-/// All that ended early, by whose it was.
+/// The failures of all processes, each with its name.
 fn failures(parts: &[(String, RunResult)]) -> Option<String> {
     let failed = parts.iter().filter_map(|(name, part)| part.failure.as_ref().map(|said| format!("{name}: {said}")));
     let failed: Vec<_> = failed.collect();
     (!failed.is_empty()).then(|| failed.join("; "))
 }
 
-/// A run goes on at least as long as it measured.
-#[expect(clippy::cast_possible_truncation, reason = "what was read is within ten years for each step")]
+/// Whether two runs overlap. A run lasts at least as long as it measured.
+#[expect(clippy::cast_possible_truncation, reason = "a validated step is shorter than ten years")]
 fn overlap(one: &RunResult, other: &RunResult) -> bool {
     let length_ms = |run: &RunResult| {
         let counted: f64 = run.steps.iter().map(|step| step.measured_s).sum();
-        // A run that failed at once overlaps with whatever began in the same second.
+        // A run that failed at once overlaps with any run that began in the same second.
         (counted * 1000.0) as i64 + 1000
     };
     one.began_ms < other.began_ms.saturating_add(length_ms(other))
         && other.began_ms < one.began_ms.saturating_add(length_ms(one))
 }
 
-/// The scenario's keys with different values, as `produce.rate is 1 and 2`.
+/// Collects the keys whose values differ, such as `produce.rate is 1 and 2`.
 fn differ(path: &str, one: &Value, other: &Value, found: &mut Vec<String>) {
     match (one, other) {
         (Value::Object(ones), Value::Object(others)) => {
@@ -110,7 +110,7 @@ fn differ(path: &str, one: &Value, other: &Value, found: &mut Vec<String>) {
     }
 }
 
-/// The first process' scenario, with the sections that only others have.
+/// The first process's scenario, plus the sections that only others have.
 fn united<'a>(mut scenarios: impl Iterator<Item = &'a Value>) -> Value {
     let mut united = scenarios.next().cloned().unwrap_or_default();
     for (key, section) in scenarios.filter_map(Value::as_object).flatten() {
@@ -121,9 +121,9 @@ fn united<'a>(mut scenarios: impl Iterator<Item = &'a Value>) -> Value {
     united
 }
 
-/// Of the processes that came to this step, with the seconds that each began after the first.
+/// Merges one step of all processes that reached it. Each comes with its start, in seconds after the first process's.
 ///
-/// Offered rates add up. The longest measured time counts: with it records per second are never more than there were.
+/// Offered rates add up. The longest measured time is used, so that records per second are never overstated.
 fn merge_steps(steps: &[(i64, &Step)]) -> Result<Step> {
     let offered: Vec<f64> = steps.iter().filter_map(|(_, step)| step.offered_records_s).collect();
     let mut flows = Vec::new();
@@ -160,7 +160,7 @@ fn merge_flows(role: Role, flows: &[(i64, &Flow)]) -> Result<Flow> {
     Ok(Flow { role, records, bytes, latencies: latencies.collect::<Result<_>>()?, refused, seconds: series(flows)? })
 }
 
-/// Second by second on the first process' clock.
+/// Merges the per-second rows, on the first process's clock.
 fn series(flows: &[(i64, &Flow)]) -> Result<Vec<Second>> {
     let mut seconds: BTreeMap<i64, Second> = BTreeMap::new();
     for (shift, second) in flows.iter().flat_map(|(shift, flow)| flow.seconds.iter().map(move |s| (*shift, s))) {
@@ -213,7 +213,7 @@ mod tests {
         let mut all = fast.steps[0].flows[0].latencies["latency"].histogram().unwrap();
         all.add(slow.steps[0].flows[0].latencies["latency"].histogram().unwrap()).unwrap();
         assert_eq!(flow.latencies["latency"], Latency::of(&all).unwrap());
-        // The mean of both p90 would be 25 ms, and 19 in 20 records were fast.
+        // The mean of both p90 values would be 25 ms, although 19 in 20 records were fast.
         let us = flow.latencies["latency"].us;
         assert!(us.p90 < 300.0 && us.p99 > 50_000.0, "{us:?}");
     }

@@ -29,12 +29,12 @@ pub(crate) struct Args {
     seconds: u64,
 }
 
-/// What tells that a broker serves.
+/// The check that shows a broker is ready.
 #[derive(Clone, Debug)]
 pub(crate) enum Sign {
-    /// `GET /ready` on this address answers 200.
+    /// `GET /ready` on this address returns 200.
     Http(String),
-    /// Metadata from this address names a broker.
+    /// Metadata from this address lists a broker.
     Metadata(String),
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// `hopeful` is asked between two attempts, and its error ends the waiting.
+/// Calls `hopeful` between attempts. Its error ends the wait.
 pub(crate) fn await_ready(sign: &Sign, limit: Duration, mut hopeful: impl FnMut() -> Result<()>) -> Result<()> {
     let deadline = Instant::now() + limit;
     while !sign.shows() {
@@ -91,7 +91,7 @@ fn answers_ready(address: &str) -> Result<bool> {
     Ok(status == *b"HTTP/1.1 200")
 }
 
-/// A child that nobody has waited for yet is still in /proc, as a zombie.
+/// An exited child stays in /proc as a zombie until its parent reaps it.
 fn ended(pid: u32) -> bool {
     let Ok(stat) = std::fs::read_to_string(format!("/proc/{pid}/stat")) else { return true };
     stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with('Z'))

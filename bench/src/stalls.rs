@@ -10,7 +10,7 @@ use anyhow::Result;
 use crate::host::{allowed_cores, keep_to, now_s};
 
 const NAP: Duration = Duration::from_micros(500);
-/// What is less is the kernel's timer, or another real-time thread.
+/// Shorter delays come from the kernel's timer or another real-time thread.
 const LEAST: Duration = Duration::from_millis(1);
 
 #[derive(clap::Args, Debug)]
@@ -19,7 +19,7 @@ pub(crate) struct Args {
     seconds: u64,
 }
 
-/// Prints a line for each: when it ended, in seconds since 1970, and how long it was, in milliseconds.
+/// Prints one line per stall: its end in Unix seconds, and its length in milliseconds.
 pub(crate) fn run(args: &Args) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(args.seconds);
     let (found, stalls) = channel();

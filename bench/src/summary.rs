@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::result::micros;
 
-/// Nothing measured here takes longer; what does counts as this much.
+/// Longer durations are clamped to this.
 const LONGEST_NS: u64 = 600_000_000_000;
 
 /// The output format.
@@ -33,7 +33,7 @@ impl Output {
     }
 }
 
-/// Durations in nanoseconds, three digits exact.
+/// Durations in nanoseconds, with three significant digits.
 pub(crate) struct Timings(Histogram<u64>);
 
 impl Timings {

@@ -23,11 +23,11 @@ pub(crate) struct Args {
     pub(crate) seconds: u64,
 }
 
-/// How long a creation took.
+/// The duration of a topic's creation.
 pub(crate) struct Created {
-    /// Until the request was answered.
+    /// The time until the response.
     pub(crate) answered: Duration,
-    /// Until every partition had a leader.
+    /// The time until every partition had a leader.
     pub(crate) led: Duration,
 }
 

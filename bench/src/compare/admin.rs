@@ -18,11 +18,11 @@ use super::interrupt::Interrupt;
 use crate::client::{Access, PRODUCE_VERSION};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Kafka's number for a topic among the resources that have settings.
+/// Kafka's config resource type for topics.
 const TOPIC: i8 = 2;
 const DELETE_TOPICS_VERSION: i16 = 6;
 const ALTER_CONFIGS_VERSION: i16 = 1;
-/// Between two attempts to have a record acknowledged.
+/// The pause between attempts to write a record.
 const RETRY: Duration = Duration::from_millis(2);
 
 pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
@@ -87,7 +87,7 @@ pub(super) fn await_led(
     }
 }
 
-/// Tries until partition 0 of the topic has taken a record.
+/// Retries until partition 0 of the topic acknowledges a record.
 pub(super) fn await_acknowledged(bootstrap: &str, topic: &str, limit: Duration, interrupt: &Interrupt) -> Result<()> {
     let deadline = Instant::now() + limit;
     loop {
@@ -106,7 +106,7 @@ fn write_one(bootstrap: &str, topic: &str) -> Result<()> {
     write_to(&mut Access::default().open(bootstrap, LIMIT)?, topic, 0)
 }
 
-/// One record of 100 B with acks=all to the broker that is connected.
+/// Writes one record of 100 B with acks=all.
 pub(super) fn write_to(connection: &mut Connection, topic: &str, partition: i32) -> Result<()> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
     let mut batch = BatchBuilder::new();

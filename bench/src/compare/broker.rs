@@ -17,23 +17,23 @@ const STOP_LIMIT: Duration = Duration::from_secs(90);
 
 pub(super) struct Broker {
     pub(super) bootstrap: String,
-    /// Of its last start: from before the fork until it served.
+    /// The last start's duration, from before the fork to readiness.
     pub(super) ready_ms: f64,
-    /// When that start was, in seconds since 1970.
+    /// The time of the last start, in Unix seconds.
     pub(super) started_s: f64,
     own: Option<Own>,
-    /// Of one that was running before.
+    /// The process id of an `--address` broker.
     foreign_pid: Option<u32>,
 }
 
-/// What only one that was started here has.
+/// A broker that the benchmark started.
 struct Own {
     launch: Launch,
     process: Process,
 }
 
 impl Broker {
-    /// Several that need each other to serve: all are started before one is waited for.
+    /// Starts all brokers before it waits for any, because a cluster needs a quorum to become ready.
     pub(super) fn start_together(
         launches: Vec<Launch>,
         programs: &Programs,
@@ -64,7 +64,7 @@ impl Broker {
         self.own.as_ref().map(|own| own.launch.dir.as_path())
     }
 
-    /// That it has not ended by itself.
+    /// Fails if the process has exited.
     pub(super) fn check(&mut self) -> Result<()> {
         let Some(own) = &mut self.own else { return Ok(()) };
         if !own.process.alive() {
@@ -81,12 +81,12 @@ impl Broker {
         self.own.as_mut().map_or(Ok(()), |own| own.process.stop(STOP_LIMIT))
     }
 
-    /// As `kill -9` does.
+    /// Sends SIGKILL.
     pub(super) fn kill(&mut self) -> Result<()> {
         self.own.as_mut().map_or(Ok(()), |own| own.process.kill())
     }
 
-    /// Starts one that was stopped or killed, where its data lies.
+    /// Restarts a stopped or killed broker on its data.
     pub(super) fn start_again(&mut self, programs: &Programs, interrupt: &Interrupt) -> Result<()> {
         let own = self.own.as_mut().context("cannot restart an external broker")?;
         (own.process, self.started_s, self.ready_ms) = up(&own.launch, programs, interrupt)?;
@@ -100,7 +100,7 @@ fn up(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Pr
     Ok((process, began, ready_ms))
 }
 
-/// The process, and when it was started.
+/// Returns the process and its start time.
 fn begin(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64)> {
     let mut command = launch.command(programs, interrupt)?;
     let what = format!("the broker ({})", command.get_program().display());
@@ -113,7 +113,7 @@ fn begin(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<
     Ok((process, began))
 }
 
-/// Waits until it serves; gives the milliseconds since it began.
+/// Waits for readiness. Returns the milliseconds since `began`.
 fn served(launch: &Launch, process: &mut Process, began: f64, interrupt: &Interrupt) -> Result<f64> {
     let ready = await_ready(&launch.sign(), READY_LIMIT, || {
         interrupt.check()?;

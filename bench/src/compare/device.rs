@@ -5,18 +5,18 @@ use std::path::Path;
 
 use rustix::fs::{major, minor};
 
-/// The unit of the kernel's statistics, whatever the device's own.
+/// The kernel counts in these units, whatever the device's sector size.
 const SECTOR_BYTES: u64 = 512;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Written {
-    /// Flushes included.
+    /// Write requests, including flushes.
     pub(super) requests: u64,
     pub(super) bytes: u64,
 }
 
 impl Written {
-    /// Since the host started, with the page cache written out first. `None` on a file system without one device.
+    /// Syncs the file system, and reads its device's counters. `None` if it has no single device.
     pub(super) fn below(dir: &Path) -> Option<Self> {
         let dir = std::fs::File::open(dir).ok()?;
         rustix::fs::syncfs(&dir).ok()?;

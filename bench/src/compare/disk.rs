@@ -14,10 +14,10 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Options of mkfs.ext4 that prevent background writes after the mount.
 const NO_LAZY_INIT: &str = "lazy_itable_init=0,lazy_journal_init=0";
 
-/// An ext4 in a file, mounted; gone when dropped.
+/// An ext4 image, mounted until it is dropped.
 ///
-/// As near to a disk as a file comes: all of it written once, so that no write allocates, and with direct I/O, so that a
-/// flush of the one does not wait for whatever the page cache holds of the other.
+/// The image is written in full, so that no write allocates blocks. It uses direct I/O, so that a flush does not wait
+/// for the outer file system's page cache.
 pub(super) struct Disk {
     pub(super) mounted: PathBuf,
     _scratch: Scratch,
@@ -32,7 +32,7 @@ impl Disk {
         std::fs::create_dir_all(&mounted)?;
         write_zeros(&image, bench.sizes.image_mib)?;
         let run = |command: &mut Command, what: &str| output(command, what, &dir, LIMIT, &bench.interrupt);
-        // No reserve for root: full is full.
+        // No blocks are reserved for root.
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", NO_LAZY_INIT]).arg(&image), "mkfs.ext4")?;
         run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mounted), "mount")?;
         let disk = Self { mounted, _scratch: scratch };
@@ -48,7 +48,7 @@ impl Disk {
     }
 }
 
-/// Every block of the file allocated and written.
+/// Allocates and writes every block of the image.
 fn write_zeros(image: &Path, mib: u64) -> Result<()> {
     let zeros = vec![0; 1 << 20];
     let mut file = std::fs::File::create(image)?;
@@ -58,7 +58,7 @@ fn write_zeros(image: &Path, mib: u64) -> Result<()> {
     Ok(file.sync_all()?)
 }
 
-/// The loop device behind a mounted directory.
+/// The loop device of a mounted directory.
 fn device_of(mounted: &Path) -> Result<String> {
     let found = thalweg_host::Mount::of(mounted)?.map(|mount| mount.source.display().to_string());
     found.with_context(|| format!("{} is not among the mounted file systems", mounted.display()))
@@ -72,7 +72,7 @@ impl Drop for Disk {
     }
 }
 
-/// A broker that was just killed may hold its files a moment longer.
+/// Retries, because a killed broker may hold its files a moment longer.
 fn unmount(mounted: &Path) -> Result<()> {
     for _ in 0..50 {
         if Command::new("umount").arg(mounted).output()?.status.success() {

@@ -17,7 +17,7 @@ use super::programs::Programs;
 use super::systems::{Kind, System};
 use crate::ready::Sign;
 
-/// Below the range from which Linux takes ports for clients.
+/// These are below Linux's ephemeral ports.
 const PORTS: std::ops::Range<u16> = 25_000..31_000;
 
 /// The flags that kafka-server-start.sh and kafka-run-class.sh ship.
@@ -31,7 +31,7 @@ const JVM: [&str; 6] = [
 ];
 const SERVER_LOG: &str = include_str!("../../kafka/log4j2-server.properties");
 const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
-/// One node's cluster: any 16 bytes will do.
+/// Any 16 bytes in base64 will do.
 const CLUSTER_ID: &str = "dGhhbHdlZy1iZW5jaC0wMA";
 const FORMAT_LIMIT: Duration = Duration::from_secs(120);
 
@@ -74,11 +74,11 @@ impl Setup {
 /// Plain text, then Thalweg's admin listener or Kafka's controller, then Thalweg's RPC listener, then TLS.
 type Ports = [u16; 4];
 
-/// One of several brokers, each a controller too.
+/// A broker of a cluster. Each is also a controller.
 #[derive(Clone)]
 struct Member {
     node: u16,
-    /// On which each of them, by node from 1 on, is a controller's peer.
+    /// The members' controller ports, by node id from 1.
     peers: Vec<u16>,
 }
 
@@ -88,21 +88,21 @@ impl Member {
     }
 }
 
-/// A broker's place: started again in it, it finds its data and listens where it did.
+/// A broker's directory, ports and settings. A restart reuses them.
 pub(super) struct Launch {
     pub(super) kind: Kind,
     pub(super) dir: PathBuf,
     ports: Ports,
     pub(super) setup: Setup,
-    /// Of several that form one cluster.
+    /// Set for the brokers of a cluster.
     member: Option<Member>,
-    /// Broker settings beyond those that all get.
+    /// The settings of the phase and of the system.
     settings: Vec<(String, String)>,
     /// See [`System::program`].
     program: Option<PathBuf>,
 }
 
-/// What a phase asks of a broker, before what makes the system what it is.
+/// The phase's settings, then the system's, which override them.
 fn settings_of(system: &System, setup: &Setup) -> Vec<(String, String)> {
     let key_store = setup.key_store.as_ref().map(|path| path.display().to_string());
     let tls =
@@ -132,7 +132,7 @@ impl Launch {
         })
     }
 
-    /// So many of them, which form one cluster, each in a directory of its own.
+    /// The launches of a cluster's brokers, each with its own directory.
     pub(super) fn cluster(kind: Kind, system: &System, dir: &Path, setup: &Setup) -> Result<Vec<Self>> {
         let places = (1..=setup.nodes).zip(free_ports(usize::from(setup.nodes))?);
         let mut launches: Vec<Self> = places
@@ -145,7 +145,7 @@ impl Launch {
         Ok(launches)
     }
 
-    /// On which it listens for the other members.
+    /// The port on which the broker listens for the other members.
     fn peer_port(&self) -> u16 {
         let [_, second, third, _] = self.ports;
         match self.kind {
@@ -173,7 +173,7 @@ impl Launch {
         self.dir.join("broker.log")
     }
 
-    /// What tells that it serves.
+    /// The broker's readiness check.
     pub(super) fn sign(&self) -> Sign {
         let [_, second, ..] = self.ports;
         match self.kind {
@@ -182,7 +182,7 @@ impl Launch {
         }
     }
 
-    /// The command that starts it. What it needs beforehand and only once is done here: Kafka formats its directory.
+    /// The broker's command line. Before Kafka's first start, this also formats its directory.
     pub(super) fn command(&self, programs: &Programs, interrupt: &Interrupt) -> Result<Command> {
         match self.kind {
             Kind::Thalweg | Kind::ThalwegCached => Ok(self.thalweg(programs)),
@@ -219,7 +219,7 @@ impl Launch {
             std::fs::write(&log_config, SERVER_LOG)?;
             let mut format = tool(programs, &self.dir, "kafka.tools.StorageTool")?;
             format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&properties);
-            // Several are voters by their settings.
+            // A cluster's voters are static, from its settings.
             format.args(self.member.is_none().then_some("--standalone"));
             output(&mut format, "kafka-storage format", &self.dir, FORMAT_LIMIT, interrupt)?;
         }
@@ -290,7 +290,7 @@ pub(super) fn tool(programs: &Programs, dir: &Path, class: &str) -> Result<Comma
 
 fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
     let count = PORTS.end - PORTS.start;
-    // Runs beside each other begin at different ports.
+    // Concurrent runs start their search at different ports.
     let first = u16::try_from(std::process::id().wrapping_mul(31) % u32::from(count))?;
     let free: Vec<u16> = (0..count)
         .map(|step| PORTS.start + (first + step) % count)

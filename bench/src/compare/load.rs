@@ -13,13 +13,13 @@ use super::session::Session;
 use crate::load::scenario::Scenario;
 use crate::result::{Flow, Role, RunResult};
 
-/// Beyond its warm-up and its duration, for connecting and for answers that are late.
+/// A load's time limit beyond its planned duration, for connecting and for late responses.
 pub(super) const EXTRA: Duration = Duration::from_secs(120);
 
-/// What a load is called that only writes what others read.
+/// The name of loads that only prepare data. They get no plot.
 pub(super) const FILL: &str = "fill";
 
-/// What a load measured, and what it cost.
+/// A load's figures, and the broker's resource usage.
 pub(super) struct Measured {
     flows: Vec<Flow>,
     pub(super) seconds: f64,
@@ -28,14 +28,14 @@ pub(super) struct Measured {
     pub(super) usage: Usage,
 }
 
-/// Runs it. The whole result is kept in a file, for plots.
+/// Runs a scenario, and saves its full result.
 pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Measured> {
     let keep = session.run_file(&scenario.name);
     let (file, result) = (keep.with_extension("toml"), keep.with_extension("json"));
     let mut command = command(session, scenario, &file)?;
     let limit = Duration::from_secs(scenario.warmup_s + scenario.duration_s) + EXTRA;
     let watched = session.beside(&mut command, &scenario.name, limit)?;
-    // Also of a load that broke off there is something to keep.
+    // A load that failed still has a partial result.
     if !watched.text.is_empty() {
         std::fs::write(&result, &watched.text).with_context(|| format!("cannot write {}", result.display()))?;
     }
@@ -62,7 +62,7 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
     Ok(Measured { flows: step.flows, seconds: step.measured_s, caught_up_s: step.caught_up_s, usage })
 }
 
-/// The generator's command line for a scenario, which is left in `file`.
+/// Writes the scenario to `file`, and returns the generator's command line.
 pub(super) fn command(session: &Session<'_>, scenario: &Scenario, file: &Path) -> Result<Command> {
     std::fs::write(file, toml::to_string(scenario)?).with_context(|| format!("cannot write {}", file.display()))?;
     let mut command = Command::new(&session.bench.programs.bench);
@@ -73,7 +73,7 @@ pub(super) fn command(session: &Session<'_>, scenario: &Scenario, file: &Path) -
     Ok(command)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "figures for people")]
+#[expect(clippy::cast_precision_loss, reason = "approximate figures")]
 impl Measured {
     pub(super) fn flow(&self, role: Role) -> Option<&Flow> {
         self.flows.iter().find(|flow| flow.role == role)
@@ -103,7 +103,7 @@ impl Measured {
         vec![(format!("{prefix}records_s"), self.records_s(role)), (format!("{prefix}mb_s"), mb_s)]
     }
 
-    /// Percentiles in microseconds; nothing when none was measured.
+    /// Percentiles in microseconds; empty if nothing was measured.
     pub(super) fn latency(&self, role: Role, name: &str, prefix: &str) -> Metrics {
         let latency = self.flow(role).and_then(|flow| flow.latencies.get(name)).filter(|latency| latency.count > 0);
         let Some(latency) = latency else { return Metrics::new() };
@@ -113,13 +113,13 @@ impl Measured {
         figures.iter().map(|(name, value)| (format!("{prefix}{name}"), *value)).collect()
     }
 
-    /// Records that the broker refused, when there are any.
+    /// The number of refused records; empty if there are none.
     pub(super) fn refused(&self) -> Metrics {
         let refused: u64 = self.flows.iter().flat_map(|flow| flow.refused.values()).sum();
         if refused == 0 { Metrics::new() } else { vec![("refused".to_owned(), refused as f64)] }
     }
 
-    /// The broker's processor time per record and byte produced, its memory, and the load beside.
+    /// The broker's CPU time per produced record and byte, its memory, and other activity on the host.
     pub(super) fn cost(&self) -> Metrics {
         self.cost_of(Role::Produce)
     }
@@ -135,7 +135,7 @@ impl Measured {
     }
 }
 
-/// Of work on so many records and bytes.
+/// The cost of this usage per record and byte.
 pub(super) fn cost(usage: &Usage, records: f64, bytes: f64) -> Metrics {
     let Some(broker) = usage.broker else { return Metrics::new() };
     let mut metrics = Vec::new();

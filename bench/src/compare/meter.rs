@@ -13,7 +13,7 @@ use crate::host::{allowed_cores, keep_to, now_s, seconds, used_ticks};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Processor time (user and system, all threads) that a process has used, in seconds.
+/// A process's CPU seconds: user and system time of all threads.
 pub(super) fn cpu_s(pid: u32) -> Option<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     used_ticks(&stat).map(seconds)
@@ -26,12 +26,12 @@ pub(super) fn rss_mib(pid: u32) -> Option<f64> {
     Some(kib / 1024.0)
 }
 
-/// The cores that are measured on.
+/// The CPUs of the comparison.
 #[derive(Clone, Debug)]
 pub(super) struct Cores(pub(super) Vec<usize>);
 
 impl Cores {
-    /// Busy time of these cores, in seconds: everything that is not idle or waiting for a device.
+    /// The busy seconds of these cores: all but idle time and I/O wait.
     fn busy_s(&self) -> Option<f64> {
         let stat = std::fs::read_to_string("/proc/stat").ok()?;
         let of = |core: &usize| {
@@ -48,7 +48,7 @@ impl Cores {
         self.0.len() as f64
     }
 
-    /// Waits for a second in which these cores are at most a fifth busy, for so many seconds at most.
+    /// Waits up to `seconds` for one second in which these cores are at most 20 % busy.
     pub(super) fn await_quiet(&self, seconds: u64, interrupt: &Interrupt) -> Result<()> {
         for _ in 0..seconds {
             let before = self.busy_s().unwrap_or(0.0);
@@ -65,31 +65,31 @@ impl Cores {
 struct Sample {
     at_s: f64,
     broker_s: f64,
-    /// Of the load and of this process, which is part of the measuring.
+    /// The CPU seconds of the load and of this process.
     load_s: f64,
     busy_s: f64,
     rss_mib: f64,
 }
 
-/// What was used between two moments.
+/// The resource usage in a period.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Usage {
-    /// None of a broker whose process is not known.
+    /// `None` if the broker's process is unknown.
     pub(super) broker: Option<BrokerUsage>,
-    /// Where it could be watched.
+    /// `None` without real-time priority.
     pub(super) stalled: Option<Stalled>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BrokerUsage {
     pub(super) cpu_s: f64,
-    /// The most that was seen.
+    /// The highest sample.
     pub(super) rss_mib: f64,
-    /// Share of the cores that neither broker nor load used.
+    /// The CPU share of everything but broker and load.
     pub(super) others_pct: f64,
 }
 
-/// Samples until it is asked for what it saw.
+/// Samples in a thread until [`Self::finish`].
 pub(super) struct Meter {
     thread: JoinHandle<Vec<Sample>>,
     ends: Arc<AtomicBool>,
@@ -126,7 +126,7 @@ impl Meter {
     }
 }
 
-/// Counters of a process that has ended stay at what was last seen.
+/// The counters of an exited process keep their last values.
 fn take(brokers: &[u32], load: u32, cores: &Cores, last: Sample) -> Sample {
     let own = cpu_s(std::process::id()).unwrap_or(0.0);
     Sample {
@@ -138,7 +138,7 @@ fn take(brokers: &[u32], load: u32, cores: &Cores, last: Sample) -> Sample {
     }
 }
 
-/// Of all brokers together; none where one has ended.
+/// The sum over all brokers; `None` if one has exited.
 pub(super) fn sum(brokers: &[u32], of: impl Fn(u32) -> Option<f64>) -> Option<f64> {
     brokers.iter().map(|pid| of(*pid)).sum()
 }
@@ -155,7 +155,7 @@ impl Samples {
         self.between(f64::NEG_INFINITY, f64::INFINITY)
     }
 
-    /// Between two moments in seconds since 1970; what lies between two samples is taken as even.
+    /// The usage between two Unix times, interpolated between samples.
     pub(super) fn between(&self, from_s: f64, to_s: f64) -> Usage {
         let (Some(from), Some(to)) = (self.at(from_s), self.at(to_s)) else { return Usage::default() };
         let (cpu_s, time_s) = (to.broker_s - from.broker_s, to.at_s - from.at_s);
@@ -187,7 +187,7 @@ impl Samples {
     }
 }
 
-/// Keeps this process, and what it starts from now on, on these cores.
+/// Pins this process, and the processes that it starts from now on, to these cores.
 pub(super) fn stay_on(cores: &Cores) -> Result<()> {
     let allowed = allowed_cores()?;
     if let Some(core) = cores.0.iter().find(|core| !allowed.contains(core)) {
@@ -196,7 +196,7 @@ pub(super) fn stay_on(cores: &Cores) -> Result<()> {
     keep_to(&cores.0)
 }
 
-/// Cores as a list says: `0-3,6`.
+/// Parses a list such as `0-3,6`.
 pub(super) fn parse_cores(text: &str) -> Result<Vec<usize>> {
     let mut cores = Vec::new();
     for part in text.trim().split(',') {
@@ -239,7 +239,7 @@ mod tests {
         let samples = vec![sample(10.0, 1.0, 0.0, 5.0), sample(12.0, 2.0, 1.0, 8.0), sample(14.0, 2.0, 1.0, 8.0)];
         let samples = Samples { samples, cores: 2.0, broker_known: true, stalls: None };
         let used = samples.between(11.0, 12.0).broker.unwrap();
-        // 1.5 s of all, 0.5 of the broker, 0.5 of the load: 0.5 s of others in 1 s of two cores.
+        // Of 1.5 busy seconds, broker and load used 0.5 each. Others used 0.5 s of two cores in 1 s.
         assert!((used.cpu_s - 0.5).abs() < 1e-9 && (used.others_pct - 25.0).abs() < 1e-9, "{used:?}");
         let all = samples.whole().broker.unwrap();
         assert!((all.cpu_s - 1.0).abs() < 1e-9 && (all.rss_mib - 14.0).abs() < 1e-9, "{all:?}");

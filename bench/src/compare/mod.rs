@@ -40,7 +40,7 @@ use self::results::{Line, Results};
 use self::session::{Bench, Scratch};
 use self::systems::{Kind, System, systems};
 
-/// What a broker with ten thousand partitions opens; a process may not allow itself more than its parent may.
+/// The open files of a broker with ten thousand partitions. Brokers inherit this process's limit.
 const FILES_MAX: u64 = 200_000;
 
 pub(crate) fn run(args: &Args) -> Result<()> {
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let mut systems = systems(&args.systems(), &args.address, &args.pid, &args.variant)?;
     systems::add_baselines(&args.baseline, &mut systems)?;
     let cores = Cores(args.cores()?);
-    // Everything that is started from here on stays on these cores.
+    // All child processes inherit these cores.
     meter::stay_on(&cores)?;
     allow_files();
     let interrupt = Interrupt::listen()?;
@@ -119,7 +119,7 @@ fn out_dir(args: &Args) -> Result<PathBuf> {
     Ok(dir)
 }
 
-/// What would only be missed after an hour.
+/// Checks for the needed programs before the first measurement.
 fn require(programs: &Programs, systems: &[System], phases: &[Phase], out: &Path, interrupt: &Interrupt) -> Result<()> {
     if systems.iter().any(System::is_thalweg) {
         programs.require_thalweg()?;
@@ -131,7 +131,7 @@ fn require(programs: &Programs, systems: &[System], phases: &[Phase], out: &Path
     Ok(())
 }
 
-/// As far as the user may; a broker that needs more says so itself.
+/// Raises the limit on open files as far as the user may. A broker that needs more reports that itself.
 fn allow_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);

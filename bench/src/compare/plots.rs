@@ -7,14 +7,14 @@ use anyhow::{Context, Result};
 use crate::report::write_page;
 use crate::result::RunResult;
 
-/// The loads of the first repetition: lines of several would only hide each other.
+/// Only this repetition is plotted, because the lines of several would overlap.
 pub(super) const REPETITION: u32 = 1;
 
 #[derive(Default)]
 pub(super) struct Plots(Vec<(String, Vec<RunResult>)>);
 
 impl Plots {
-    /// A system's further runs of the same load, at other rates, are further steps of its line.
+    /// A system's runs of one load at several rates become the steps of one line.
     pub(super) fn add(&mut self, page: &str, system: &str, mut result: RunResult) {
         system.clone_into(&mut result.name);
         let Some((_, results)) = self.0.iter_mut().find(|(name, _)| name == page) else {

@@ -12,18 +12,18 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::interrupt::Interrupt;
 
 const POLL: Duration = Duration::from_millis(5);
-/// Of a log, what an error shows.
+/// The number of log lines in an error message.
 const END_LINES: usize = 20;
 
 pub(super) struct Process {
     child: Child,
     what: String,
-    /// Where it writes what goes wrong.
+    /// The file with its stderr.
     log: PathBuf,
 }
 
 impl Process {
-    /// All it writes goes to the end of `log`.
+    /// Appends the process's stdout and stderr to `log`.
     pub(super) fn start(command: &mut Command, what: &str, log: &Path) -> Result<Self> {
         let file = File::options()
             .create(true)
@@ -52,7 +52,7 @@ impl Process {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Asks it to end, and kills it when it has not within `limit`.
+    /// Sends SIGTERM, and SIGKILL after `limit`.
     pub(super) fn stop(&mut self, limit: Duration) -> Result<()> {
         if self.alive() {
             kill_process(Pid::from_child(&self.child), Signal::TERM)
@@ -77,7 +77,7 @@ impl Process {
         Ok(())
     }
 
-    /// How it ended, and the end of its log.
+    /// The exit status and the end of the log.
     pub(super) fn obituary(&mut self) -> String {
         let how = match self.child.try_wait() {
             Ok(Some(status)) => format!("ended ({status})"),
@@ -116,7 +116,7 @@ fn log_end(log: &Path) -> String {
     lines.get(lines.len().saturating_sub(END_LINES)..).unwrap_or_default().join("\n")
 }
 
-/// A program that does its work and ends: what it prints is read when it has.
+/// A program that runs to completion. Its output is read afterwards.
 pub(super) struct Tool {
     process: Process,
     out: PathBuf,
@@ -134,7 +134,7 @@ impl Tool {
         self.process.pid()
     }
 
-    /// What it printed, and the error when it failed: a load that broke off has printed what it measured until then.
+    /// Returns the output, and the error if the program failed. A failed load has still printed its partial result.
     pub(super) fn finish(
         mut self,
         limit: Duration,
@@ -149,7 +149,7 @@ impl Tool {
     }
 }
 
-/// What a program printed; that it failed is an error.
+/// Runs a program, and returns its output. A non-zero exit is an error.
 pub(super) fn output(
     command: &mut Command,
     what: &str,

@@ -19,7 +19,7 @@ pub(super) struct Programs {
     pub(super) libs: PathBuf,
 }
 
-/// Cargo's target directory, when this program lies in one; otherwise where it was started.
+/// Cargo's target directory if this program is in one; otherwise `thalweg-bench` in the working directory.
 pub(super) fn target_dir() -> Result<PathBuf> {
     let bench = std::env::current_exe().context("cannot find the path of this program")?;
     let profile = bench.parent().unwrap_or(Path::new("."));
@@ -51,7 +51,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Java, and Kafka's jars; these are fetched when they are not there.
+    /// Checks for Java, and downloads Kafka's jars if they are missing.
     pub(super) fn require_kafka(&self, out: &Path, interrupt: &Interrupt) -> Result<()> {
         self.java_version().context("Kafka needs Java 17 or newer")?;
         if self.kafka_version().is_some() {
@@ -77,7 +77,7 @@ impl Programs {
         Ok(())
     }
 
-    /// From the name of its jar: `kafka_2.13-4.4.0`.
+    /// The name of Kafka's jar, such as `kafka_2.13-4.4.0`.
     pub(super) fn kafka_version(&self) -> Option<String> {
         let names =
             std::fs::read_dir(&self.libs).ok()?.flatten().filter_map(|entry| entry.file_name().into_string().ok());

@@ -13,13 +13,13 @@ pub(super) type Metrics = Vec<(String, f64)>;
 /// A measurement that is not yet a row: the description of its load, and its figures.
 pub(super) type Case = (String, Metrics);
 
-/// On which side of a ratio a row stands.
+/// A row's side in a ratio.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Side {
-    /// Above the line.
+    /// The numerator.
     Ours,
-    /// Below it.
+    /// The denominator.
     Theirs,
 }
 
@@ -38,12 +38,12 @@ pub(super) struct Row {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(super) enum Line {
-    /// The machine, versions, and how the run was asked for.
+    /// A line of the report's header: host, versions and options.
     About {
         text: String,
     },
     Row(Row),
-    /// What is missing, and why.
+    /// A failed or skipped measurement, with the reason.
     Missing {
         phase: String,
         system: String,
@@ -64,7 +64,7 @@ impl Results {
         Ok(Self { file, lines: Vec::new() })
     }
 
-    /// To the file and, as a line for people, to the eye.
+    /// Appends a line to the file, and prints it to stderr.
     pub(super) fn add(&mut self, line: Line) -> Result<()> {
         match &line {
             Line::About { text } => eprintln!("{text}"),
@@ -100,7 +100,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>> {
     text.lines().enumerate().filter(|(_, line)| !line.is_empty()).map(line).collect()
 }
 
-/// An object whose keys stay in the order that they are written in.
+/// Serialises metrics as an object that keeps their order.
 mod in_order {
     use std::fmt;
 

@@ -2,7 +2,7 @@
 
 use crate::load::scenario::{Consume, Keys, Produce};
 
-/// Records without keys: a batch goes to one partition. Without a rate, as many as the broker takes.
+/// Records without keys, which fill one partition's batch at a time. Without a rate, this is a closed loop.
 pub(super) fn plain(size: u32, rate: Option<u64>) -> Produce {
     Produce { producers: 2, rate, size: Some(size), ..Produce::default() }
 }
@@ -22,7 +22,7 @@ pub(super) fn java_defaults(rate: Option<u64>) -> Produce {
     Produce { idempotent: true, linger_ms: 5, ..plain(1024, rate) }
 }
 
-/// A reader of everything.
+/// One consumer of all partitions.
 pub(super) fn one_reader() -> Consume {
     Consume::default()
 }

@@ -25,25 +25,25 @@ use crate::result::Role;
 /// The time limit of a load that writes or reads a fixed number of records.
 pub(super) const TRANSFER_LIMIT_S: u64 = 900;
 
-/// What all sessions of a comparison share.
+/// The state that all sessions of a comparison share.
 pub(super) struct Bench {
     pub(super) sizes: Sizes,
     pub(super) programs: Programs,
     pub(super) cores: Cores,
     pub(super) interrupt: Interrupt,
     pub(super) results: Results,
-    /// For results.
+    /// The directory for results.
     pub(super) out: PathBuf,
-    /// For the brokers' data.
+    /// The directory for the brokers' data.
     pub(super) work: PathBuf,
-    /// The records of 1 KiB per second that a system took the first time that it was asked.
+    /// Each system's first measured maximum, in records of 1 KiB per second.
     pub(super) maxima: Vec<(String, f64)>,
-    /// The same of three brokers.
+    /// The same for three brokers.
     pub(super) cluster_maxima: Vec<(String, f64)>,
     pub(super) systems: Vec<System>,
-    /// Rates to offer instead of shares of a maximum.
+    /// The rates of `--rates`, which replace the percentages of a maximum.
     pub(super) rates: Vec<u64>,
-    /// What went wrong, by number.
+    /// The number of failed measurements.
     pub(super) failures: u32,
     pub(super) plots: Plots,
 }
@@ -64,7 +64,7 @@ impl Bench {
         self.results.add(Line::Missing { phase: phase.to_owned(), system: system.to_owned(), rep, why })
     }
 
-    /// Those of these maxima whose shares a system is offered: ours those of the others, each other one its own.
+    /// The maxima from which a system's rates derive: the other systems' for Thalweg, and their own for the others.
     pub(super) fn offered<'m>(&self, system: &System, maxima: &'m [(String, f64)]) -> Vec<&'m (String, f64)> {
         let is_theirs =
             |name: &str| self.systems.iter().any(|other| other.name == name && other.side() == Side::Theirs);
@@ -76,7 +76,7 @@ impl Bench {
     }
 }
 
-/// A directory that goes when its owner does.
+/// A directory that is removed on drop.
 pub(super) struct Scratch(pub(super) PathBuf);
 
 impl Drop for Scratch {
@@ -160,7 +160,7 @@ impl<'a> Session<'a> {
         Self { bench, deployment, rep, client_config: None }
     }
 
-    /// The broker and the others of its cluster, those whose process is known.
+    /// The known process ids of the brokers.
     pub(super) fn pids(&self) -> Vec<u32> {
         self.brokers().filter_map(Broker::pid).collect()
     }
@@ -191,7 +191,7 @@ impl<'a> Session<'a> {
         load::run(self, scenario)
     }
 
-    /// A load that only writes what others read: nobody waits for a quiet moment.
+    /// Writes for some seconds, without waiting for a quiet host.
     pub(super) fn write_for(&mut self, topic: &str, produce: &Produce, seconds: u64) -> Result<Measured> {
         let mut scenario = self.scenario(load::FILL, topic, produce.clone());
         (scenario.warmup_s, scenario.duration_s) = (0, seconds);
@@ -205,14 +205,14 @@ impl<'a> Session<'a> {
         Ok(done)
     }
 
-    /// Writes to the device what other loads have left in memory, and gives the machine time to come to rest.
+    /// Syncs the page cache, and waits for a quiet host.
     pub(super) fn settle(&self) -> Result<()> {
         rustix::fs::sync();
         let Bench { cores, interrupt, sizes, .. } = &*self.bench;
         cores.await_quiet(sizes.quiet_s, interrupt)
     }
 
-    /// Runs a program while the broker is watched.
+    /// Runs a program while it samples the brokers.
     pub(super) fn beside(&mut self, command: &mut Command, what: &str, limit: Duration) -> Result<Watched> {
         let Bench { cores, interrupt, out, programs, .. } = &*self.bench;
         let stalls = Watch::start(&programs.bench, out);
@@ -228,7 +228,7 @@ impl<'a> Session<'a> {
         Ok(Watched { text, outcome, samples, elapsed })
     }
 
-    /// A failure that the broker's end explains is told as that.
+    /// Replaces an error with the broker's exit status and log, if the broker has died.
     pub(super) fn explain<T>(&mut self, outcome: Result<T>) -> Result<T> {
         outcome.map_err(|error| self.deployment.broker.check().err().unwrap_or(error))
     }
@@ -258,7 +258,7 @@ impl<'a> Session<'a> {
         self.bench.results.add(Line::Row(row))
     }
 
-    /// A fresh name for a file that keeps what a run found.
+    /// An unused file name for a load's scenario and result.
     pub(super) fn run_file(&self, name: &str) -> PathBuf {
         let dir = self.bench.out.join("runs");
         let free = |number: &u32| {
@@ -274,11 +274,10 @@ impl<'a> Session<'a> {
     }
 }
 
-/// What a program did beside a broker.
+/// A program's outcome, with the samples taken while it ran.
 pub(super) struct Watched {
-    /// What it printed.
+    /// Its stdout.
     pub(super) text: String,
-    /// Why it failed.
     pub(super) outcome: Result<()>,
     pub(super) samples: Samples,
     pub(super) elapsed: Duration,

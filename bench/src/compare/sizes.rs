@@ -11,22 +11,22 @@ pub(crate) enum Scale {
 #[derive(Clone, Debug)]
 pub(super) struct Sizes {
     pub(super) reps: u32,
-    /// Before each load, at most so many seconds until the machine is quiet.
+    /// The longest wait for a quiet host before each load.
     pub(super) quiet_s: u64,
     pub(super) idle_s: u64,
     /// A fixed warm-up: this many records of 1 KiB, and a third as many of 100 B. Without it, the broker must settle.
     pub(super) warm_records: Option<u64>,
     /// No warm-up round starts after this time.
     pub(super) warm_max_s: u64,
-    /// Of each load: behind its own warm-up, what is measured.
+    /// The measured time of each load, after its own warm-up of `settle_s`.
     pub(super) measure_s: u64,
     pub(super) settle_s: u64,
     pub(super) latency_records: u64,
-    /// Shares of a maximum, in per cent.
+    /// The rates of `rates`, as percentages of a maximum.
     pub(super) rate_percents: Vec<u64>,
     /// Records of 1 KiB per second.
     pub(super) tail_rate: u64,
-    /// Of 100 B.
+    /// Records of 100 B per second.
     pub(super) partitions_rate: u64,
     pub(super) partitions: Vec<u64>,
     pub(super) small_partitions: Vec<u64>,
@@ -40,11 +40,11 @@ pub(super) struct Sizes {
     pub(super) backlog_mib: u64,
     pub(super) java_records: u64,
     pub(super) java_durable_records: u64,
-    /// Of the file system of `retention`.
+    /// The size of the file system of `retention`.
     pub(super) image_mib: u64,
     pub(super) retention_s: u64,
     pub(super) recovery_mib: u64,
-    /// Of three brokers: kills and stops of a leader, and partitions that nobody writes to.
+    /// The number of kills, and of stops, of a leader in `cluster`.
     pub(super) cluster_stops: u32,
     pub(super) cluster_partitions: u64,
 }

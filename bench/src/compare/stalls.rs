@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use super::load::EXTRA;
 
-/// At real-time priority, where the user may; otherwise there is none, as an ordinary thread waits for the load itself.
+/// The stall sampler. It needs real-time priority, because an ordinary thread would also wait for the load.
 pub(super) struct Watch {
     child: Child,
     file: PathBuf,
@@ -40,7 +40,7 @@ impl Drop for Watch {
     }
 }
 
-/// A program at real-time priority; none where the user may not have that.
+/// A command at real-time priority; `None` if the user is not allowed that.
 fn real_time(program: &Path) -> Option<Command> {
     static ALLOWED: LazyLock<bool> = LazyLock::new(|| {
         Command::new("chrt").args(["-f", "1", "true"]).output().is_ok_and(|done| done.status.success())
@@ -52,20 +52,20 @@ fn real_time(program: &Path) -> Option<Command> {
     })
 }
 
-/// When each ended, in seconds since 1970, and how long it was, in milliseconds.
+/// Each stall's end in Unix seconds, and its length in milliseconds.
 #[derive(Debug, Default)]
 pub(super) struct Stalls(Vec<(f64, f64)>);
 
-/// What they came to.
+/// The stalls of a period.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct Stalled {
     pub(super) max_ms: f64,
-    /// Of the time of all cores.
+    /// Their share of all cores' time.
     pub(super) pct: f64,
 }
 
 impl Stalls {
-    /// A line that was cut off by the end is left out.
+    /// Skips a truncated last line.
     fn parse(text: &str) -> Self {
         let number = |field: Option<&str>| field?.parse::<f64>().ok();
         let stall = |line: &str| {
@@ -90,7 +90,7 @@ mod tests {
     fn stalls_count_where_they_are_measured() {
         let stalls = Stalls::parse("9.0\t500.0\n10.5\t20.0\n11.0\t30.0\n13.0\t7.0\n13.5\n");
         let stalled = stalls.between(10.0, 12.0, 2.0);
-        // 50 ms of twice two seconds.
+        // 50 ms in two seconds of two cores.
         assert!((stalled.max_ms - 30.0).abs() < 1e-9 && (stalled.pct - 1.25).abs() < 1e-9, "{stalled:?}");
         assert!(Stalls::parse("").between(0.0, 1.0, 1.0).max_ms == 0.0);
     }

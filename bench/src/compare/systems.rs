@@ -37,7 +37,7 @@ impl Kind {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Source {
     Start(Kind),
-    /// One that runs already; without its process id its CPU time and memory are not known.
+    /// A running broker. Its CPU time and memory are measured only if its process id is known.
     Address {
         bootstrap: String,
         pid: Option<u32>,
@@ -48,9 +48,9 @@ pub(super) enum Source {
 pub(super) struct System {
     pub(super) name: String,
     pub(super) source: Source,
-    /// Broker settings that make it another one than its kind is by default.
+    /// The broker settings of a `--variant`.
     pub(super) settings: Vec<(String, String)>,
-    /// Another `thalwegd` than ours.
+    /// The `thalwegd` of a `--baseline`.
     pub(super) program: Option<PathBuf>,
 }
 
@@ -84,7 +84,7 @@ impl System {
     }
 }
 
-/// In the order in which a repetition goes through them: ours last, since its rates follow from what the others take.
+/// The systems in running order. Thalweg is last, because its rates derive from the others' throughput.
 pub(super) fn systems(
     kinds: &[Kind],
     addresses: &[String],
@@ -128,7 +128,7 @@ pub(super) fn systems(
     Ok(systems)
 }
 
-/// Thalweg with other settings; those that name the same variant make one.
+/// Adds Thalweg with other settings. Arguments with the same name form one variant.
 fn add_variants(variants: &[String], systems: &mut Vec<System>) -> Result<()> {
     let others = systems.len();
     for variant in variants {
@@ -147,7 +147,7 @@ fn add_variants(variants: &[String], systems: &mut Vec<System>) -> Result<()> {
     Ok(())
 }
 
-/// Other builds of Thalweg. They go first, as all that ours is set against.
+/// Adds other builds of Thalweg. They run first, like every system that Thalweg is divided by.
 pub(super) fn add_baselines(baselines: &[String], systems: &mut Vec<System>) -> Result<()> {
     for (at, baseline) in baselines.iter().enumerate() {
         let (name, path) = pair(baseline, "--baseline", "NAME=PATH")?;
@@ -159,7 +159,7 @@ pub(super) fn add_baselines(baselines: &[String], systems: &mut Vec<System>) -> 
     Ok(())
 }
 
-/// A name that a system may still be given: files are called after it.
+/// Checks that a name is unused, and safe in file names.
 fn check_name(name: &str, systems: &[System]) -> Result<()> {
     if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         bail!("a name may contain only letters, digits, `-`, `_` and `.`");

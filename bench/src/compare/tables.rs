@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::results::{Line, Row, Side};
 
-/// What says how a run was made, not how it went.
+/// These figures describe a run's conditions, so they get no ratio.
 const NO_RATIO: [&str; 9] = [
     "produced_mib",
     "count",
@@ -16,7 +16,7 @@ const NO_RATIO: [&str; 9] = [
     "stall_max_ms",
     "floor_p50_us",
 ];
-/// A row beside which others took more of the machine than this, in per cent, is marked.
+/// A row is marked if other processes used more of the CPUs than this, in per cent.
 const OTHERS_PCT_MAX: f64 = 5.0;
 
 /// All repetitions of one system in one case.
@@ -33,7 +33,7 @@ struct Case {
     systems: Vec<System>,
 }
 
-/// The whole report: what it is of, the tables, and what is missing.
+/// The whole report: the header, the tables, and the missing measurements.
 pub(super) fn markdown(lines: &[Line]) -> String {
     let mut out = String::new();
     for line in lines {
@@ -78,7 +78,7 @@ fn gather(lines: &[Line]) -> Vec<Case> {
     cases
 }
 
-/// The first item that `is` it, or a new one at the end.
+/// The first item that matches, or a new one at the end.
 fn entry<T>(items: &mut Vec<T>, is: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> &mut T {
     let at = items.iter().position(is).unwrap_or_else(|| {
         items.push(new());

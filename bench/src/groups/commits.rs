@@ -15,12 +15,12 @@ use super::Args;
 use super::member::{COMMIT_VERSION, Member};
 use super::poll::{Arrived, Poll};
 
-/// How long to wait for answers when nothing is due.
+/// The time to wait for responses when no commit is due.
 const LOOK: Duration = Duration::from_millis(50);
-/// Commits sent before answers are taken in again.
+/// The most commits sent between two reads of responses.
 const BURST_MAX: u64 = 256;
 
-/// When commits are due.
+/// The commits' send times.
 #[derive(Clone, Copy, Debug)]
 struct Schedule {
     rate: u64,
@@ -28,25 +28,25 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// From the beginning until this one is due.
+    /// The time from the start until commit `at` is due.
     fn due(self, at: u64) -> Duration {
         Duration::from_nanos(u64::try_from(u128::from(at) * 1_000_000_000 / u128::from(self.rate)).unwrap_or(u64::MAX))
     }
 
-    /// How many are due by then.
+    /// The number of commits due after `elapsed`.
     fn due_by(self, elapsed: Duration) -> u64 {
         let due = elapsed.as_nanos() * u128::from(self.rate) / 1_000_000_000;
         u64::try_from(due + 1).unwrap_or(u64::MAX).min(self.count)
     }
 }
 
-/// What was sent on a connection and not answered yet, in order: its number.
+/// The numbers of each connection's unanswered commits, in order.
 struct Sent {
     by_line: Vec<VecDeque<u64>>,
     under_way: u64,
 }
 
-/// Latency from when each commit was due until it was answered.
+/// Sends the commits. Latency counts from a commit's due time.
 pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result<Summary> {
     let schedule = Schedule { rate: args.commits, count: args.commits * args.duration };
     let mut sent = Sent { by_line: vec![VecDeque::new(); poll.len()], under_way: 0 };
@@ -93,7 +93,7 @@ fn send(poll: &mut Poll, members: &[Member], number: u64, sent: &mut Sent) -> Re
     Ok(())
 }
 
-/// Several commits may be under way on a connection.
+/// A connection may have several commits in flight, so each has its own correlation id.
 fn correlation(number: u64) -> i32 {
     (number & 0x7fff_ffff) as i32
 }

@@ -18,27 +18,27 @@ pub(super) const SYNC_VERSION: i16 = 4;
 pub(super) const HEARTBEAT_VERSION: i16 = 4;
 pub(super) const COMMIT_VERSION: i16 = 8;
 
-/// Longer than any run: no member needs heartbeats to stay. Brokers allow half an hour.
+/// Longer than any run, so that members need no heartbeats. Brokers allow up to half an hour.
 const SESSION_TIMEOUT_MS: i32 = 1_700_000;
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 
-/// What a member sends next.
+/// A member's next request.
 #[derive(Debug)]
 pub(super) enum Next {
     Join(Box<JoinGroupRequest>),
     Sync(Box<SyncGroupRequest>),
     Heartbeat(HeartbeatRequest),
-    /// It has its assignment.
+    /// The member has its assignment.
     Done,
 }
 
 #[derive(Debug)]
 pub(super) struct Member {
-    /// Which of the groups it is in.
+    /// The index of its group.
     pub(super) group: usize,
     name: StrBytes,
     topic: String,
-    /// How many there are in the group, and so partitions.
+    /// The group's size, which is also the number of partitions.
     members: u32,
     id: StrBytes,
     generation: i32,
@@ -50,8 +50,7 @@ impl Member {
         Self { group, name, topic: topic.to_owned(), members, id: StrBytes::default(), generation: -1, round: 0 }
     }
 
-    /// Begins a round. What a member says of itself is another in each: else the coordinator would see no reason to
-    /// rebalance.
+    /// Begins a round. The subscription differs in each round, because the coordinator rebalances only after a change.
     pub(super) fn begin(&mut self, round: u32) -> Next {
         self.round = round;
         Next::Join(Box::new(self.join()))
@@ -104,7 +103,7 @@ impl Member {
         }
     }
 
-    /// Asks whether the group rebalances.
+    /// A heartbeat, which tells whether the group is rebalancing.
     pub(super) fn heartbeat(&self) -> Next {
         let request = HeartbeatRequest::default()
             .with_group_id(GroupId(self.name.clone()))
@@ -120,7 +119,7 @@ impl Member {
         }
     }
 
-    /// Others of the group went on to the next generation meanwhile, or the coordinator is starting: join again.
+    /// Rejoins if the group has moved to the next generation, or the coordinator is still loading.
     fn again(&self, what: &str, code: i16) -> Result<Next> {
         match ErrorCode::from_code(code) {
             Some(
@@ -157,7 +156,7 @@ impl Member {
     }
 }
 
-/// `ConsumerProtocolSubscription`, version 0: the topic, and the round as the assignor's own data.
+/// `ConsumerProtocolSubscription`, version 0: the topic, and the round as user data.
 fn subscription(topic: &str, round: u32) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
@@ -168,7 +167,7 @@ fn subscription(topic: &str, round: u32) -> Bytes {
     bytes.freeze()
 }
 
-/// `ConsumerProtocolAssignment`, version 0: one partition for each.
+/// `ConsumerProtocolAssignment`, version 0: one partition per member.
 fn assignment(topic: &str, at: usize, members: u32) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
@@ -181,7 +180,7 @@ fn assignment(topic: &str, at: usize, members: u32) -> Bytes {
 }
 
 fn put_string(bytes: &mut BytesMut, text: &str) {
-    // Topics' names are short: the broker took this one.
+    // The broker accepted this topic name, so it is short enough.
     bytes.put_i16(i16::try_from(text.len()).unwrap_or(i16::MAX));
     bytes.put_slice(text.as_bytes());
 }

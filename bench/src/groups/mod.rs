@@ -1,7 +1,7 @@
 //! Coordinator load: simultaneous rebalances of many groups, and offset commits at a given rate.
 //!
-//! Each member is a connection of its own, as a consumer is, and all of them are turned by one thread: the broker is what is
-//! to be busy. Members do not read; sessions are long, so that heartbeats are only sent where a group waits for somebody.
+//! Each member has its own connection, like a consumer. One thread drives them all, so that the CPUs are left to the
+//! broker. Members do not fetch. Sessions are long, and heartbeats are sent only while a group waits for a member.
 
 mod commits;
 mod member;
@@ -24,11 +24,11 @@ use crate::topic;
 use self::member::Member;
 use self::poll::Poll;
 
-/// Served by every Kafka from 3.0 on: several groups at once.
+/// The first version with several groups per request. Every Kafka from 3.0 on serves it.
 const FIND_COORDINATOR_VERSION: i16 = 4;
-/// Groups that are looked for in one request.
+/// Groups per FindCoordinator request.
 const KEYS_PER_REQUEST: usize = 500;
-/// Files that are open beside the members' connections.
+/// Open files other than the members' connections.
 const OTHER_FILES: u64 = 64;
 
 #[derive(clap::Args, Debug)]
@@ -99,14 +99,14 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     print(args.output, &summaries)
 }
 
-/// A name that no other run uses, for each group.
+/// Group names that are unique to this run.
 fn group_names(count: u32) -> Result<Vec<StrBytes>> {
     let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH)?;
     let run = now.as_millis();
     Ok((0..count).map(|at| StrBytes::from_string(format!("bench-{run:x}-{at}"))).collect())
 }
 
-/// A connection is a file: as many as there are members must be allowed.
+/// Raises the limit on open files, because each member has a connection.
 fn allow_files(needed: u64) -> Result<()> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if maximum.is_some_and(|maximum| maximum < needed) {
@@ -131,7 +131,7 @@ fn prepare_topic(args: &Args) -> Result<()> {
     }
 }
 
-/// Where each group's coordinator is. Asking makes the topic of the groups, which takes a moment.
+/// Finds each group's coordinator. The first request creates the offsets topic, which takes a moment.
 fn find_coordinators(names: &[StrBytes], args: &Args) -> Result<HashMap<StrBytes, String>> {
     let mut connection = args.access.open(&args.bootstrap, args.patience())?;
     let deadline = std::time::Instant::now() + args.patience();

@@ -12,11 +12,11 @@ use thalweg_client::Transport;
 
 use crate::client::Access;
 
-/// Events taken at once.
+/// Events per poll.
 const EVENTS_MAX: usize = 1024;
 const READ_BYTES: usize = 16 << 10;
 
-/// Connections, by their numbers from 0.
+/// Connections, numbered from 0.
 pub(super) struct Poll {
     epoll: OwnedFd,
     lines: Vec<Line>,
@@ -28,11 +28,11 @@ struct Line {
     peer: String,
     input: BytesMut,
     output: BytesMut,
-    /// The kernel is to say when it takes more.
+    /// The connection is registered for writability.
     wants_room: bool,
 }
 
-/// An answer without its size, and whose.
+/// A response without its size prefix, and its connection.
 pub(super) struct Arrived {
     pub(super) line: usize,
     pub(super) frame: Bytes,
@@ -59,7 +59,7 @@ impl Poll {
         self.lines.len()
     }
 
-    /// Sends a frame, now or as soon as there is room.
+    /// Sends a frame, or queues it until the socket is writable.
     pub(super) fn send(&mut self, line: usize, frame: &[u8]) -> Result<()> {
         let Some(found) = self.lines.get_mut(line) else { bail!("there is no connection {line}") };
         found.output.extend_from_slice(frame);
@@ -85,7 +85,7 @@ impl Poll {
         Ok(())
     }
 
-    /// Waits for answers at most so long, and adds them to `arrived`.
+    /// Waits up to `at_most` for responses, and appends them to `arrived`.
     pub(super) fn wait(&mut self, at_most: Duration, arrived: &mut Vec<Arrived>) -> Result<()> {
         let timeout = Timespec::try_from(at_most).context("a time to wait")?;
         self.events.clear();
@@ -123,7 +123,7 @@ impl Poll {
         while let Some(frame) = thalweg_client::frame::split(&mut found.input)? {
             arrived.push(Arrived { line, frame });
         }
-        // What came before the end counts first: the next look finds the end again.
+        // Responses that arrived before the close come first. The next poll sees the close again.
         if ended && arrived.len() == before {
             bail!("{} closed a member's connection", found.peer);
         }
@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers each frame with itself, and closes after so many.
+    /// Echoes `frames` frames, then closes the connection.
     fn echo(listener: TcpListener, frames: usize) -> std::thread::JoinHandle<()> {
         std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();

@@ -1,4 +1,4 @@
-//! A round: every member of every group joins at the same moment, and the round is over when all have their assignments.
+//! A rebalance round: all members of all groups join at once. The round ends when each has its assignment.
 
 use std::time::{Duration, Instant};
 
@@ -12,12 +12,12 @@ use crate::summary::Timings;
 use super::member::{HEARTBEAT_VERSION, JOIN_VERSION, Member, Next, SYNC_VERSION};
 use super::poll::{Arrived, Poll};
 
-/// How long to wait for answers before looking at the clock.
+/// The time to wait for responses between two checks of the clock.
 const LOOK: Duration = Duration::from_millis(200);
-/// How often members ask whether those who came late have made their group rebalance.
+/// Heartbeats tell assigned members that a late member has started another rebalance.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a member waits for.
+/// The response that a member waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Waiting {
     Joined,
@@ -26,21 +26,21 @@ enum Waiting {
     Nothing,
 }
 
-/// Members and connections have the same numbers.
+/// A member's index is also its connection's.
 struct Round<'a> {
     poll: &'a mut Poll,
     members: &'a mut [Member],
     waiting: Vec<Waiting>,
-    /// Requests that are not answered.
+    /// The number of requests in flight.
     under_way: usize,
-    /// How many members of each group have no assignment.
+    /// The number of members without an assignment, per group.
     missing: Vec<usize>,
-    /// From the beginning until the last member of a group was assigned.
+    /// Per group, the time until its last member was assigned.
     timings: Timings,
     began: Instant,
 }
 
-/// How long each group took until its last member was assigned.
+/// Runs one round. Returns each group's time until its last member was assigned.
 pub(super) fn rebalance(
     poll: &mut Poll,
     members: &mut [Member],
@@ -85,8 +85,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// A group that some of its members have not reached forms without them, and again with them: then those who have an assignment
-    /// must join once more.
+    /// A group can form before all its members have joined. It then rebalances, and the assigned members must rejoin.
     fn ask_for_rebalances(&mut self) -> Result<()> {
         for line in 0..self.members.len() {
             let member = self.members.get(line).context("a member")?;
@@ -139,5 +138,5 @@ impl Round<'_> {
     }
 }
 
-/// A member has one request under way at a time, so all may have the same number.
+/// A member has one request in flight, so one correlation id is enough.
 const CORRELATION: i32 = 1;

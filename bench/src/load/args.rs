@@ -184,7 +184,7 @@ struct ConsumeFlags {
 }
 
 impl Args {
-    /// The file with the flags in it, checked.
+    /// The checked scenario: the file, overridden by the flags.
     pub(super) fn scenario(&self) -> Result<Scenario> {
         let mut scenario = match &self.scenario {
             Some(path) => Scenario::read(path)?,
@@ -203,7 +203,7 @@ impl Args {
         self.consume.put_into(&mut scenario);
         let flags = self.produce.applied(scenario.produce.clone().unwrap_or_default());
         let asked = flags != Produce::default();
-        // Without a file, producing is what a run is for, unless only consumers are named.
+        // Without a file, a run produces unless the flags name only consumers.
         let implied = self.scenario.is_none() && scenario.tail.is_none() && scenario.catch_up.is_none();
         if scenario.produce.is_some() || asked || implied {
             scenario.produce = Some(flags);

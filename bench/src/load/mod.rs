@@ -1,8 +1,7 @@
 //! `thalweg-bench run`: runs a scenario of producers and consumers and reports the result.
 //!
-//! With a rate producing is an open loop: each record has a moment at which it is due, and its latency counts from there,
-//! whatever held it up. Without one it is a closed loop, for the largest throughput: there latency says how long
-//! records waited in this program's own buffer, and little about the broker.
+//! With a rate, producing is an open loop: each record has a due time, from which its latency counts. Without a rate,
+//! it is a closed loop that finds the maximum throughput. Latency then mostly shows the wait in this program's buffer.
 
 mod args;
 mod consume;
@@ -58,7 +57,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     failure.map_or(Ok(()), |failure| Err(failure.context("the run ended early; the results above are partial")))
 }
 
-/// The result, and what ended the run early.
+/// Runs the scenario. Returns its result, and the error that ended it early, if any.
 fn measure(
     scenario: Scenario,
     hlog: Option<HlogFile>,
@@ -113,7 +112,7 @@ fn measure(
     Ok((result, failure))
 }
 
-/// Each connects on its own thread; all of them are ready when this returns.
+/// Starts the producer threads, and waits until all are connected.
 fn start_producers(shared: &Arc<Shared>, cluster: &Cluster) -> Result<Vec<JoinHandle<()>>> {
     let count = shared.scenario.produce.as_ref().map_or(0, |produce| produce.producers);
     let (connected, ready) = std::sync::mpsc::channel();
@@ -132,7 +131,7 @@ fn start_producers(shared: &Arc<Shared>, cluster: &Cluster) -> Result<Vec<JoinHa
     };
     let threads = (0..count).map(start).collect();
     drop(connected);
-    // Fewer come if one fails; that ends the run before it begins.
+    // A producer that fails sends nothing, and ends the run before it begins.
     for _ in 0..count {
         while let Err(RecvTimeoutError::Timeout) = ready.recv_timeout(Duration::from_millis(10)) {
             if shared.has_failed() {
@@ -143,7 +142,7 @@ fn start_producers(shared: &Arc<Shared>, cluster: &Cluster) -> Result<Vec<JoinHa
     Ok(threads)
 }
 
-/// Several processes that are given the same moment begin together.
+/// Waits for `start_at_ms`, so that several processes begin together.
 fn await_start(shared: &Shared) {
     let start_at = SystemTime::UNIX_EPOCH + Duration::from_millis(shared.scenario.start_at_ms);
     while let Ok(wait) = start_at.duration_since(SystemTime::now())
@@ -154,7 +153,7 @@ fn await_start(shared: &Shared) {
     }
 }
 
-/// Tells the seconds while it runs.
+/// Prints a progress line per second while `running` is true.
 fn watch(shared: &Shared, running: impl Fn(&Shared) -> bool, progress: &impl Fn(String)) -> Result<()> {
     let mut next_s = shared.now_ns() / SECOND_NS + 1;
     while running(shared) {

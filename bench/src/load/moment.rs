@@ -1,9 +1,9 @@
 //! The header of each value: the run id and the scheduled send time, from which end-to-end latency counts.
 //!
-//! `TWB1`, the run's number (u32), the due moment in nanoseconds since 1970 (u64), big-endian. Values that are shorter
-//! carry none.
+//! The layout is `TWB1`, the run id (u32) and the due time in Unix nanoseconds (u64), big-endian. Shorter values have
+//! no header.
 
-/// Bytes of the head.
+/// The header's size in bytes.
 pub(crate) const LEN: usize = 16;
 
 const MAGIC: [u8; 4] = *b"TWB1";
@@ -13,7 +13,7 @@ pub(crate) fn stamp(run_id: u32, due_unix_ns: u64) -> [u8; LEN] {
     head.to_be_bytes()
 }
 
-/// When a record of this run was due, in nanoseconds since 1970; `None` for any other value.
+/// The due time of a record of this run, in Unix nanoseconds; `None` for any other value.
 pub(crate) fn due_unix_ns(value: &[u8], run_id: u32) -> Option<u64> {
     let head = u128::from_be_bytes(*value.first_chunk::<LEN>()?);
     let due = u64::try_from(head & u128::from(u64::MAX)).ok()?;

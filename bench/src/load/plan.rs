@@ -1,6 +1,6 @@
 //! The run's timeline: consecutive steps, each with an unmeasured and a measured part.
 //!
-//! Moments are nanoseconds since the run's beginning. Steps begin at whole seconds, so one grid of seconds holds for all.
+//! Times are nanoseconds since the run began. Steps begin at whole seconds, so all share one grid of seconds.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use super::scenario::Scenario;
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 
-/// A step's place in time.
+/// A step's rate and times.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Stretch {
-    /// Records per second of all producers together.
+    /// Records per second, over all producers.
     pub(crate) rate: Option<u64>,
     pub(crate) begins_ns: u64,
-    /// Behind the warm-up, or behind what lets the rate settle.
+    /// The start of the measurement, after the warm-up or the settling time.
     pub(crate) measured_ns: u64,
     pub(crate) ends_ns: u64,
 }
@@ -24,11 +24,11 @@ pub(crate) struct Plan {
     stretches: Vec<Stretch>,
 }
 
-/// What a record, or a request, counts for.
+/// The step that a record or request belongs to, and whether it is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Place {
     pub(crate) step: usize,
-    /// Not in a warm-up, and not behind the end.
+    /// False during a warm-up and after the end.
     pub(crate) counted: bool,
 }
 
@@ -52,12 +52,12 @@ impl Plan {
         self.stretches.last().map_or(0, |last| last.ends_ns)
     }
 
-    /// When measuring begins.
+    /// The start of the first measurement.
     pub(crate) fn measured_ns(&self) -> u64 {
         self.stretches.first().map_or(0, |first| first.measured_ns)
     }
 
-    /// What something at this moment counts for.
+    /// The place of an event at this time.
     pub(crate) fn place(&self, at_ns: u64) -> Place {
         let step = self.stretches.partition_point(|stretch| stretch.ends_ns <= at_ns);
         match self.stretches.get(step) {
@@ -66,7 +66,7 @@ impl Plan {
         }
     }
 
-    /// What moments that are in the same place as this one have in common: from when until when.
+    /// The start and end of the period whose times have the same place as this one.
     pub(crate) fn bounds(&self, at_ns: u64) -> (u64, u64) {
         let place = self.place(at_ns);
         match self.stretches.get(place.step) {
@@ -76,7 +76,7 @@ impl Plan {
         }
     }
 
-    /// How much of a step was measured when the run ended at this moment.
+    /// A step's measured time, if the run ended at `ended_ns`.
     pub(crate) fn measured(&self, step: usize, ended_ns: u64) -> Duration {
         let measured = self.stretches.get(step).map(|stretch| {
             let ended_ns = ended_ns.min(stretch.ends_ns);

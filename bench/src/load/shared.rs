@@ -13,9 +13,9 @@ use super::scenario::Scenario;
 pub(crate) struct Shared {
     pub(crate) scenario: Scenario,
     pub(crate) plan: Arc<Plan>,
-    /// In each record's head, so that consumers tell records of this run from others.
+    /// The id in each record's header, by which consumers recognise this run's records.
     pub(crate) run_id: u32,
-    /// Of this process alone, whatever the run's number.
+    /// A random id of this process, even if the run id is shared.
     pub(crate) process_id: u32,
     pub(crate) recorder: Recorder,
     pub(crate) arrivals: Arrivals,
@@ -26,7 +26,7 @@ pub(crate) struct Shared {
     failed: AtomicBool,
 }
 
-/// The run's beginning, by both clocks.
+/// The run's start, on the monotonic clock and the wall clock.
 #[derive(Clone, Copy, Debug)]
 struct Begun {
     instant: Instant,
@@ -73,8 +73,8 @@ impl Shared {
         self.begun.get().map_or(0, |begun| u64::try_from(begun.instant.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// A moment of the run as nanoseconds since 1970, as records carry it; and back with
-    /// [`since_beginning`](Self::since_beginning).
+    /// Converts a time of the run to Unix nanoseconds, as records carry it. [`since_beginning`](Self::since_beginning)
+    /// is the inverse.
     pub(crate) fn unix_ns(&self, at_ns: u64) -> u64 {
         self.begun.get().map_or(0, |begun| begun.unix_ns + at_ns)
     }
@@ -82,8 +82,7 @@ impl Shared {
         self.begun.get().map_or(0, |begun| unix_ns.saturating_sub(begun.unix_ns))
     }
 
-    /// Whether records may still be written: until the plan's end and the last answer behind it. Consumers at the tail go
-    /// on until this is over and they have read what is there.
+    /// True until the plan has ended and the last response has arrived. Tail consumers then read the remaining records.
     pub(crate) fn is_producing(&self) -> bool {
         self.producing.load(Ordering::Acquire) && !self.has_failed()
     }
@@ -92,7 +91,7 @@ impl Shared {
         self.producing.store(false, Ordering::Release);
     }
 
-    /// The first failure ends the run; the others follow from it.
+    /// Keeps the first failure, which ends the run. Later ones are its consequences.
     pub(crate) fn fail(&self, error: anyhow::Error) {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
         self.failed.store(true, Ordering::Release);

@@ -13,7 +13,7 @@ use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
 use super::scenario::Scenario;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Ten thousand new partitions take a while to find their leaders.
+/// Electing the leaders of ten thousand new partitions takes a while.
 const CREATED_WITHIN: Duration = Duration::from_secs(120);
 
 /// The topics as the brokers describe them.
@@ -27,20 +27,20 @@ pub(crate) struct Cluster {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Topic {
     pub(crate) name: String,
-    /// Nil where the broker is too old to say.
+    /// Nil if the broker is too old to report topic ids.
     pub(crate) id: uuid::Uuid,
     /// The leader of each partition, from 0 on.
     pub(crate) leaders: Vec<i32>,
 }
 
 impl Cluster {
-    /// Asks one broker for the scenario's topics as they are now.
+    /// Fetches the current metadata of the scenario's topics from one broker.
     pub(crate) fn find(scenario: &Scenario, bootstrap: &str) -> Result<Self> {
         let names = scenario.topics.names();
         describe(&metadata(&mut scenario.access.open(bootstrap, TIMEOUT)?, &names)?, &names)
     }
 
-    /// Finds the scenario's topics; creates those that are missing, if it says so.
+    /// Finds the scenario's topics, and creates missing ones if the scenario allows it.
     pub(crate) fn prepare(scenario: &Scenario) -> Result<Self> {
         let mut connection = scenario.access.open(&scenario.bootstrap, TIMEOUT)?;
         let names = scenario.topics.names();

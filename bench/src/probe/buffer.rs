@@ -3,7 +3,7 @@
 /// Alignment of memory, positions and lengths.
 pub(super) const BLOCK: usize = 4096;
 
-/// A larger vector, of which an aligned part is used. Its memory stays where it is when the buffer is moved.
+/// An aligned slice of a larger vector. The memory does not move with the buffer.
 pub(super) struct AlignedBuffer {
     memory: Vec<u8>,
     begin: usize,
@@ -17,7 +17,7 @@ impl AlignedBuffer {
         Self { memory, begin, len }
     }
 
-    /// Bytes that no drive makes smaller; each seed gives others.
+    /// Random bytes that a drive cannot compress. Each seed gives different bytes.
     pub(super) fn incompressible(len: usize, seed: u64) -> Self {
         let mut buffer = Self::new(len, 0);
         let mut random = Random::new(seed);
@@ -37,7 +37,7 @@ impl AlignedBuffer {
     }
 }
 
-/// Xorshift: repeatable, and no part of what is measured.
+/// Xorshift: repeatable, and too cheap to affect a measurement.
 pub(super) struct Random(u64);
 
 impl Random {

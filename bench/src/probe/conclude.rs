@@ -5,14 +5,14 @@ use super::verdict::{Cache, Flush, Medium, Pace, Seen, judge};
 
 const SMALL: u64 = 4096;
 
-/// More writes at once must be worth it: at least so much more throughput than with fewer,
+/// A larger queue depth must raise the throughput by at least this factor.
 const GAIN_MIN: f64 = 1.1;
-/// and none of them may take longer than this many times a single one. A record that finds the one write of a log under
-/// way waits for it and then for its own: two writes' time. Beyond that, waiting for a turn is the better choice.
+/// The limit on a write's latency, as a multiple of a lone write's. At depth 1, a record waits for at most two writes:
+/// the one in flight and its own. A depth with slower writes is therefore worse.
 const SLOWER_MAX: f64 = 2.0;
 
-/// Where others use more of the processors than this (per cent), a write is done long before its thread gets a core to
-/// notice: what was measured is the scheduler, and what would follow from it is wrong.
+/// Above this share of foreign CPU use, in per cent, a thread notices a completed write late. The probe then measures
+/// the scheduler, and draws no conclusions.
 pub(super) const OTHERS_PCT_MAX: f64 = 10.0;
 
 pub(super) fn conclude(cells: &[Cell], device: &Device, others_pct: f64) -> Conclusions {
@@ -56,7 +56,7 @@ fn most<'a>(cells: impl Iterator<Item = &'a Cell>) -> Option<f64> {
     cells.map(|cell| cell.bytes_s).max_by(f64::total_cmp)
 }
 
-/// The largest depth up to which each step brought [`GAIN_MIN`] without making writes more than [`SLOWER_MAX`] slower.
+/// The largest depth up to which each step gained [`GAIN_MIN`] and stayed within [`SLOWER_MAX`].
 fn writes_in_flight(cells: &[Cell]) -> Option<u32> {
     let mut small: Vec<&Cell> = cells.iter().filter(|cell| is_small_write(cell, Durable::ODsync)).collect();
     small.sort_by_key(|cell| cell.depth);
@@ -115,11 +115,11 @@ mod tests {
 
     #[test]
     fn depth_grows_while_it_pays() {
-        // A device that does one at a time; one that does four; one that does as many as it gets.
+        // Devices with a parallelism of one, of four, and without a limit.
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 101.0, 20.0), (4, 102.0, 40.0)]), Some(1));
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 200.0, 10.0), (4, 390.0, 10.5), (8, 400.0, 20.0)]), Some(4));
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 200.0, 10.0), (4, 400.0, 10.0), (8, 800.0, 10.0)]), Some(8));
-        // Throughput at any price is not wanted.
+        // A gain in throughput does not justify any latency.
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 150.0, 14.0), (4, 190.0, 20.1), (8, 800.0, 10.0)]), Some(2));
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 109.0, 10.0)]), Some(1));
         assert_eq!(chosen(&[(2, 100.0, 10.0)]), None);

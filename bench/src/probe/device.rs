@@ -39,7 +39,7 @@ impl ZeroedFile {
         Ok(zeroed)
     }
 
-    /// The next 4 KiB, durable on return; from the start again at the file's end.
+    /// Writes the next 4 KiB durably. Wraps around at the end of the file.
     pub(super) fn write_block(&mut self) -> Result<()> {
         self.file.write_all_at(self.block.bytes(), self.position).context("a durable write failed")?;
         self.position = (self.position + BLOCK as u64) % FILE_SIZE;

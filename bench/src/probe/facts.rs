@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::host::{seconds, used_ticks};
 
-/// What other processes, and other guests of the same host, used of the processors since it was made.
+/// Measures the CPU time of other processes and of other guests on the same host.
 pub(super) struct Others {
     at: Instant,
     ticks: u64,
@@ -16,7 +16,7 @@ impl Others {
         Self { at: Instant::now(), ticks: ticks_of_others() }
     }
 
-    /// In per cent of all processors.
+    /// Their share of all CPUs since this value was created, in per cent.
     #[expect(clippy::cast_precision_loss, reason = "a number of cores")]
     pub(super) fn percent(&self) -> f64 {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -31,7 +31,7 @@ fn ticks_of_others() -> u64 {
     busy_ticks(&all).saturating_sub(used_ticks(&own).unwrap_or(0))
 }
 
-/// User, nice, system, and stolen by the host; idle, waiting for I/O and interrupts are left out.
+/// User, nice, system and steal time. Idle time, I/O wait and interrupts are excluded.
 fn busy_ticks(stat: &str) -> u64 {
     let fields: Vec<u64> =
         stat.lines().next().unwrap_or_default().split_whitespace().skip(1).flat_map(str::parse).collect();

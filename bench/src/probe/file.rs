@@ -14,7 +14,7 @@ use crate::result::Host;
 /// The format's name and version, first in every file.
 pub(crate) const FORMAT: &str = "thalweg-bench probe 1";
 
-/// No result is larger: `--full` makes a few hundred cells of some 300 bytes.
+/// The size limit of a result file. `--full` writes a few hundred cells of about 300 bytes.
 const SIZE_MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -22,16 +22,16 @@ pub(crate) struct ProbeFile {
     pub(crate) format: String,
     /// Version of this program.
     pub(crate) version: String,
-    /// When it was measured, in milliseconds since 1970.
+    /// The time of the measurement, in Unix milliseconds.
     pub(crate) measured_ms: i64,
     /// quick, default or full
     pub(crate) selection: String,
     pub(crate) directory: String,
     pub(crate) host: Host,
     pub(crate) device: Device,
-    /// Length of the file that was read from and written over.
+    /// The length of the file used for reads and overwrites.
     pub(crate) file_bytes: u64,
-    /// What others used of the processors meanwhile, in per cent of all of them.
+    /// The CPU share of other processes during the probe, in per cent of all CPUs.
     pub(crate) others_pct: f64,
     pub(crate) cells: Vec<Cell>,
     pub(crate) conclusions: Conclusions,
@@ -41,26 +41,26 @@ pub(crate) struct ProbeFile {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Measure {
     Write,
-    /// At random multiples of the size.
+    /// Reads at random multiples of the size.
     ReadRandom,
     ReadSequential,
     LoopbackRoundTrip,
     LoopbackStream,
-    /// A loopback round trip with a durable 4 KiB write between request and answer.
+    /// A loopback round trip with a durable 4 KiB write between request and response.
     Floor,
     Crc32c,
     MemoryCopy,
 }
 
-/// What a file is like before it is written to.
+/// The state of a file before it is written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Extent {
-    /// Empty: each write makes it longer.
+    /// Empty: each write extends it.
     Growing,
-    /// Its blocks are reserved, but marked as never written.
+    /// Its blocks are allocated, but marked as unwritten.
     Fallocated,
-    /// Written from end to end before, as the files of a write-ahead log are.
+    /// Already written in full, like the files of a write-ahead log.
     Prezeroed,
 }
 
@@ -68,37 +68,37 @@ pub(crate) enum Extent {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Durable {
-    /// Not at all: it is done when the device has taken it.
+    /// Not durable: the write completes when the device accepts it.
     No,
     /// The file is opened with `O_DSYNC`.
     ODsync,
     /// Each write has the flag `RWF_DSYNC`.
     RwfDsync,
-    /// `fdatasync` once the write is done.
+    /// `fdatasync` after the write completes.
     Fdatasync,
-    /// The write and its `fdatasync` are handed to the kernel at once, linked.
+    /// The write and its `fdatasync` are submitted together, linked.
     Linked,
 }
 
-/// One thing measured with one size and one depth.
+/// One operation, measured at one size and one queue depth.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Cell {
     pub(crate) measure: Measure,
-    /// Of writes only.
+    /// Set for writes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) extent: Option<Extent>,
-    /// Of writes only.
+    /// Set for writes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) durable: Option<Durable>,
     pub(crate) size_bytes: u64,
-    /// Operations under way at once; threads for what the processor does.
+    /// Operations in flight; for CPU measurements, threads.
     pub(crate) depth: u32,
     /// Operations measured.
     pub(crate) count: u64,
     pub(crate) seconds: f64,
-    /// Bytes per second, of all threads together.
+    /// Bytes per second, over all threads.
     pub(crate) bytes_s: f64,
-    /// None for what is a stream.
+    /// `None` for streams, which have no latency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) us: Option<Micros>,
 }
@@ -113,7 +113,7 @@ pub(crate) struct Micros {
     pub(crate) max: f64,
 }
 
-/// What follows from the cells. Null where they are missing, or were measured on a busy machine.
+/// Values derived from the cells. Each is null if its cells are missing or were measured on a busy host.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Conclusions {
     pub(crate) wal_writes_in_flight: Option<u32>,
@@ -121,7 +121,7 @@ pub(crate) struct Conclusions {
     pub(crate) durable_4k: Option<Micros>,
     pub(crate) round_trip: Option<Micros>,
     pub(crate) floor: Option<Micros>,
-    /// The largest bandwidths that any cell had, in bytes per second.
+    /// The highest bandwidths of any cell, in bytes per second.
     pub(crate) durable_bytes_s: Option<f64>,
     pub(crate) read_bytes_s: Option<f64>,
     pub(crate) drive: Drive,
@@ -138,7 +138,7 @@ impl ProbeFile {
         Self::parse(&text).with_context(|| format!("{} is not a result of `probe`", path.display()))
     }
 
-    /// Another version is named as such, whatever else it holds.
+    /// Checks the format's version first, so that another version gets a clear error.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         #[derive(Deserialize)]
         struct Head {
@@ -151,7 +151,7 @@ impl ProbeFile {
         Ok(serde_json::from_str(text)?)
     }
 
-    /// A reader, as a broker at its start, sees the old file or the new one whole.
+    /// Replaces the file atomically, because a starting broker may read it.
     pub(crate) fn save(&self, path: &Path) -> Result<()> {
         let name = path.file_name().with_context(|| format!("{} is not a file name", path.display()))?;
         let temporary = path.with_file_name(format!("{}.tmp", name.to_string_lossy()));

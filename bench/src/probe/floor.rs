@@ -13,7 +13,7 @@ use crate::summary::{Summary, Timings};
 
 const WHAT: &str = "floor: round trip with that write in between";
 
-/// Percentiles do not add up, so the third is measured and not computed.
+/// The round trip with a write is measured as one operation, because percentiles do not add up.
 pub(super) struct Floor {
     write: Summary,
     round_trip: (Summary, Duration),
@@ -21,7 +21,7 @@ pub(super) struct Floor {
 }
 
 impl Floor {
-    /// So many of each, or as many as `time` allows.
+    /// Measures the given numbers of writes and round trips, each for at most `time`.
     pub(super) fn measure(dir: &Path, writes: u64, trips: u64, time: Duration, stop: &Stop) -> Result<Self> {
         let mut file = device::ZeroedFile::create(dir, stop)?;
         let (write, _) = timed(writes, time, stop, || file.write_block())?;
@@ -30,7 +30,7 @@ impl Floor {
         echo.stop()?;
         let mut echo = loopback::Echo::start(move || file.write_block())?;
         let both = timed(writes, time, stop, || echo.round_trip());
-        // First the server ends, and the file is removed.
+        // Stopping the server removes its file.
         echo.stop()?;
         let (both, both_took) = both?;
         Ok(Self {
@@ -44,16 +44,16 @@ impl Floor {
         [self.write, self.round_trip.0, self.both.0]
     }
 
-    /// The write by itself is among the device's cells.
+    /// The cells of both round trips. The device's cells already have the write alone.
     pub(super) fn cells(self) -> [Cell; 2] {
         let trip_bytes = (loopback::REQUEST_LEN + loopback::RESPONSE_LEN) as u64;
         [cell(Measure::LoopbackRoundTrip, trip_bytes, self.round_trip), cell(Measure::Floor, 4096, self.both)]
     }
 }
 
-/// The floor alone, a few round trips at a time.
+/// Measures only the floor, a few round trips at a time.
 pub(crate) struct FloorTrips {
-    /// Until the end: then its file is removed.
+    /// Stopping it removes its file.
     echo: Option<loopback::Echo>,
     timings: Timings,
     stop: Stop,
@@ -67,7 +67,7 @@ impl FloorTrips {
         Ok(Self { echo: Some(echo), timings: Timings::new()?, stop })
     }
 
-    /// So many, of which the first `unmeasured` do not count. An error once the process was asked to end.
+    /// Makes `count` round trips, of which the first `unmeasured` are a warm-up. Fails after an interrupt.
     pub(crate) fn take(&mut self, count: u64, unmeasured: u64) -> Result<()> {
         let Some(echo) = &mut self.echo else { return Ok(()) };
         for done in 0..count {
@@ -112,7 +112,8 @@ fn cell(measure: Measure, size_bytes: u64, (summary, took): (Summary, Duration))
     }
 }
 
-/// A tenth of `count`, or of `time`, unmeasured, then `count` measured, within `time`; and how long those that were measured took.
+/// Warms up for a tenth of `count` or `time`, then measures up to `count` calls within `time`. Also returns their total
+/// duration.
 fn timed(count: u64, time: Duration, stop: &Stop, mut act: impl FnMut() -> Result<()>) -> Result<(Timings, Duration)> {
     let (mut timings, mut took) = (Timings::new()?, Duration::ZERO);
     let (start, warmup) = (Instant::now(), count / 10);

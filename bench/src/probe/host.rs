@@ -11,12 +11,12 @@ use super::file::{Cell, Measure};
 use super::measure::{bytes_s, rounded};
 use super::stop::Stop;
 
-/// As a batch that was just received: in the core's own cache.
+/// Fits in a core's cache, like a batch that was just received.
 const CHECKED_BYTES: usize = 64 << 10;
-/// Beyond every cache of a core.
+/// Exceeds a core's caches.
 const COPIED_BYTES: usize = 32 << 20;
 
-/// CRC32C and copying, by one thread and by one on each core.
+/// Measures CRC32C and copying, with one thread and with one per core.
 pub(super) fn cells(time: Duration, stop: &Stop) -> Result<Vec<Cell>> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut cells = Vec::new();

@@ -6,16 +6,16 @@ use anyhow::{Context as _, Result};
 
 use super::file::{Micros, ProbeFile};
 
-/// What the host and the device can do at best, as a probe found it.
+/// The best figures of the host and the device, from a probe.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Limits {
-    /// What it was measured on, to print beside the figures.
+    /// The device's description, printed beside the figures.
     pub(crate) device: String,
     /// One durable write of 4 KiB.
     pub(crate) durable_4k: Micros,
     /// A round trip over loopback.
     pub(crate) round_trip: Micros,
-    /// A round trip with that write in between: what no broker can be faster than.
+    /// A round trip that includes that write. No durable broker can be faster.
     pub(crate) floor: Micros,
     /// The largest bandwidth of durable writes, in bytes per second.
     pub(crate) durable_bytes_s: f64,
@@ -43,7 +43,7 @@ impl Limits {
         })
     }
 
-    /// A durable request's median latency, in microseconds, against the floor's: `1.11× of the limit (98.0 µs)`.
+    /// Compares a durable request's median latency with the floor's: `1.11× of the limit (98.0 µs)`.
     pub(crate) fn durable_p50(&self, us: f64) -> String {
         times_of_limit(us, self.floor.p50)
     }
@@ -52,7 +52,7 @@ impl Limits {
         times_of_limit(us, self.floor.p99)
     }
 
-    /// A median latency without durability, against a round trip's.
+    /// Compares a median latency without durability with a round trip's.
     pub(crate) fn volatile_p50(&self, us: f64) -> String {
         times_of_limit(us, self.round_trip.p50)
     }
@@ -61,23 +61,21 @@ impl Limits {
         times_of_limit(us, self.round_trip.p99)
     }
 
-    /// Durably written bytes per second against the device's most: `0.45× of the limit (432 MB/s)`.
+    /// Compares durably written bytes per second with the device's maximum: `0.45× of the limit (432 MB/s)`.
     pub(crate) fn written(&self, bytes_s: f64) -> String {
         share_of_limit(bytes_s, self.durable_bytes_s)
     }
 
-    /// Bytes per second read from the device against its most.
+    /// Compares bytes read per second with the device's maximum.
     pub(crate) fn read(&self, bytes_s: f64) -> String {
         share_of_limit(bytes_s, self.read_bytes_s)
     }
 }
 
-/// Both in microseconds.
 pub(crate) fn times_of_limit(us: f64, limit_us: f64) -> String {
     if limit_us > 0.0 { format!("{:.2}× of the limit ({limit_us:.1} µs)", us / limit_us) } else { "–".to_owned() }
 }
 
-/// Both in bytes per second.
 pub(crate) fn share_of_limit(bytes_s: f64, limit_bytes_s: f64) -> String {
     if limit_bytes_s > 0.0 {
         format!("{:.2}× of the limit ({:.0} MB/s)", bytes_s / limit_bytes_s, limit_bytes_s / 1e6)

@@ -16,7 +16,7 @@ pub(super) struct Echo {
 }
 
 impl Echo {
-    /// Starts a server that does `act` between each request and its answer.
+    /// Starts a server that calls `act` between each request and its response.
     pub(super) fn start(act: impl FnMut() -> Result<()> + Send + 'static) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").context("cannot listen on loopback")?;
         let stream = TcpStream::connect(listener.local_addr()?)?;
@@ -35,14 +35,14 @@ impl Echo {
         Ok(())
     }
 
-    /// Ends the server; gives the error it ended with, if any.
+    /// Stops the server, and returns its error, if any.
     pub(super) fn stop(self) -> Result<()> {
         drop(self.stream);
         self.server.join().map_err(|_| anyhow!("the loopback server panicked"))?
     }
 }
 
-/// One blocking thread sends to another over one connection: how many pieces of `piece` bytes arrived, and in what time.
+/// Streams between two blocking threads over one connection. Returns the number of `piece`-byte pieces and their time.
 pub(super) fn stream(piece: usize, time: Duration) -> Result<(u64, Duration)> {
     let listener = TcpListener::bind("127.0.0.1:0").context("cannot listen on loopback")?;
     let mut sender = TcpStream::connect(listener.local_addr()?)?;
@@ -67,7 +67,7 @@ pub(super) fn stream(piece: usize, time: Duration) -> Result<(u64, Duration)> {
 }
 
 fn serve(mut stream: TcpStream, mut act: impl FnMut() -> Result<()>) -> Result<()> {
-    // The client's end closing is how it ends.
+    // The server ends when the client closes the connection.
     while stream.read_exact(&mut [0; REQUEST_LEN]).is_ok() {
         act()?;
         stream.write_all(&[2; RESPONSE_LEN])?;

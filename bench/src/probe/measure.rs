@@ -12,7 +12,7 @@ use super::scratch::Scratch;
 use super::stop::Stop;
 use crate::summary::Timings;
 
-/// What is to be measured.
+/// The parameters of a cell.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Spec {
     pub(super) measure: Measure,
@@ -22,12 +22,12 @@ pub(super) struct Spec {
     pub(super) depth: u32,
 }
 
-/// Where, and for how long.
+/// The files and the time limit of the measurements.
 pub(super) struct Bench<'a> {
     pub(super) dir: &'a Path,
     pub(super) filled: &'a Scratch,
     pub(super) time: Duration,
-    /// Of a file that is written once.
+    /// The size of a write-once file.
     pub(super) fresh_bytes: u64,
     pub(super) stop: &'a Stop,
 }
@@ -56,7 +56,7 @@ impl Bench<'_> {
     }
 }
 
-/// Where the next operation goes.
+/// Chooses the position of each operation.
 struct Places {
     len: u64,
     size: u64,
@@ -72,7 +72,7 @@ impl Places {
         Self { len: len / size * size, size, next: 0, random, again }
     }
 
-    /// None behind the end of a file that is written only once.
+    /// `None` after the end of a write-once file.
     fn next(&mut self) -> Option<u64> {
         if let Some(random) = &mut self.random {
             return Some(random.next() % (self.len / self.size) * self.size);
@@ -87,13 +87,13 @@ impl Places {
     }
 }
 
-/// What a slot is doing.
+/// A slot's operation in flight.
 #[derive(Clone, Copy, Default)]
 struct Begun {
     at: Option<Instant>,
-    /// The slot's first operation warms up and does not count.
+    /// False for a slot's first operation, which is a warm-up.
     counts: bool,
-    /// Its write is done, and its fdatasync under way.
+    /// The write is complete, and its fdatasync is in flight.
     syncing: bool,
 }
 
@@ -109,7 +109,7 @@ struct Run {
 }
 
 impl Run {
-    /// Each slot is used twice at least, however slow the device is.
+    /// Uses each slot at least twice, however slow the device is.
     fn all(&mut self, time: Duration, stop: &Stop) -> Result<()> {
         let deadline = Instant::now() + time;
         for slot in 0..self.begun.len() {
@@ -148,7 +148,7 @@ impl Run {
         }
     }
 
-    /// What a slot does once its operation is done.
+    /// Advances a slot whose operation has completed.
     fn step(&mut self, slot: usize, now: Instant, deadline: Instant) -> Result<()> {
         let begun = self.begun.get_mut(slot).context("received a completion for an unknown slot")?;
         if self.spec.durable == Durable::Fdatasync && !begun.syncing {
@@ -222,7 +222,7 @@ mod tests {
                 let cell = bench.cell(spec(Measure::Write, Some(extent), durable)).unwrap();
                 assert_eq!((cell.extent, cell.durable), (Some(extent), Some(durable)));
                 assert!(cell.count >= 3 && cell.bytes_s > 0.0 && cell.us.unwrap().p50 > 0.0, "{cell:?}");
-                // Sixteen blocks, of which three warm up.
+                // Sixteen blocks, of which three are the warm-up.
                 assert!(extent == Extent::Prezeroed || cell.count <= 13, "{cell:?}");
             }
         }

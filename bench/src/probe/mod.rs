@@ -114,10 +114,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// Most bytes of a file that is written once.
+/// The size limit of a write-once file.
 const FRESH_BYTES: u64 = 64 << 20;
 
-/// Better said before a minute of measuring than behind it.
+/// Fails before the measurement if the result cannot be saved.
 fn writable(out: &Path) -> Result<()> {
     let dir = out.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let able = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
@@ -140,7 +140,7 @@ fn stream(selection: Selection) -> Result<Cell> {
     })
 }
 
-/// How it was measured.
+/// The conditions of the measurement.
 struct Meanwhile {
     file_bytes: u64,
     others_pct: f64,

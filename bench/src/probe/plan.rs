@@ -8,7 +8,7 @@ use super::measure::Spec;
 const KIB: u32 = 1024;
 const MIB: u32 = 1024 * KIB;
 const WAYS: [Durable; 5] = [Durable::No, Durable::ODsync, Durable::RwfDsync, Durable::Fdatasync, Durable::Linked];
-/// The depths that the write-ahead log's is chosen from.
+/// The candidates for the write-ahead log's queue depth.
 const DEPTHS: [u32; 5] = [1, 2, 4, 8, 16];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,7 +34,7 @@ impl Selection {
         Duration::from_millis(if self == Self::Quick { 400 } else { 1000 })
     }
 
-    /// How long the large file should be, and how long it may take to write it.
+    /// The large file's target length, and the time limit for writing it.
     pub(super) fn filled(self) -> (u64, Duration) {
         match self {
             Self::Quick => (256 << 20, Duration::from_secs(3)),
@@ -60,7 +60,7 @@ fn read(measure: Measure, size: u32, depth: u32) -> Spec {
     Spec { measure, extent: None, durable: Durable::No, size, depth }
 }
 
-/// How a write-ahead log writes.
+/// The write pattern of a write-ahead log.
 fn log(size: u32, depth: u32) -> Spec {
     write(Extent::Prezeroed, Durable::ODsync, size, depth)
 }

@@ -1,7 +1,7 @@
 //! An io_uring with a fixed number of slots. Each slot has its own buffer and at most one operation in flight.
 //!
-//! The only unsafe code of this program. What makes it sound: memory that the kernel is given belongs to the ring, is not
-//! reachable from outside, and is freed only once the kernel has answered for it.
+//! This is the program's only unsafe code. It is sound because the ring owns all memory given to the kernel, exposes
+//! none of it, and frees it only after the kernel has completed its operations.
 #![expect(unsafe_code, reason = "the kernel is given pointers")]
 
 use std::fs::File;
@@ -15,9 +15,9 @@ use io_uring::{IoUring, opcode, squeue};
 
 use super::buffer::AlignedBuffer;
 
-/// Until a device is called dead.
+/// A device that takes longer counts as dead.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
-/// How often a wait for the device ends without an answer, so that ^C is noticed.
+/// The timeout of each wait for the device, so that ^C is noticed.
 const LOOK_UP: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,7 +26,7 @@ pub(super) enum Operation {
     Write,
     /// With RWF_DSYNC.
     WriteDsync,
-    /// And, behind it in the kernel, fdatasync.
+    /// With a linked fdatasync.
     WriteLinked,
     Fdatasync,
 }
@@ -41,15 +41,15 @@ pub(super) struct Ring {
 
 struct Slot {
     buffer: AlignedBuffer,
-    /// Answers that the kernel owes for it.
+    /// The slot's outstanding completions.
     owed: u32,
 }
 
-/// Set in the name of what has no length.
+/// Marks a sync in the user data. Its completion has no length.
 const OF_SYNC: u64 = 1 << 32;
 
 impl Ring {
-    /// `depth` slots with `size` bytes each, over a file that was opened as its operations want it.
+    /// Creates `depth` slots of `size` bytes. The file must be opened with the flags that the operations need.
     pub(super) fn new(file: &File, depth: u32, size: u32) -> Result<Self> {
         let uring = IoUring::new((depth * 2).next_power_of_two())
             .context("cannot create an io_uring; check kernel.io_uring_disabled and `ulimit -l`")?;
@@ -61,7 +61,7 @@ impl Ring {
         Ok(Self { uring, file: file.try_clone()?, slots, size, answered: Instant::now() })
     }
 
-    /// Has the kernel begin; `wait` tells when it is done. The slot must be free.
+    /// Submits an operation, whose completion `wait` reports. The slot must be free.
     pub(super) fn start(&mut self, slot: usize, operation: Operation, position: u64) -> Result<()> {
         let Some(Slot { buffer, owed }) = self.slots.get_mut(slot) else { bail!("there is no slot {slot}") };
         assert_eq!(*owed, 0, "slot {slot} has an operation in flight");
@@ -86,7 +86,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Waits for at least one slot and notes those that are done; none when only time has passed.
+    /// Waits for at least one slot, and appends the completed ones to `done`. Appends none after a timeout.
     pub(super) fn wait(&mut self, done: &mut Vec<usize>) -> Result<()> {
         let limit = Timespec::from(LOOK_UP);
         match self.uring.submitter().submit_with_args(1, &SubmitArgs::new().timespec(&limit)) {
@@ -133,11 +133,11 @@ impl Drop for Ring {
     fn drop(&mut self) {
         let began = Instant::now();
         while self.is_busy() && began.elapsed() < ANSWER_TIME_MAX {
-            // What failed is known already; here only the answers count.
+            // Errors were already reported. This only waits for the completions.
             let _ = self.wait(&mut Vec::new());
         }
         if self.is_busy() {
-            // The kernel did not let go of the memory: leaked rather than freed under its hands.
+            // The kernel may still use the buffers, so they are leaked.
             std::mem::forget(std::mem::take(&mut self.slots));
         }
     }
@@ -188,7 +188,7 @@ mod tests {
         let mut ring = Ring::new(&File::open(&path).unwrap(), 1, 4096).unwrap();
         ring.start(0, Operation::Read, 0).unwrap();
         assert!(format!("{:#}", until_idle(&mut ring).unwrap_err()).contains("100 bytes of 4096"));
-        // Linked to a write that fails, the fdatasync is cancelled: still two answers.
+        // A failed write cancels its linked fdatasync, which still has a completion.
         ring.start(0, Operation::WriteLinked, 0).unwrap();
         assert!(format!("{:#}", until_idle(&mut ring).unwrap_err()).contains("the device failed"));
         drop(ring);

@@ -14,7 +14,7 @@ use super::stop::Stop;
 
 const PIECE: usize = 1 << 20;
 
-/// Left free on the file system, whatever is measured.
+/// The free space that the probe always leaves.
 const SPARE_BYTES: u64 = 256 << 20;
 
 pub(super) struct Scratch {
@@ -44,7 +44,7 @@ impl Scratch {
         }
     }
 
-    /// Written from end to end with bytes that no drive makes smaller: `wanted` bytes, or what is written within `time`.
+    /// Writes `wanted` incompressible bytes, or as many as `time` allows.
     pub(super) fn filled(dir: &Path, wanted: u64, time: Duration, stop: &Stop) -> Result<Self> {
         let mut scratch = Self::create(dir, "filled")?;
         let began = Instant::now();
@@ -61,7 +61,7 @@ impl Scratch {
         Ok(scratch)
     }
 
-    /// For writes into a file of that kind, `len` bytes at most.
+    /// Prepares a file of the given kind for up to `len` bytes of writes.
     pub(super) fn fresh(dir: &Path, extent: Extent, len: u64) -> Result<Self> {
         let mut scratch = Self::create(dir, "fresh")?;
         scratch.len = len;
@@ -78,7 +78,7 @@ impl Scratch {
     }
 }
 
-/// Shorter, a file says nothing.
+/// A shorter file gives no useful figures.
 pub(super) const LEN_MIN: u64 = 16 << 20;
 
 impl Drop for Scratch {
@@ -93,7 +93,7 @@ fn remove(path: &Path) {
     }
 }
 
-/// How long the large file may be, where `wanted` would be best and `fresh` more bytes are written beside it.
+/// The large file's length: `wanted`, or less if it would not fit beside `fresh` more bytes.
 pub(super) fn room_for(dir: &Path, wanted: u64, fresh: u64) -> Result<u64> {
     let found = statvfs(dir).with_context(|| format!("cannot inspect {}", dir.display()))?;
     let free = found.f_bavail.saturating_mul(found.f_frsize);

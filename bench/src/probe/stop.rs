@@ -14,7 +14,7 @@ impl Stop {
     pub(super) fn on_signals() -> Result<Self> {
         let stop = Self::default();
         for signal in [SIGINT, SIGTERM] {
-            // In this order: the first one finds the flag down and only raises it.
+            // The order matters: the first signal finds the flag unset, and only sets it.
             flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&stop.0))
                 .and_then(|_| flag::register(signal, Arc::clone(&stop.0)))
                 .context("cannot listen for signals")?;
@@ -22,7 +22,7 @@ impl Stop {
         Ok(stop)
     }
 
-    /// An error once the process was asked to end.
+    /// Fails after an interrupt.
     pub(super) fn check(&self) -> Result<()> {
         if self.0.load(Ordering::Relaxed) {
             bail!("interrupted; nothing was written");

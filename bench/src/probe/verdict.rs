@@ -1,28 +1,28 @@
 //! The decision table that estimates whether a drive keeps acknowledged writes through a power cut.
 //!
-//! A drive with a volatile cache must do work at every flush; one that does none either ignores flushes or has power for
-//! its cache and keeps quiet about it. From outside the two look alike: only its data sheet or a power cut can tell. So
-//! no row of the table says that a drive is safe.
+//! A drive with a volatile cache must do work at every flush. A drive that does none either ignores flushes or has
+//! unreported power-loss protection. Only its data sheet or a power cut can tell these apart, so no verdict calls a
+//! drive safe.
 
 use serde::{Deserialize, Serialize};
 
 use super::file::Device;
 
-/// What a flush may add to a write, as a share of the write, and still count as nothing.
+/// A flush counts as free if it adds at most this fraction to a write.
 const FREE_SHARE: f64 = 0.25;
-/// A flush that takes longer has waited for flash to be programmed; a protected cache answers in a fraction of it.
+/// A slower flush has waited for flash to be programmed. A protected cache responds in a fraction of this time.
 const SLOW_US: f64 = 500.0;
-/// Platters at 15 000 turns a minute come round in 4 ms, and a durable write waits for half a turn on average.
+/// Half a rotation at 15 000 rpm, the average wait of a durable write on the fastest hard disks.
 const PLATTERS_US: f64 = 2000.0;
 
-/// What the kernel goes by when it decides whether to send flushes at all.
+/// The cache mode, which decides whether the kernel sends flushes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Cache {
-    /// The drive has a volatile cache, and is told to flush it.
+    /// The drive has a volatile cache, and gets flushes.
     Back,
-    /// The drive says that it has none; no flush is ever sent.
+    /// The drive reports no volatile cache, and gets no flushes.
     Through,
-    /// The drive says that it has one, and somebody told the kernel or the file system not to flush it.
+    /// The drive reports a volatile cache, but flushes are disabled in the kernel or the file system.
     SwitchedOff,
     Unknown,
 }
@@ -31,12 +31,12 @@ pub(super) enum Cache {
 pub(super) enum Medium {
     Flash,
     Platters,
-    /// Another machine's idea of a disk: what it does with a flush is out of sight.
+    /// A virtual disk, whose handling of flushes is not visible.
     Virtual,
     Unknown,
 }
 
-/// What making a write of 4 KiB durable adds to it.
+/// The time that a flush adds to a 4 KiB write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flush {
     Free,
@@ -45,12 +45,12 @@ pub(super) enum Flush {
     Unmeasured,
 }
 
-/// What a durable write of 4 KiB takes as a whole.
+/// The total time of a durable 4 KiB write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Pace {
     Fast,
     Middling,
-    /// As platters have it.
+    /// Typical of a hard disk.
     Slow,
     Unmeasured,
 }
@@ -76,27 +76,27 @@ pub(crate) enum Verdict {
     WriteThroughFast,
 }
 
-/// The verdict as the result file has it.
+/// The verdict in the result file.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Drive {
     pub(crate) verdict: Verdict,
-    /// Whether a broker should say so at its start.
+    /// Whether a broker should warn at its start.
     pub(crate) suspected: bool,
     pub(crate) reason: String,
 }
 
-/// The decision table. The first row that fits counts.
+/// The decision table. The first matching row applies.
 pub(super) fn judge(seen: Seen) -> Verdict {
     match seen {
-        // Certain, whatever was measured: the kernel's own settings say so.
+        // The kernel's settings decide these, whatever was measured.
         Seen { cache: Cache::SwitchedOff, .. } => Verdict::FlushSwitchedOff,
         Seen { cache: Cache::Unknown, .. } => Verdict::Unknown,
         Seen { pace: Pace::Unmeasured, .. } | Seen { flush: Flush::Unmeasured, .. } => Verdict::Unknown,
-        // Faster than the medium can turn, so something else answered: a cache, whoever's it is.
+        // A write faster than the disk's rotation was acknowledged by a cache.
         Seen { medium: Medium::Platters, pace: Pace::Fast | Pace::Middling, .. } => Verdict::TooFastForPlatters,
         Seen { cache: Cache::Through, medium: Medium::Flash, pace: Pace::Fast, .. } => Verdict::WriteThroughFast,
         Seen { cache: Cache::Through, .. } => Verdict::WriteThrough,
-        // The rest has a volatile cache, by its own word.
+        // The remaining drives report a volatile cache.
         Seen { flush: Flush::Free, .. } => Verdict::FlushIgnoredOrCacheProtected,
         Seen { medium: Medium::Flash, flush: Flush::Slow, .. } => Verdict::NoPowerLossProtection,
         Seen { flush: Flush::Cheap | Flush::Slow, .. } => Verdict::FlushWorks,
@@ -175,7 +175,7 @@ impl Cache {
     }
 }
 
-/// The beginnings of virtual disks' names and parts of their models.
+/// Name prefixes and model substrings of virtual disks.
 const VIRTUAL_NAMES: [&str; 5] = ["vd", "xvd", "nbd", "rbd", "loop"];
 const VIRTUAL_MODELS: [&str; 8] =
     ["qemu", "virtual", "vmware", "vbox", "amazon elastic", "amazon ec2", "persistentdisk", "nvme_card"];
@@ -197,7 +197,7 @@ impl Medium {
 }
 
 impl Flush {
-    /// Medians in microseconds: of writes, and of the same writes made durable.
+    /// Takes the medians of plain and of durable writes, in microseconds.
     pub(super) fn of(plain: Option<f64>, durable: Option<f64>) -> Self {
         let (Some(plain), Some(durable)) = (plain, durable) else { return Self::Unmeasured };
         match durable - plain {

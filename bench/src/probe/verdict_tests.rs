@@ -7,8 +7,8 @@ const MEDIA: [Medium; 4] = [Medium::Flash, Medium::Platters, Medium::Virtual, Me
 const FLUSHES: [Flush; 4] = [Flush::Free, Flush::Cheap, Flush::Slow, Flush::Unmeasured];
 const PACES: [Pace; 4] = [Pace::Fast, Pace::Middling, Pace::Slow, Pace::Unmeasured];
 
-/// What `judge` must say, one row for each cache, medium and flush; a word for each of the paces fast, middling, slow.
-/// Where the cache is unknown or switched off, or something was not measured, one word holds for all.
+/// The expected verdicts: one row per cache, medium and flush, and one word per pace (fast, middling, slow). One word
+/// covers all cases if the cache is unknown or switched off, or a measurement is missing.
 const TABLE: &str = "
 back    flash    free  | ignored    ignored    ignored
 back    flash    cheap | works      works      works
@@ -49,7 +49,7 @@ fn word(verdict: Verdict) -> &'static str {
     }
 }
 
-/// The row's words, if the table has it.
+/// The verdicts of the matching row, if there is one.
 fn row(seen: Seen) -> Option<Vec<&'static str>> {
     let key = format!("{:?} {:?} {:?}", seen.cache, seen.medium, seen.flush).to_lowercase();
     let (_, words) = TABLE
@@ -98,8 +98,8 @@ fn every_combination_has_the_verdict_of_the_table() {
     }
 }
 
-/// What must hold of any table: no drive with an unprotected cache is called fine for being fast, none is accused that
-/// has nothing to flush, and certainty is claimed of nothing but the host's own settings.
+/// Rules for any table: speed never clears a drive with an unprotected cache, a drive with nothing to flush is never
+/// suspected, and only the host's settings give certainty.
 #[test]
 fn verdicts_are_no_bolder_than_what_was_seen() {
     for seen in every_combination() {

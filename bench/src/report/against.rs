@@ -4,12 +4,12 @@ use super::names::asks_for_durability;
 use crate::probe::{Limits, Micros};
 use crate::result::{Flow, Role, RunResult, Step};
 
-/// What no flow of this kind can be faster than: a round trip, with a durable write in it where records are written.
+/// The lowest possible latency of a flow: a round trip, plus a durable write if the flow writes records.
 pub(super) fn floor<'a>(limits: &'a Limits, result: &RunResult, role: Role) -> &'a Micros {
     if role == Role::CatchUp || !asks_for_durability(result) { &limits.round_trip } else { &limits.floor }
 }
 
-/// One sentence, without a latency when there is none.
+/// The comparison as one sentence. It omits the latency if the flow has none.
 pub(super) fn sentence(limits: &Limits, result: &RunResult, step: &Step, flow: &Flow) -> String {
     let volatile = flow.role == Role::CatchUp || !asks_for_durability(result);
     let us = flow.first_latency().filter(|(_, latency)| latency.count > 0).map(|(_, latency)| latency.us);

@@ -61,7 +61,7 @@ fn write_plots(directory: &Path, results: &[RunResult]) -> Result<()> {
     Ok(())
 }
 
-/// Named by the run's place among the arguments, the step, the flow and the latency.
+/// A file's name has the run's position among the arguments, the step, the flow and the latency.
 fn write_distributions(directory: &Path, results: &[RunResult]) -> Result<()> {
     create(directory)?;
     for (number, run) in (1..).zip(results) {

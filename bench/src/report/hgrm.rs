@@ -7,7 +7,7 @@ use hdrhistogram::Histogram;
 
 use crate::result::{Latency, RunResult};
 
-/// Of all steps together: of the first flow's first latency, a producer's from when a record was due.
+/// The first flow's first latency, over all steps. For producers, it counts from a record's due time.
 pub(crate) fn hgrm(result: &RunResult) -> Result<String> {
     let mut all = Latency::empty()?;
     for step in &result.steps {
@@ -18,7 +18,7 @@ pub(crate) fn hgrm(result: &RunResult) -> Result<String> {
     Ok(distribution(&all))
 }
 
-#[expect(clippy::cast_precision_loss, reason = "figures for people")]
+#[expect(clippy::cast_precision_loss, reason = "approximate figures")]
 pub(super) fn distribution(of: &Histogram<u64>) -> String {
     let mut text = format!("{:>12} {:>14} {:>10} {:>14}\n\n", "Value", "Percentile", "TotalCount", "1/(1-Percentile)");
     for step in of.iter_quantiles(5) {

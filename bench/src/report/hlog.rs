@@ -1,6 +1,6 @@
 //! A run's latencies second by second, as the interval log that HdrHistogram's own tools read (`.hlog`).
 //!
-//! A log is written while the run goes on, because a result keeps no histogram for each second.
+//! The log is written during the run, because a result has no per-second histograms.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -19,13 +19,13 @@ pub(crate) struct HlogWriter<W: Write> {
 
 pub(crate) type HlogFile = BufWriter<File>;
 
-/// Before the run, so that a file that cannot be written is known before anything is measured.
+/// Called before the run, so that an unwritable file fails early.
 pub(crate) fn create(path: &Path) -> Result<HlogFile> {
     Ok(BufWriter::new(File::create(path).with_context(|| format!("cannot write {}", path.display()))?))
 }
 
 impl<W: Write> HlogWriter<W> {
-    /// `began_ms` is the moment, in milliseconds since 1970, that intervals are counted from.
+    /// Intervals count from `began_ms`, in Unix milliseconds.
     pub(crate) fn new(mut out: W, name: &str, began_ms: i64) -> Result<Self> {
         let began = SystemTime::UNIX_EPOCH + Duration::from_millis(u64::try_from(began_ms).unwrap_or(0));
         let mut serializer = V2DeflateSerializer::new();
@@ -41,8 +41,8 @@ impl<W: Write> HlogWriter<W> {
         Ok(Self { out, serializer })
     }
 
-    /// One flow's latency in one interval that began `at` after the log did: `flow` and `latency` become the tag,
-    /// `produce.latency`. A reader takes intervals in the order of their beginnings.
+    /// Writes one interval that starts `at` after the log's start. `flow` and `latency` form the tag, such as
+    /// `produce.latency`. Readers expect intervals in the order of their starts.
     pub(crate) fn write(
         &mut self,
         (flow, latency): (&str, &str),
@@ -52,8 +52,8 @@ impl<W: Write> HlogWriter<W> {
     ) -> Result<()> {
         let tag = format!("{flow}.{latency}");
         let tag = Tag::new(&tag).with_context(|| format!("`{tag}` cannot be a tag of an interval log"))?;
-        // A builder without headers writes nothing of its own. The crate's writer borrows what it writes to, and so cannot
-        // be kept beside it.
+        // A builder without headers writes nothing itself. The crate's writer borrows its output, so it cannot be
+        // stored beside it.
         IntervalLogWriterBuilder::new()
             .begin_log_with(&mut self.out, &mut self.serializer)
             .and_then(|mut log| {
@@ -63,7 +63,6 @@ impl<W: Write> HlogWriter<W> {
             .map_err(|error| anyhow!("cannot write the interval log: {error}"))
     }
 
-    /// Until then what was written may not be in the file.
     pub(crate) fn flush(&mut self) -> Result<()> {
         self.out.flush().context("cannot write the interval log")
     }

@@ -9,9 +9,9 @@ use serde::Deserialize;
 
 use crate::result::{FORMAT, RunResult};
 
-/// A day of seconds for three flows is 40 MB.
+/// A day of per-second rows for three flows takes 40 MB.
 const SIZE_MAX_BYTES: u64 = 256 << 20;
-/// Ten years; no figure of a run is further out, and sums of such stay exact.
+/// Ten years. No run is longer, and sums of such values stay exact.
 const SECONDS_MAX: i64 = 315_360_000;
 
 #[derive(Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) fn load_all(paths: &[impl AsRef<Path>]) -> Result<Vec<RunResult>> {
     paths.iter().map(|path| load(path.as_ref())).collect()
 }
 
-/// Another version is named as such, whatever else it holds.
+/// Checks the format's version first, so that another version gets a clear error.
 fn parse(text: &str) -> Result<RunResult> {
     let head: Head = serde_json::from_str(text)?;
     if head.format != FORMAT {

@@ -3,14 +3,14 @@
 use crate::report::units::count;
 use crate::result::{Flow, Latency, Role, RunResult, Step};
 
-/// A result and what tells it from the others of the same report.
+/// A result with a name that is unique in its report.
 #[derive(Clone, Debug)]
 pub(crate) struct Named<'a> {
     pub(crate) name: String,
     pub(crate) result: &'a RunResult,
 }
 
-/// In the order given; of the same name the second and further get a number.
+/// Keeps the order, and numbers repeated names.
 pub(crate) fn named(results: &[RunResult]) -> Vec<Named<'_>> {
     let mut all: Vec<Named<'_>> = Vec::new();
     for result in results {
@@ -30,7 +30,7 @@ impl Role {
         }
     }
 
-    /// As a heading.
+    /// The role's heading.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Produce => "Produce",
@@ -42,7 +42,7 @@ impl Role {
     pub(crate) const ALL: [Self; 3] = [Self::Produce, Self::Tail, Self::CatchUp];
 }
 
-/// What a latency is called in a sentence.
+/// A latency's name in prose.
 pub(crate) fn latency_title(name: &str) -> &str {
     match name {
         "latency" => "latency",
@@ -54,9 +54,9 @@ pub(crate) fn latency_title(name: &str) -> &str {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "figures for people")]
+#[expect(clippy::cast_precision_loss, reason = "approximate figures")]
 impl Flow {
-    /// The one that its seconds are of, and the one to look at first.
+    /// The flow's main latency, which its per-second rows show.
     pub(crate) fn first_latency(&self) -> Option<(&str, &Latency)> {
         let names = match self.role {
             Role::Produce => ["latency", "service"],
@@ -93,7 +93,7 @@ impl Step {
     }
 }
 
-/// Whether a record that arrives has been durable before, as far as a client can ask for that.
+/// Whether the run's producers ask for durable writes, as far as a client can.
 pub(crate) fn asks_for_durability(result: &RunResult) -> bool {
     acks(result).as_deref() != Some("0")
 }
@@ -102,7 +102,7 @@ fn acks(result: &RunResult) -> Option<String> {
     result.scenario.pointer("/produce/acks").map(|acks| acks.to_string().replace('"', ""))
 }
 
-/// What a reader has to know to read the figures rightly.
+/// Caveats about the figures.
 pub(crate) fn notes(result: &RunResult) -> Vec<&'static str> {
     let mut notes = Vec::new();
     let has = |role| result.steps.iter().any(|step| step.flow(role).is_some());

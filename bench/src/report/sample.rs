@@ -16,7 +16,7 @@ pub(crate) fn host(cpu: &str) -> Host {
     Host { kernel: "Linux 6.18".to_owned(), cpu: cpu.to_owned(), cores: 2, memory_mib: 24_000 }
 }
 
-/// Latencies from `low_us` on; one in a hundred is ten, one in a thousand a hundred times as long.
+/// Latencies from `low_us` up. One in 100 is ten times as long, and one in 1 000 a hundred times.
 pub(crate) fn latency(count: u64, low_us: u64) -> Latency {
     let mut histogram = Latency::empty().unwrap();
     for n in 0..count {
@@ -70,13 +70,13 @@ pub(crate) fn steady(name: &str) -> RunResult {
     run(name, vec![step(1000.0, vec![produce, flow(Role::Tail, &["end_to_end", "fetch"], 1000.0, 300)])])
 }
 
-/// The higher the rate, the longer it takes.
+/// Latency grows with the rate.
 pub(crate) fn steps(name: &str, rates: &[f64]) -> RunResult {
     let flow = |rate: f64| flow(Role::Produce, &["latency"], rate, 100 + rate as u64 / 10);
     run(name, rates.iter().map(|rate| step(*rate, vec![flow(*rate)])).collect())
 }
 
-/// Failed before anything was measured.
+/// A run that failed before it measured anything.
 pub(crate) fn empty(name: &str) -> RunResult {
     RunResult { failure: Some("127.0.0.1:9092 refuses <connections>".to_owned()), ..run(name, Vec::new()) }
 }

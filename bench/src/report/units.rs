@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-/// Microseconds, in the unit that keeps the number short.
+/// Formats microseconds in the unit that keeps the number short.
 pub(crate) fn duration(us: f64) -> String {
     match us.abs() {
         size if size >= 999_500.0 => format!("{} s", digits(us / 1e6)),
@@ -11,7 +11,7 @@ pub(crate) fn duration(us: f64) -> String {
     }
 }
 
-/// A number of things, or of things per second.
+/// Formats a count or a rate.
 pub(crate) fn count(value: f64) -> String {
     match value.abs() {
         size if size >= 999.5e6 => format!("{} G", digits(value / 1e9)),
@@ -21,7 +21,7 @@ pub(crate) fn count(value: f64) -> String {
     }
 }
 
-/// Three digits, or the whole number when that is longer; no zeros behind the last one that says something.
+/// Three significant digits, or the whole integer part if it is longer. Trailing zeros are dropped.
 pub(crate) fn digits(value: f64) -> String {
     let places = match value.abs() {
         size if size >= 99.95 => 0,
@@ -33,7 +33,7 @@ pub(crate) fn digits(value: f64) -> String {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
 }
 
-/// Milliseconds since 1970 as `2026-11-24 20:40:35 UTC`.
+/// Formats Unix milliseconds as `2026-11-24 20:40:35 UTC`.
 pub(crate) fn moment(ms: i64) -> String {
     Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |time| time.strftime("%F %T UTC").to_string())
 }

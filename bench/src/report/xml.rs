@@ -1,6 +1,6 @@
 //! Escapes text for XML and HTML.
 
-/// Fit for an element's text and for an attribute in double quotes. What XML cannot hold at all becomes U+FFFD.
+/// Escapes text for an element or a double-quoted attribute. Characters that XML forbids become U+FFFD.
 pub(crate) fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for character in text.chars() {
@@ -18,8 +18,8 @@ pub(crate) fn escape(text: &str) -> String {
     out
 }
 
-/// What is wrong with a document's tags, for tests: every element is closed by its own name, every attribute is quoted, no
-/// character stands bare that begins something else. Enough to see that nothing broke out of a string.
+/// Describes the first unbalanced tag, unquoted attribute or unescaped character, if any. Tests use it to check the
+/// escaping.
 #[cfg(test)]
 pub(crate) fn malformed(document: &str) -> Option<String> {
     let mut open: Vec<&str> = Vec::new();

@@ -7,7 +7,7 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::{Deserializer, Serializer as _, V2DeflateSerializer};
 use serde::{Deserialize, Serialize};
 
-/// Nothing counts as longer.
+/// Longer durations are clamped to this.
 const LONGEST_NS: u64 = 3_600_000_000_000;
 
 /// Durations in microseconds.
@@ -26,12 +26,12 @@ pub(crate) struct Percentiles {
 pub(crate) struct Latency {
     pub(crate) count: u64,
     pub(crate) us: Percentiles,
-    /// Of nanoseconds, three digits exact, in HdrHistogram's compressed V2 form as base64.
+    /// Nanoseconds with three significant digits, in HdrHistogram's compressed V2 format, as base64.
     pub(crate) histogram: String,
 }
 
 impl Latency {
-    /// An empty histogram that takes any duration, in nanoseconds.
+    /// An empty histogram for any duration in nanoseconds.
     pub(crate) fn empty() -> Result<Histogram<u64>> {
         Ok(Histogram::new_with_bounds(1, LONGEST_NS, 3)?)
     }
@@ -44,7 +44,7 @@ impl Latency {
         Ok(Self { count: histogram.len(), us: percentiles(histogram), histogram: STANDARD.encode(bytes) })
     }
 
-    /// The whole distribution, to merge or to plot.
+    /// Decodes the whole distribution, for merging or plotting.
     pub(crate) fn histogram(&self) -> Result<Histogram<u64>> {
         let bytes = STANDARD.decode(&self.histogram).context("a histogram is not base64")?;
         Deserializer::new()

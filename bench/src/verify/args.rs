@@ -10,9 +10,9 @@ use super::shared::Settings;
 use crate::client::Target;
 use crate::latency::parse_acks;
 
-/// More cannot be told apart from a run without an end.
+/// A larger count is effectively endless.
 const RECORDS_MAX: u64 = 10_000_000_000;
-/// Behind a broken connection a broker knows the last five batches of a producer again, and no more.
+/// After a reconnect, a broker recognises only a producer's last five batches.
 const IDEMPOTENT_IN_FLIGHT_MAX: u32 = 5;
 
 #[derive(clap::Args, Debug)]
@@ -75,7 +75,7 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    /// `run` tells this run's records from others.
+    /// `run` distinguishes this run's records from others.
     pub(super) fn settings(&self, run: u64) -> Result<Settings> {
         let in_flight = self.in_flight.unwrap_or(if self.idempotent { IDEMPOTENT_IN_FLIGHT_MAX } else { 1 });
         if self.idempotent && in_flight > IDEMPOTENT_IN_FLIGHT_MAX {
@@ -114,7 +114,7 @@ impl Args {
     }
 }
 
-/// Brokers take batches of 1 MiB by default.
+/// Brokers accept batches of up to 1 MiB by default.
 const BATCH_BYTES_MAX: u64 = 900_000;
 
 fn parse_compression(name: &str) -> Result<Compression, String> {

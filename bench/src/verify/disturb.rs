@@ -9,11 +9,11 @@ use anyhow::{Context, Result, bail};
 use super::shared::Shared;
 
 const NAP: Duration = Duration::from_millis(20);
-/// A command that runs longer hangs: no broker's restart takes that.
+/// A command that runs longer counts as hung. No broker's restart takes this long.
 const RUN_MAX: Duration = Duration::from_secs(300);
 
-/// Runs the command every so often until production is to stop; one that has begun is waited for, because it may be about
-/// to start the broker again.
+/// Runs the command periodically until production stops. A running command is awaited, because it may be about to
+/// restart the broker.
 pub(crate) fn disturb(shared: &Shared, command: &str, every: Duration) -> Result<()> {
     let mut next = shared.now() + every;
     while !shared.is_stopping() {
@@ -29,7 +29,7 @@ pub(crate) fn disturb(shared: &Shared, command: &str, every: Duration) -> Result
 }
 
 fn run(command: &str) -> Result<()> {
-    // Its output is not the verdict's; what it says on stderr is for the user.
+    // Its stdout would mix with the verdict. Its stderr goes to the user.
     let mut child = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::null())

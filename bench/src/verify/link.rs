@@ -11,7 +11,7 @@ use thalweg_protocol::messages::{ProduceRequest, ProduceResponse};
 use super::places::Places;
 use crate::client::{PRODUCE_VERSION, frame};
 
-/// A broker that answers later than this is given up, and the request is sent again.
+/// After this time, the connection is dropped and the request is retried.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
 pub(crate) struct Link {
@@ -20,7 +20,7 @@ pub(crate) struct Link {
     requests: VecDeque<Sent>,
 }
 
-/// A request under way.
+/// A request in flight.
 #[derive(Debug)]
 pub(crate) struct Sent {
     correlation_id: i32,
@@ -38,12 +38,12 @@ impl Link {
         self.requests.len()
     }
 
-    /// Partition and first sequence of each batch that is not answered.
+    /// Partition and first sequence of each batch in flight.
     pub(crate) fn batches(&self) -> impl Iterator<Item = (usize, u64)> + '_ {
         self.requests.iter().flat_map(|request| &request.batches).copied()
     }
 
-    /// When the oldest request that is not answered was sent.
+    /// The send time of the oldest request in flight.
     pub(crate) fn waits_since(&self) -> Option<Duration> {
         self.requests.front().map(|request| request.at)
     }
@@ -55,7 +55,7 @@ impl Link {
         self.connection.send_bytes(&frame).context("sending a request")
     }
 
-    /// The answer to the oldest request.
+    /// Reads the response to the oldest request.
     pub(crate) fn receive(&mut self) -> Result<(Sent, ProduceResponse)> {
         let frame = self.connection.receive_frame().context("no answer came")?;
         let request = self.requests.pop_front().context("received a response without a request")?;

@@ -1,6 +1,6 @@
 //! Correctness under load: writes self-identifying records and verifies them while the broker is disturbed.
 //!
-//! The judge is [`check`], which does no I/O; producers and readers tell it what they do and see.
+//! Producers and readers report their sends and reads to [`check`], which does no I/O.
 
 mod args;
 mod check;
@@ -33,7 +33,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 use verdict::Verdict;
 
-/// Between lines that tell how far the run is.
+/// The interval between progress lines.
 const PROGRESS: Duration = Duration::from_secs(5);
 const NAP: Duration = Duration::from_millis(20);
 
@@ -63,7 +63,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// All threads, from the first record to the last acknowledgement.
+/// Runs all threads, from the first record to the last acknowledgement.
 fn produce_and_read(args: &Args, shared: &Arc<Shared>, places: &Places) -> Result<()> {
     let asked = asked_to_end()?;
     let producers: Vec<_> = (0..shared.settings.producers)
@@ -108,7 +108,8 @@ fn spawn(shared: &Arc<Shared>, work: impl FnOnce() -> Result<()> + Send + 'stati
     })
 }
 
-/// Raised by SIGINT and SIGTERM: writing ends, and what was written is judged. A second one ends the program.
+/// A flag that SIGINT and SIGTERM set. Writing then ends, and the records so far are checked. A second signal ends the
+/// program.
 fn asked_to_end() -> Result<Arc<AtomicBool>> {
     let asked = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
@@ -119,8 +120,8 @@ fn asked_to_end() -> Result<Arc<AtomicBool>> {
     Ok(asked)
 }
 
-/// Until all producers have ended: stops them when the time is up, when asked to, or when no more can be remembered, and tells how far
-/// it is.
+/// Prints progress until all producers have ended. Stops them at the time limit, on a signal, or when the history is
+/// full.
 fn watch(shared: &Shared, producers: &[JoinHandle<()>], asked: &AtomicBool) {
     let mut next = PROGRESS;
     while producers.iter().any(|producer| !producer.is_finished()) {
@@ -153,7 +154,7 @@ fn watch(shared: &Shared, producers: &[JoinHandle<()>], asked: &AtomicBool) {
     }
 }
 
-/// Reads everything a last time and holds what was acknowledged against it; gives what went wrong beside the broker.
+/// Reads everything once more, and checks the acknowledgements. Returns the errors that are not violations.
 fn judge(shared: &Arc<Shared>, places: &Places) -> Vec<String> {
     let mut errors: Vec<String> = shared.failure().into_iter().collect();
     let mut reader = Reader::new(Arc::clone(shared), places.clone());
@@ -164,7 +165,7 @@ fn judge(shared: &Arc<Shared>, places: &Places) -> Vec<String> {
             Ok((index, end)) => shared.checker().finish(index, end),
             Err(error) => {
                 errors.push(format!("the last reading: {error:#}"));
-                // Where one partition cannot be read, the others will not be either: what was seen is told now.
+                // If one partition is unreadable, the others will be too. The findings so far are reported.
                 return errors;
             }
         }

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-/// A time, in seconds since the run began, in which at least one partition waited for at least one producer.
+/// A period in which at least one producer could not write to a partition, in seconds since the run began.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
 pub(crate) struct Outage {
     pub(crate) from_s: f64,
     pub(crate) to_s: f64,
 }
 
-/// Times that overlap are one: with every addition, so that memory does not grow with producers and partitions.
+/// Overlapping periods are merged as they are added, so that memory does not grow with producers and partitions.
 #[derive(Default, Debug)]
 pub(crate) struct Outages(Vec<(Duration, Duration)>);
 
-/// Kept one by one; later ones extend the last.
+/// The most separate outages. Later ones extend the last.
 const KEPT_MAX: usize = 10_000;
 
 impl Outages {

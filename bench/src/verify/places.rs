@@ -10,7 +10,7 @@ use thalweg_protocol::messages::MetadataResponse;
 
 use crate::client::{Access, Target, metadata};
 
-/// For what is asked on the side: an answer that takes longer is asked for again, from another broker if there is one.
+/// The timeout of metadata and offset requests. They are then retried, on another broker if there is one.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const CREATED_WITHIN: Duration = Duration::from_secs(60);
 
@@ -18,9 +18,9 @@ const CREATED_WITHIN: Duration = Duration::from_secs(60);
 pub(crate) struct Places {
     topic: String,
     access: Access,
-    /// As it was given, `host:port` and more of them between commas, and then every broker that was told of.
+    /// The bootstrap brokers as `host:port`, then every broker learned from metadata.
     brokers: Vec<String>,
-    /// Of each partition, where one is known.
+    /// Each partition's leader, if it is known.
     leaders: Vec<Option<Leader>>,
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct Places {
 struct Leader {
     /// `host:port`
     address: String,
-    /// -1 where brokers do not tell it.
+    /// -1 if the broker does not report it.
     epoch: i32,
 }
 
@@ -55,7 +55,7 @@ impl Places {
         Ok(places)
     }
 
-    /// Of how many partitions the topic is.
+    /// The topic's partition count.
     pub(crate) fn partitions(&self) -> usize {
         self.leaders.len()
     }
@@ -69,7 +69,7 @@ impl Places {
         self.led(partition).map(|leader| leader.address.as_str())
     }
 
-    /// Under which it leads: a broker that does so no more, and knows it, refuses whoever still thinks so.
+    /// The leader's epoch. A broker that knows it was deposed refuses requests with this epoch.
     pub(crate) fn epoch(&self, partition: usize) -> i32 {
         self.led(partition).map_or(-1, |leader| leader.epoch)
     }
@@ -78,8 +78,8 @@ impl Places {
         self.leaders.get(partition).and_then(Option::as_ref)
     }
 
-    /// Whether any broker knows a newer leader. One that was cut off, or stood still, may not know yet that it was replaced, and says
-    /// what was true before; no broker promises more.
+    /// Whether any broker knows a newer leader. A partitioned or paused leader may not know that it was replaced, and
+    /// Kafka allows its stale responses.
     pub(crate) fn is_replaced(&self, partition: usize) -> bool {
         let newer = |broker: &String| -> Result<bool> {
             let answer = metadata(&mut self.open(broker, TIMEOUT)?, Some(&self.topic))?;
@@ -106,7 +106,7 @@ impl Places {
         Err(last)
     }
 
-    /// Asks where the leaders are; fails where one of them is not known.
+    /// Refreshes the leaders. Fails if one is unknown.
     pub(crate) fn refresh(&mut self) -> Result<()> {
         let answer = self.ask()?;
         let topic = answer.topics.first().context("the broker's response omits the topic")?;

@@ -22,11 +22,11 @@ use super::shared::{Backoff, Shared};
 
 /// The oldest flexible version; every Kafka from 2.4 on serves it.
 const INIT_PRODUCER_ID_VERSION: i16 = 2;
-/// A request takes batches until it is so large.
+/// A request takes batches until it has this size.
 const REQUEST_BYTES: usize = 512 << 10;
-/// The longest sleep: the end of the run and failures are looked at so often.
+/// The longest sleep between two checks for the run's end and for failures.
 const NAP: Duration = Duration::from_millis(10);
-/// Between questions for leaders that are not known.
+/// The interval between lookups of unknown leaders.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 pub(crate) struct Producer {
@@ -35,15 +35,15 @@ pub(crate) struct Producer {
     places: Places,
     queues: Vec<Queue>,
     links: BTreeMap<String, Link>,
-    /// As the broker gave it; without idempotence there is none.
+    /// The producer id and epoch; `None` without idempotence.
     identity: Option<(ProducerId, ProducerEpoch)>,
-    /// Records made.
+    /// The number of records generated.
     made: u64,
-    /// The partition that is looked at first.
+    /// The partition that the next round starts with.
     turn: usize,
     random: u64,
     backoff: Backoff,
-    /// When to ask again for leaders that are not known.
+    /// The time of the next lookup of unknown leaders.
     ask_at: Duration,
     scratch: Vec<u8>,
     last_error: String,
@@ -70,7 +70,7 @@ impl Producer {
         }
     }
 
-    /// Writes until told to stop and everything is acknowledged, or until the run has failed.
+    /// Writes until the run stops and all batches are acknowledged, or until the run fails.
     pub(crate) fn run(mut self) -> Result<()> {
         if self.shared.settings.idempotent {
             self.identity = Some(self.identify()?);
@@ -91,7 +91,7 @@ impl Producer {
         Ok(())
     }
 
-    /// A producer id from any broker, however long that takes within what is allowed.
+    /// Gets a producer id from any broker, retrying up to the limit on unavailability.
     fn identify(&mut self) -> Result<(ProducerId, ProducerEpoch)> {
         let began = self.shared.now();
         let request = InitProducerIdRequest::default().with_transactional_id(None);
@@ -127,8 +127,8 @@ impl Producer {
         }
     }
 
-    /// Asks for leaders that are not known, now and then: there may be no answer under way that would lead to it. A partition
-    /// without a leader is down, also when nothing waits for it.
+    /// Looks up unknown leaders periodically, because no response may be coming that would trigger a lookup. A
+    /// partition without a leader is down even if no batch waits for it.
     fn look_for_leaders(&mut self) {
         let now = self.shared.now();
         let mut missing = None;
@@ -142,17 +142,17 @@ impl Producer {
         }
         let Some(partition) = missing.filter(|_| now >= self.ask_at) else { return };
         self.last_error = format!("the leader of partition {partition} is unknown");
-        // What is known stays known where nobody can be asked.
+        // If no broker responds, the known leaders stay.
         let _ = self.places.refresh();
         self.ask_at = self.shared.now() + ASK_AGAIN;
     }
 
-    /// One round over all leaders; says whether anything was sent.
+    /// One round over all leaders. Returns whether anything was sent.
     fn send_what_can_be_sent(&mut self) -> Result<bool> {
         let mut by_leader: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for step in 0..self.queues.len() {
             let partition = (self.turn + step) % self.queues.len();
-            // A partition whose leader is not known waits until it is.
+            // A partition waits until its leader is known.
             if let Some(leader) = self.places.leader(partition) {
                 by_leader.entry(leader.to_owned()).or_default().push(partition);
             }
@@ -175,7 +175,7 @@ impl Producer {
         Ok(sent)
     }
 
-    /// A batch of each partition that has one, or may have a new one, until a request is full.
+    /// Takes a waiting or new batch from each partition, until the request is full.
     fn gather(&mut self, partitions: &[usize]) -> Result<Vec<(usize, Waiting)>> {
         let (mut batches, mut bytes) = (Vec::new(), 0);
         for &partition in partitions {
@@ -199,7 +199,7 @@ impl Producer {
         }
         let link = self.links.get_mut(leader).context("a connection")?;
         {
-            // Before the bytes go out: a reader may see them at once.
+            // The checker learns of the batch first, because a reader may see it at once.
             let mut checker = self.shared.checker();
             for (partition, batch) in &batches {
                 checker.send(name_batch(self.index, *partition, batch));
@@ -219,7 +219,7 @@ impl Producer {
         link.send(&request, self.shared.now(), names)
     }
 
-    /// Waits for the answer that has been due the longest.
+    /// Waits for the response to the oldest request.
     fn receive(&mut self) -> Result<()> {
         let oldest = self.links.iter().filter_map(|(leader, link)| Some((link.waits_since()?, leader.clone()))).min();
         let Some((_, leader)) = oldest else { return Ok(()) };
@@ -244,7 +244,7 @@ impl Producer {
         if again {
             self.shared.retries.fetch_add(1, Ordering::AcqRel);
             self.backoff.pause();
-            // What is known stays known where nobody can be asked.
+            // If no broker responds, the known leaders stay.
             let _ = self.places.refresh();
         } else {
             self.backoff.reset();
@@ -252,7 +252,7 @@ impl Producer {
         Ok(())
     }
 
-    /// What the broker says about one batch; false if it must be sent again.
+    /// Handles one batch's response. Returns false if the batch must be retried.
     fn settle(&mut self, partition: usize, first: u64, answer: &PartitionProduceResponse) -> Result<bool> {
         let (now, index) = (self.shared.now(), self.index);
         let Some(queue) = self.queues.get_mut(partition) else { return Ok(true) };
@@ -285,13 +285,13 @@ impl Producer {
         bail!("the broker refuses records for partition {partition}: {name}")
     }
 
-    /// A connection has ended, or there is none: everything that was sent over it goes out again, in order.
+    /// Handles a lost or failed connection. Its batches are retried in order.
     fn lost(&mut self, leader: &str, error: &anyhow::Error) {
         let now = self.shared.now();
         self.last_error = format!("{error:#}");
         let link = self.links.remove(leader);
         self.shared.retries.fetch_add(link.as_ref().map_or(0, Link::under_way) as u64, Ordering::AcqRel);
-        // Some may be of partitions that another broker leads by now.
+        // Some of the partitions may have another leader by now.
         for (partition, first) in link.iter().flat_map(Link::batches) {
             if let Some(queue) = self.queues.get_mut(partition) {
                 queue.fail(first, now);

@@ -11,16 +11,16 @@ pub(crate) struct Waiting {
     pub(crate) first: u64,
     pub(crate) count: u64,
     pub(crate) bytes: Bytes,
-    /// On its way, and not answered yet.
+    /// The batch is in flight.
     sent: bool,
 }
 
 #[derive(Default, Debug)]
 pub(crate) struct Queue {
     waiting: VecDeque<Waiting>,
-    /// Sequence of the next record that is made.
+    /// The sequence of the next new record.
     next: u64,
-    /// Since when nothing could be written to the partition.
+    /// The start of the partition's current outage.
     down_since: Option<Duration>,
 }
 
@@ -42,13 +42,13 @@ impl Queue {
         self.waiting.len()
     }
 
-    /// Whether everything is under way, so that a new batch could follow.
+    /// Whether all batches are in flight, so that a new one may follow.
     pub(crate) fn all_sent(&self) -> bool {
         self.waiting.iter().all(|batch| batch.sent)
     }
 
-    /// The next batch to send, which is under way from now on. One that failed waits until those behind it are answered,
-    /// so that what is sent again is sent in order.
+    /// Marks the next batch as in flight, and returns it. A failed batch waits until the later ones have responses, so
+    /// that retries stay in order.
     pub(crate) fn take(&mut self) -> Option<Waiting> {
         let index = self.waiting.iter().position(|batch| !batch.sent)?;
         if self.waiting.iter().skip(index).any(|batch| batch.sent) {
@@ -59,14 +59,14 @@ impl Queue {
         Some(batch.clone())
     }
 
-    /// Takes an acknowledged batch out; gives it, and since when the partition had been down.
+    /// Removes an acknowledged batch. Returns it, and the start of the outage that it ends.
     pub(crate) fn acknowledge(&mut self, first: u64) -> Option<(Waiting, Option<Duration>)> {
         let index = self.waiting.iter().position(|batch| batch.first == first)?;
         let batch = self.waiting.remove(index)?;
         Some((batch, self.down_since.take()))
     }
 
-    /// A batch must be sent again.
+    /// Marks a batch for a retry.
     pub(crate) fn fail(&mut self, first: u64, now: Duration) {
         if let Some(batch) = self.waiting.iter_mut().find(|batch| batch.first == first) {
             batch.sent = false;
@@ -74,7 +74,7 @@ impl Queue {
         }
     }
 
-    /// Everything must be sent again: the connection is gone, or there is none.
+    /// Marks all batches for a retry, because there is no connection.
     pub(crate) fn fail_all(&mut self, now: Duration) {
         self.waiting.iter_mut().for_each(|batch| batch.sent = false);
         if !self.waiting.is_empty() {
@@ -82,18 +82,18 @@ impl Queue {
         }
     }
 
-    /// The partition cannot be written to, whether or not something waits for it.
+    /// Marks the partition as unwritable, even if no batch waits.
     pub(crate) fn is_down(&mut self, now: Duration) {
         self.down_since.get_or_insert(now);
     }
 
-    /// The partition has a leader. Where nothing waits, no acknowledgement will end the time for which it was down: it ends
-    /// here, and this is its beginning.
+    /// Marks the partition as having a leader. If no batch waits, no acknowledgement will end the outage, so it ends
+    /// here and its start is returned.
     pub(crate) fn is_up(&mut self) -> Option<Duration> {
         if self.waiting.is_empty() { self.down_since.take() } else { None }
     }
 
-    /// Whether all before this batch is acknowledged.
+    /// Whether all earlier batches are acknowledged.
     pub(crate) fn is_head(&self, first: u64) -> bool {
         self.waiting.front().is_some_and(|batch| batch.first == first)
     }

@@ -24,10 +24,10 @@ use super::shared::{Backoff, Shared};
 const FETCH_VERSION: i16 = 12;
 const PARTITION_BYTES: i32 = 1 << 20;
 const ANSWER_BYTES: i32 = 16 << 20;
-/// What a batch may become when it is decompressed.
+/// The limit on a batch's decompressed size.
 const BATCH_BYTES_MAX: usize = 256 << 20;
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
-/// Between looks at ends where nothing was new.
+/// The pause after a round without new records.
 const NAP: Duration = Duration::from_millis(10);
 
 pub(crate) struct Reader {
@@ -38,15 +38,15 @@ pub(crate) struct Reader {
     scratch: Vec<u8>,
 }
 
-/// What one Fetch brought.
+/// The outcome of one Fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Step {
     Further,
     /// The pass has reached this high watermark.
     AtEnd(i64),
-    /// There is more, and none of it came.
+    /// The high watermark is higher, but no record came.
     Stuck,
-    /// The broker has nothing at this offset: the pass begins again.
+    /// The offset is out of range, so the pass restarts.
     OutOfRange,
 }
 
@@ -57,7 +57,7 @@ impl Reader {
         Self { shared, places, connection: None, backoff: Backoff::default(), scratch: Vec::new() }
     }
 
-    /// Stays at the ends of all partitions until production has ended.
+    /// Tails all partitions until production has ended.
     pub(crate) fn follow(mut self) {
         let mut passes: Vec<Pass> = self.passes();
         while !self.shared.produced.load(Ordering::Acquire) {
@@ -79,7 +79,7 @@ impl Reader {
         }
     }
 
-    /// Reads everything again and again until production has ended.
+    /// Rereads all partitions until production has ended.
     pub(crate) fn read_again_and_again(mut self) {
         let mut next = self.shared.settings.read_every;
         while !self.shared.produced.load(Ordering::Acquire) {
@@ -97,8 +97,8 @@ impl Reader {
         }
     }
 
-    /// Reads a partition from the beginning to the high watermark that it has at first; gives where that ended. Tries as
-    /// long as `going_on` says so, within what is allowed to be unavailable.
+    /// Reads a partition from its start to the first high watermark seen, and returns the end offset. Retries while
+    /// `going_on` is true, up to the limit on unavailability.
     pub(crate) fn read_whole(&mut self, partition: usize, going_on: impl Fn(&Shared) -> bool) -> Result<i64> {
         let mut pass = self.beginning(partition);
         let limit = self.shared.settings.unavailable_max;
@@ -140,15 +140,15 @@ impl Reader {
         self.shared.checker().pass(i32::try_from(partition).unwrap_or(-1))
     }
 
-    /// After a failure: another connection, perhaps to another broker.
+    /// Reconnects after a failure, perhaps to another broker.
     fn recover(&mut self) {
         self.connection = None;
         self.backoff.pause();
-        // What is known stays known where nobody can be asked.
+        // If no broker responds, the known leaders stay.
         let _ = self.places.refresh();
     }
 
-    /// One Fetch of one partition, judged.
+    /// Fetches from one partition once, and checks the response.
     fn fetch(&mut self, partition: usize, pass: &mut Pass) -> Result<Step> {
         let index = i32::try_from(partition)?;
         let from = pass.ask();
@@ -215,7 +215,7 @@ impl Reader {
         for batch in batches(bytes) {
             match batch {
                 Ok(batch) => read_batch(&self.shared.settings.format, &batch, &mut self.scratch, &mut found),
-                // Nothing behind it can be found: the offset that was to come next is what is damaged.
+                // Later batches cannot be located, so the next expected offset counts as damaged.
                 Err(error) => {
                     let next = found.last().map_or(from, |(offset, _)| offset + 1);
                     found.push((next, Err(Unreadable::Damaged(format!("a batch whose header is wrong: {error}")))));
@@ -226,21 +226,21 @@ impl Reader {
     }
 }
 
-/// How often one reading may begin again before it is given up.
+/// The most restarts of one pass.
 const RESTARTS_MAX: u32 = 3;
-/// Offsets that a damaged batch's header may claim.
+/// The most offsets that a damaged batch's header may claim.
 const DAMAGED_MAX: i64 = 100_000;
 
 fn read_batch(format: &Format, batch: &BatchView<'_>, scratch: &mut Vec<u8>, found: &mut Found) {
     let (base, last) = (batch.header.base_offset.0, batch.header.last_offset().0);
     if let Err(why) = readable(format, batch, scratch, found) {
-        // Each of its offsets is there, and none of its records.
+        // All its offsets exist, and all its records count as damaged.
         let last = last.min(base.saturating_add(DAMAGED_MAX));
         found.extend((base..=last.max(base)).map(|offset| (offset, Err(why.clone()))));
     }
 }
 
-/// Appends the records of a batch, or nothing.
+/// Appends all records of a batch, or none.
 fn readable(
     format: &Format,
     batch: &BatchView<'_>,
@@ -268,8 +268,8 @@ fn readable(
     Ok(())
 }
 
-/// Where each partition ends now: what lies before that is not judged. A topic that was just created may not be served
-/// by its leaders yet.
+/// Each partition's current end offset. Earlier records are not checked. Retries, because a new topic's leaders may not
+/// serve it yet.
 pub(crate) fn starts(places: &Places) -> Result<Vec<i64>> {
     let mut starts = Vec::with_capacity(places.partitions());
     let (began, mut backoff) = (Instant::now(), Backoff::default());

@@ -1,18 +1,18 @@
 //! The record format. Every byte can be verified from the record alone.
 //!
-//! `magic u32 | run u64 | producer u32 | partition i32 | sequence u64 | crc32c of all the rest u32 | filling`. The filling
-//! follows from the name and the size, so a reader that knows the size knows every byte; the checksum tells a damaged
-//! record from one that somebody else wrote.
+//! `magic u32 | run u64 | producer u32 | partition i32 | sequence u64 | crc32c of all the rest u32 | filling`. The
+//! filling derives from the record's identity and size, so a reader knows every byte. The checksum distinguishes a
+//! damaged record from a foreign one.
 
 use bytes::{Buf as _, BufMut as _};
 
 const MAGIC: u32 = 0x5457_4c56;
-/// Bytes in front of the filling, and so the smallest value.
+/// The header's size, which is also the smallest value.
 pub(crate) const HEAD_BYTES: usize = 32;
-/// Where the checksum lies.
+/// The checksum's position.
 const CRC_AT: usize = 28;
 
-/// Which record it is. Sequences count from 0 for each producer and partition.
+/// A record's identity. Sequences count from 0 for each producer and partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, serde::Serialize)]
 pub(crate) struct Name {
     pub(crate) producer: u32,
@@ -26,7 +26,7 @@ impl std::fmt::Display for Name {
     }
 }
 
-/// Why a value is none of ours, or not as it was written.
+/// The reason that a value is foreign or damaged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Unreadable {
     Foreign(String),
@@ -42,12 +42,12 @@ impl std::fmt::Display for Unreadable {
     }
 }
 
-/// How the records of a run are made.
+/// The record format of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Format {
-    /// Tells this run's records from those of another on the same topic.
+    /// Distinguishes this run's records from another run's on the same topic.
     pub(crate) run: u64,
-    /// Of the value.
+    /// The value's size in bytes.
     pub(crate) size: usize,
     pub(crate) keys: bool,
 }
@@ -64,7 +64,7 @@ impl Format {
         })
     }
 
-    /// Writes the value of a record into `value`, in place of what was there.
+    /// Replaces `value` with a record's value.
     pub(crate) fn value(&self, name: Name, value: &mut Vec<u8>) {
         value.clear();
         value.put_u32(MAGIC);
@@ -80,7 +80,7 @@ impl Format {
         }
     }
 
-    /// Which record this is; every byte must be as it was written. `scratch` saves an allocation per record.
+    /// Identifies a record, and checks every byte. `scratch` saves an allocation per record.
     pub(crate) fn read(
         &self,
         key: Option<&[u8]>,
@@ -113,7 +113,7 @@ impl Format {
         if head.get_u32() == checksum(value) && magic == MAGIC {
             return Ok((name, run));
         }
-        // One that carries this run's number is ours, damaged; anything else was never ours.
+        // A value with this run's id is damaged. Any other is foreign.
         if magic == MAGIC && run == self.run {
             return Err(Unreadable::Damaged(format!("what says it is {name}, with a wrong checksum")));
         }
@@ -124,13 +124,13 @@ impl Format {
     }
 }
 
-/// Of everything but the checksum itself.
+/// The checksum covers everything but itself.
 fn checksum(value: &[u8]) -> u32 {
     let (head, rest) = value.split_at_checked(CRC_AT).unwrap_or((value, &[]));
     crc32c::crc32c_append(crc32c::crc32c(head), rest.get(HEAD_BYTES - CRC_AT..).unwrap_or_default())
 }
 
-/// Bytes without a pattern, other ones for each name, until the value has its size.
+/// Pads the value to `size` with pseudorandom bytes that depend on the record's identity.
 fn fill(run: u64, name: Name, size: usize, value: &mut Vec<u8>) {
     let mut state = run ^ name.sequence.wrapping_mul(0xD1B5_4A32_D192_ED03);
     state ^= u64::from(name.producer) << 32 | u64::from(name.partition.cast_unsigned());

@@ -10,13 +10,13 @@ use super::check::Checker;
 use super::outage::Outages;
 use super::record::Format;
 
-/// What is asked of a run.
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) producers: u32,
     pub(crate) records: u64,
     pub(crate) duration: Option<Duration>,
-    /// Records per second of all producers; without it, as many as are taken.
+    /// Records per second over all producers; `None` is unlimited.
     pub(crate) rate: Option<f64>,
     pub(crate) batch_records: u64,
     pub(crate) acks: i16,
@@ -33,15 +33,15 @@ pub(crate) struct Shared {
     began: Instant,
     checker: Mutex<Checker>,
     pub(crate) outages: Mutex<Outages>,
-    /// Records that producers took upon themselves.
+    /// The records that producers have reserved.
     taken: AtomicU64,
     /// Batches that were sent more than once.
     pub(crate) retries: AtomicU64,
     pub(crate) readings: AtomicU64,
     pub(crate) disturbances: AtomicU64,
-    /// No new records.
+    /// Producers generate no more records.
     stopping: AtomicBool,
-    /// No more reading beside production.
+    /// Production has ended, which also ends the concurrent readers.
     pub(crate) produced: AtomicBool,
     failure: Mutex<Option<String>>,
     failed: AtomicBool,
@@ -74,7 +74,7 @@ impl Shared {
         self.checker.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes up to `wanted` records of those that are left to write.
+    /// Reserves up to `wanted` of the remaining records.
     pub(crate) fn take_records(&self, wanted: u64) -> u64 {
         if self.is_stopping() {
             return 0;
@@ -97,7 +97,7 @@ impl Shared {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// The first failure ends the run; the others follow from it.
+    /// Keeps the first failure, which ends the run. Later ones are its consequences.
     pub(crate) fn fail(&self, why: String) {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(why);
         self.failed.store(true, Ordering::Release);

@@ -21,20 +21,20 @@ pub(crate) struct Verdict {
     records_written: u64,
     records_acknowledged: u64,
     records_found: u64,
-    /// Reads of records that were known already, and the same.
+    /// Repeated reads that found the same record.
     records_read_again: u64,
-    /// Stand again because they were sent again, which is allowed without idempotence.
+    /// Duplicates from retries, which are allowed without idempotence.
     repeated: u64,
-    /// Stand behind later ones where no order is promised.
+    /// Reordered records, if order is not guaranteed.
     out_of_order: u64,
     requests_sent_again: u64,
     readings_from_the_beginning: u64,
     disturbances: u64,
     outages: Vec<Outage>,
-    /// Why the run ended early, or could not be judged whole.
+    /// The reasons that the run ended early or was not fully checked.
     errors: Vec<String>,
     violations: BTreeMap<Kind, u64>,
-    /// The first of them, with evidence.
+    /// The first violations, with evidence.
     evidence: Vec<Violation>,
 }
 
@@ -64,7 +64,7 @@ impl Verdict {
         }
     }
 
-    /// In one line.
+    /// The verdict in one line.
     pub(crate) fn summary(&self) -> String {
         let violations: u64 = self.violations.values().sum();
         match (violations, self.errors.first()) {

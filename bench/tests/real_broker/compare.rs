@@ -9,7 +9,7 @@ use thalweg_testkit::Program;
 
 use crate::BENCH;
 
-/// For everything that a test waits for.
+/// The limit of every wait.
 const LIMIT: Duration = Duration::from_secs(240);
 
 struct Run {
@@ -18,7 +18,7 @@ struct Run {
 
 impl Run {
     fn new() -> Self {
-        // On the target directory's file system, because the system's temporary directory may know no direct I/O.
+        // The system's temporary directory may lack direct I/O, so this is on the target directory's file system.
         Self { dir: thalweg_testkit::scratch_dir() }
     }
 
@@ -36,7 +36,7 @@ impl Run {
 
     fn lines(&self) -> Vec<serde_json::Value> {
         let text = std::fs::read_to_string(self.path("out/results.jsonl")).unwrap_or_default();
-        // The last line may be under way.
+        // The last line may be incomplete.
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
@@ -44,7 +44,7 @@ impl Run {
         self.lines().into_iter().filter(|line| line["kind"] == "row" && line["phase"] == phase).collect()
     }
 
-    /// No broker of this run, and nothing of its data.
+    /// Asserts that the run left no broker and no data.
     fn assert_clean(&self) {
         let left: Vec<_> =
             std::fs::read_dir(self.dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
@@ -52,7 +52,7 @@ impl Run {
         assert_eq!(self.processes(), Vec::<String>::new());
     }
 
-    /// Those that name this run's directory on their command line.
+    /// The processes with this run's directory on their command line.
     fn processes(&self) -> Vec<String> {
         let here = self.dir.path().display().to_string();
         let lines = std::fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
@@ -138,7 +138,7 @@ fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
 fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
     let run = Run::new();
     let dies = run.path("dies.sh");
-    // It becomes the broker, and something kills it in the middle of `idle`.
+    // The script execs the broker, and kills it during `idle`.
     let script = format!("#!/bin/sh\n(sleep 3; kill -9 $$) &\nexec '{}' \"$@\"\n", Program::Broker.path().display());
     std::fs::write(&dies, script).unwrap();
     std::fs::set_permissions(&dies, std::fs::Permissions::from_mode(0o755)).unwrap();

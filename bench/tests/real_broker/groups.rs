@@ -21,7 +21,7 @@ fn groups_form_rebalance_and_commit() {
         assert_eq!(*line, (expected.as_str(), 20), "{outcome}");
     }
     assert_eq!((shown.len(), shown[3].1), (4, 800), "{outcome}");
-    // A second run finds the topic there.
+    // A second run reuses the topic.
     let again = start(&[
         "groups",
         "--groups",
@@ -39,7 +39,7 @@ fn groups_form_rebalance_and_commit() {
     assert_eq!(again.code, Some(0), "{again}");
 }
 
-/// More members than are looked at in one go: some have their assignments before others of their group ask for one.
+/// With more members than one poll handles, some get assignments before the rest of their group has joined.
 #[test]
 fn a_group_that_forms_before_all_have_come_forms_again() {
     let broker = Broker::start(small_files().property("group.initial.rebalance.delay.ms", 0));

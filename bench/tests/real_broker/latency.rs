@@ -19,7 +19,7 @@ fn records_and_the_floor_take_turns() {
     let outcome = measured("200", path);
     assert_eq!(outcome.code, Some(0), "{outcome}");
     let lines: Vec<Value> = outcome.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    // Of each turn of twenty the first two do not count.
+    // The first two of every twenty requests are not measured.
     let told: Vec<_> = lines.iter().map(|line| (line["what"].as_str().unwrap(), line["count"].as_u64())).collect();
     assert!(
         matches!(told[..], [(record, Some(180)), (floor, Some(180))]

@@ -26,7 +26,7 @@ fn passed(outcome: &Outcome) -> Value {
     verdict
 }
 
-/// Kills the broker again and again while a run goes on, its last reading included.
+/// Kills the broker repeatedly during a run, including its final read.
 fn killed(kills_max: u64, more: &[&str]) -> Value {
     let mut broker = Broker::start(small_files());
     let mut arguments = vec!["--producers", "3", "--rate", "6000", "--duration", "6", "--unavailable-max-s", "120"];
@@ -67,7 +67,7 @@ fn a_broker_that_is_killed_keeps_its_word_to_other_producers() {
     killed(3, &["--in-flight", "4", "--acks", "1"]);
 }
 
-/// A run against a broker with a fault, which must be found as these kinds.
+/// Runs against a faulty broker, and expects these kinds of violations.
 fn found(fault: Fault, more: &[&str], kinds: &[&str]) {
     let proxy = Proxy::bind(fault);
     let broker =

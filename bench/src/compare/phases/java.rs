@@ -23,7 +23,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let metrics = produce(session, "java-1k", large, 1024, &[])?;
     session.row("java produce", "1 KiB, 6 partitions, acks=all", metrics)?;
     if session.is_durable() {
-        // What follows does not depend on it, or would take minutes.
+        // The other loads do not depend on `flush.messages`, or would take minutes.
         return Ok(());
     }
     session.create("java-small", 100, &[])?;
@@ -34,7 +34,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     from_device(session, large)
 }
 
-/// A broker that has just started reads another topic first, so that it is not its compilers that are measured.
+/// The restarted broker first serves another topic, so that the JVM is warm.
 fn from_device(session: &mut Session<'_>, records: u64) -> Result<()> {
     if session.deployment.system.kind().is_none() || !rustix::process::geteuid().is_root() {
         return session
@@ -78,7 +78,7 @@ fn consume(session: &mut Session<'_>, topic: &str, records: u64) -> Result<Metri
     Ok(metrics)
 }
 
-/// Of `500000 records sent, 104341.2 records/sec (101.90 MB/sec), 240.1 ms avg latency, …, 244 ms 50th, …, 386 ms 99th, …`.
+/// Parses `500000 records sent, 104341.2 records/sec (101.90 MB/sec), …, 244 ms 50th, …, 386 ms 99th, …`.
 fn produced(text: &str) -> Option<Metrics> {
     let line = text.lines().rev().find(|line| line.contains("99.9th"))?;
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -95,7 +95,7 @@ fn produced(text: &str) -> Option<Metrics> {
     Some(figures.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect())
 }
 
-/// Of start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s, fetch records/s.
+/// Parses the columns start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s, fetch records/s.
 fn consumed(text: &str) -> Option<Metrics> {
     let line = text.lines().find(|line| line.starts_with("20"))?;
     let fields: Vec<&str> = line.split(',').map(str::trim).collect();

@@ -13,7 +13,7 @@ use crate::compare::session::Session;
 const CASE: &str = "100 B, one at a time, acks=all";
 const LIMIT: Duration = Duration::from_secs(200);
 
-/// What a line of `latency --tsv` is of, and its figures; durations in microseconds.
+/// Parses a line of `latency --tsv` into its subject and figures. Durations are in microseconds.
 fn figures(line: &str) -> Option<(String, Metrics)> {
     let mut fields = line.split('\t').map(|field| field.split_once('='));
     let ("what", what) = fields.next()?? else { return None };
@@ -24,14 +24,14 @@ fn figures(line: &str) -> Option<(String, Metrics)> {
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.create("latency", 1, &[])?;
-    // A broker that runs already may be on another host, with another device.
+    // An `--address` broker may be on another host, with another device.
     let floor = session.deployment.broker.dir().is_some().then(|| session.bench.work.clone());
     let metrics = measure(session, "latency", "0", floor.as_deref())?;
     session.row("latency", CASE, metrics)
 }
 
-/// `partitions`: one, or `all` in turn. With `floor`, a directory on the broker's device, also what that device and the loopback
-/// interface take by themselves, in turn with the records.
+/// `partitions` is one index or `all`. With `floor`, a directory on the broker's device, the records alternate with
+/// round trips of the floor.
 pub(super) fn measure(
     session: &mut Session<'_>,
     topic: &str,
@@ -62,7 +62,7 @@ pub(super) fn measure(
     Ok(metrics)
 }
 
-/// The floor's median, and how many times that the broker's is.
+/// The floor's median, and the broker's median as a multiple of it.
 fn beside_floor(broker: &Metrics, floor: &Metrics) -> Option<Metrics> {
     let median = |metrics: &Metrics| metrics.iter().find(|(name, _)| name == "p50_us").map(|(_, value)| *value);
     let (broker, floor) = (median(broker)?, median(floor)?);

@@ -34,7 +34,7 @@ fn step(session: &mut Session<'_>, count: u64, is_base: bool) -> Result<()> {
     session.row("partitions", &format!("{count}, {load}"), metrics.clone())?;
     let name = session.deployment.system.name.clone();
     let flat = format!("{name}, {load}");
-    // Above the line what many cost, below it what one did.
+    // The ratios divide each partition count's cost by the first count's.
     let side = if is_base { Side::Theirs } else { Side::Ours };
     session.row_of("cost by partitions", &flat, &partitions_of(count), side, metrics)?;
     for (which, said) in [("0", "one of "), ("all", "over all ")] {
@@ -52,7 +52,7 @@ fn partitions_of(count: u64) -> String {
     if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") }
 }
 
-/// How long the broker with all of them takes until it serves again.
+/// The time to readiness of a broker with all these partitions.
 fn restarts(session: &mut Session<'_>, count: u64) -> Result<()> {
     for kill in [false, true] {
         if kill {

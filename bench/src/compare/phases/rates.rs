@@ -1,6 +1,6 @@
 //! Open-loop produce latency at fixed percentages of a system's maximum throughput.
 //!
-//! Ours is offered the shares of every other system's maximum, each other one those of its own.
+//! Thalweg runs at percentages of every other system's maximum. The others run at percentages of their own.
 
 use anyhow::Result;
 
@@ -47,7 +47,7 @@ fn offered_rates(session: &mut Session<'_>) -> Result<Vec<(String, u64)>> {
     Ok(cases)
 }
 
-/// Whose shares this system is offered.
+/// The maxima from which this system's rates derive.
 fn maxima(session: &mut Session<'_>) -> Result<Vec<(String, f64)>> {
     let known: Vec<_> =
         session.bench.offered(&session.deployment.system, &session.bench.maxima).into_iter().cloned().collect();
@@ -57,7 +57,7 @@ fn maxima(session: &mut Session<'_>) -> Result<Vec<(String, f64)>> {
     Ok(known)
 }
 
-/// In whole hundreds of records per second.
+/// A percentage of `maximum`, rounded to hundreds of records per second.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss, reason = "a rate")]
 pub(in crate::compare) fn share(maximum: f64, percent: u64) -> u64 {
     ((maximum * percent as f64 / 10_000.0).round() as u64).max(1) * 100

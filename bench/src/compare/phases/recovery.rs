@@ -15,7 +15,7 @@ use crate::host::now_s;
 
 const UNDER_LOAD: Duration = Duration::from_secs(3);
 const ACKNOWLEDGED: Duration = Duration::from_secs(120);
-/// Records of 1 KiB per second while it is killed.
+/// Records of 1 KiB per second at the time of the kill.
 const RATE: u64 = 10_000;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {

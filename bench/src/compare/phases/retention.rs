@@ -18,7 +18,7 @@ const PARTITIONS: u64 = 4;
 const RATE: u64 = 10_000;
 const FILLED_PCT: f64 = 80.0;
 const FILL_LIMIT: Duration = Duration::from_secs(900);
-/// What a record of 1 KiB takes in a log, with its lengths and its share of the batch's header.
+/// The log bytes of a 1 KiB record, with its framing and its share of the batch header.
 const RECORD_BYTES: u64 = 1036;
 /// With the default interval of five minutes, a short run would never meet a deletion.
 pub(super) const CHECK_INTERVAL: (&str, &str) = ("log.retention.check.interval.ms", "2000");
@@ -40,7 +40,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         return session.skip("retention", "the broker alone fills the file system: give a larger --image-mib");
     }
     fill(session, topic, disk)?;
-    // What is there now is what may stay.
+    // The current size becomes the retention limit.
     let records = records(&session.deployment.broker.bootstrap, &session.topic(topic), PARTITIONS)?;
     let records = records.context("the broker does not report its record count")?;
     let keep = records.unsigned_abs() * RECORD_BYTES / PARTITIONS;
@@ -62,7 +62,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.row("retention", &case, metrics)
 }
 
-/// As fast as it goes, and slowly near four fifths, not to go far beyond.
+/// Fills the file system to 80 %. It slows down near the target, so as not to overshoot.
 fn fill(session: &mut Session<'_>, topic: &str, disk: &Disk) -> Result<()> {
     let deadline = Instant::now() + FILL_LIMIT;
     loop {

@@ -25,8 +25,8 @@ fn describe(session: &Session<'_>, size: u32) -> String {
     format!("{size}, 6 partitions{replicas}, acks=all")
 }
 
-/// The records of 1 KiB per second that the system takes. What was found first holds for the whole comparison, so that
-/// all repetitions of `rates` are offered the same.
+/// The system's maximum in records of 1 KiB per second. The first measurement is kept, so that all repetitions of
+/// `rates` offer the same rates.
 pub(super) fn maximum(session: &mut Session<'_>) -> Result<f64> {
     match known(session) {
         Some(maximum) => Ok(maximum),
@@ -56,7 +56,7 @@ pub(super) fn closed_loop(session: &mut Session<'_>, size: u32) -> Result<Measur
     session.load(&scenario)
 }
 
-/// Latency is left out: in a closed loop it is the time that records wait in the client.
+/// Latency is omitted, because a closed loop mostly measures the wait in the client.
 pub(super) fn metrics(done: &Measured) -> Metrics {
     let mut metrics = done.throughput(Role::Produce, "");
     metrics.extend(done.refused());

@@ -8,7 +8,7 @@ use crate::compare::session::Session;
 use crate::load::scenario::{Consume, Produce};
 use crate::result::Role;
 
-/// Of each producer's transactions, which also end after [`LENGTH_MS`].
+/// Records per transaction. A transaction also ends after [`LENGTH_MS`].
 const RECORDS: u64 = 100;
 const LENGTH_MS: u64 = 20;
 

@@ -9,22 +9,22 @@ use thalweg_protocol::{ErrorCode, FetchedPartition, KafkaOffset};
 use super::lane::Lane;
 use crate::result::Role;
 
-/// Before a request that was refused as a whole is made again.
+/// The pause after a fetch fails as a whole.
 const AGAIN: Duration = Duration::from_millis(20);
 
-/// What an answer says of one partition, without its records.
+/// One partition of a fetch response, without its records.
 struct Said {
     slot: usize,
     partition: (usize, i32),
     error_code: i16,
     next: Option<i64>,
-    /// Behind the last record that may be seen.
+    /// The offset after the last visible record.
     end: i64,
     start: i64,
 }
 
 impl Lane {
-    /// Moves the position of each partition behind what the answer holds, and notes from where that is wanted.
+    /// Moves each partition's position past the response's records, and notes the first offset to count.
     pub(super) fn advance(&mut self, correlation_id: i32) -> Result<()> {
         let answer = self.fetcher.view(correlation_id)?;
         let error_code = answer.error_code;
@@ -34,7 +34,7 @@ impl Lane {
             std::thread::sleep(AGAIN);
             return Ok(());
         }
-        // Behind the walk over the answer, as that borrows the lane.
+        // These are handled after the loop, which borrows the response.
         let mut apart = Vec::new();
         for partition in answer.partitions() {
             let partition = partition.context("cannot decode a fetch response")?;
@@ -80,7 +80,7 @@ impl Lane {
         })
     }
 
-    /// A partition that was refused, or read to its end.
+    /// Handles a partition that has an error, or was read to its end.
     fn apart(&mut self, said: &Said) -> Result<()> {
         if said.error_code == 0 {
             if !self.manner.repeat {
@@ -92,7 +92,7 @@ impl Lane {
             return Ok(());
         }
         self.refused(said.error_code, &self.name(said.partition))?;
-        // Retention was faster, or the log was cut: it goes on at the start of what is there.
+        // After retention or a truncation, reading resumes at the log start.
         let lost = said.error_code == ErrorCode::OffsetOutOfRange.code();
         let position = (!lost).then(|| self.session.position(said.slot));
         self.session.remove(said.slot);

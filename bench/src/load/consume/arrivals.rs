@@ -10,23 +10,23 @@ pub(crate) struct Arrivals {
 }
 
 impl Arrivals {
-    /// Records that the broker took, in transactions that are aborted later too.
+    /// Counts acknowledged records, including those of transactions that abort later.
     pub(crate) fn acknowledge(&self, records: u64) {
         self.acknowledged.fetch_add(records, Ordering::Relaxed);
     }
 
-    /// Records of this run that came to a consumer at the tail.
+    /// Counts records of this run that reached a tail consumer.
     pub(super) fn arrive(&self, records: u64) {
         self.arrived.fetch_add(records, Ordering::Relaxed);
     }
 
-    /// Records of aborted transactions that consumers at the tail were not shown.
+    /// Counts records of aborted transactions that tail consumers skipped.
     pub(super) fn hide(&self, records: u64) {
         self.hidden.fetch_add(records, Ordering::Relaxed);
     }
 
-    /// Acknowledged records that did not arrive at the tail, when consumers there have ended. Records that arrived
-    /// without having been acknowledged (their answer was lost) may make up for some: it is a count, not a proof.
+    /// The acknowledged records that did not arrive, summed over the groups. It is a lower bound, because records whose
+    /// acknowledgement was lost also arrive.
     pub(crate) fn missing(&self, groups: u64) -> u64 {
         let [acknowledged, arrived, hidden] =
             [&self.acknowledged, &self.arrived, &self.hidden].map(|count| count.load(Ordering::Relaxed));

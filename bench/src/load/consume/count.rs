@@ -8,7 +8,7 @@ use crate::load::recorder::Tally;
 use crate::load::shared::Shared;
 use crate::result::Role;
 
-/// Which of a role's latencies a fetch that found records is.
+/// The index of `fetch` among a role's latencies.
 const fn fetch_index(role: Role) -> usize {
     match role {
         Role::Tail => 1,
@@ -19,8 +19,8 @@ const fn fetch_index(role: Role) -> usize {
 const END_TO_END: usize = 0;
 
 impl Lane {
-    /// Looks at the records that [`advance`](Self::advance) found to be wanted. They arrived at `now_ns`, when the last
-    /// byte of their answer did.
+    /// Counts the records that [`advance`](Self::advance) selected. `now_ns` is the arrival of the response's last
+    /// byte.
     pub(super) fn count(&mut self, correlation_id: i32, sent_ns: u64, now_ns: u64) -> Result<()> {
         let answer = self.fetcher.view(correlation_id)?;
         let (role, shared) = (self.manner.role, &self.shared);
@@ -29,7 +29,7 @@ impl Lane {
         for partition in answer.partitions() {
             let partition = partition.context("cannot decode a fetch response")?;
             let slot = self.session.find(partition.topic, partition.index);
-            // Taken, so that a partition which the answer names twice is not counted twice.
+            // Taking the offset avoids a double count if the response repeats a partition.
             let from = slot.and_then(|slot| self.wanted_from.get_mut(slot)).and_then(Option::take);
             let Some(from) = from else { continue };
             fetched = true;
@@ -68,8 +68,8 @@ impl Lane {
     }
 }
 
-/// Notes a record at the tail; false if it is of another run. A value that is too short to say when it was due is
-/// taken for one of this run, and has no latency.
+/// Counts a record at the tail. Returns false if it belongs to another run. A value too short for a header counts as
+/// this run's, without a latency.
 fn note_arrival(tally: &mut Tally, shared: &Shared, now_ns: u64, value: &[u8]) -> Result<bool> {
     match moment::due_unix_ns(value, shared.run_id) {
         Some(due) => {

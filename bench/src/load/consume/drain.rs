@@ -8,12 +8,12 @@ use thalweg_client::offsets::{Moment, list_offsets};
 
 use super::lane::Lane;
 
-/// What has not come by then is said to have never arrived.
+/// Records that take longer count as never arrived.
 const WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) struct Drain {
     deadline: Instant,
-    /// By slot, the offset up to which is read.
+    /// The end offset to reach, by slot.
     ends: Vec<(usize, i64)>,
 }
 
@@ -28,8 +28,8 @@ impl Drain {
 }
 
 impl Lane {
-    /// Asks where the partitions end now. Open transactions count: their markers may still be on the way, and who reads
-    /// what is committed comes to the end when they are there.
+    /// Looks up the partitions' end offsets. They include open transactions, whose end a `read_committed` consumer
+    /// reaches once their markers are written.
     pub(super) fn begin_draining(&self) -> Result<Drain> {
         let deadline = Instant::now() + WITHIN;
         let fetched = self.fetched();

@@ -16,15 +16,15 @@ use crate::load::recorder::Meter;
 use crate::load::shared::Shared;
 use crate::result::Role;
 
-/// How often a lane without partitions looks for some.
+/// How often a lane without partitions checks for new ones.
 const IDLE: Duration = Duration::from_millis(10);
 
-/// How all consumers of one kind read.
+/// The settings of all consumers of one role.
 #[derive(Clone)]
 pub(super) struct Manner {
     pub(super) role: Role,
     pub(super) limits: FetchLimits,
-    /// At a partition's end it is read from its start again.
+    /// A partition is reread from its start when its end is reached.
     pub(super) repeat: bool,
     pub(super) topics: Arc<[FetchedTopic]>,
 }
@@ -38,15 +38,15 @@ pub(super) struct Lane {
     pub(super) fetcher: Fetcher,
     pub(super) session: Session,
     pub(super) reading: Reading,
-    /// By slot: where the records that an answer holds are wanted from; `None` if they are not.
+    /// By slot, the first offset to count in the current response; `None` counts nothing.
     pub(super) wanted_from: Vec<Option<i64>>,
     pub(super) moved: Moved,
     pub(super) drain: Option<Drain>,
-    /// Lanes that came into being when partitions went to leaders without one.
+    /// The lanes that this one started for new leaders.
     pub(super) children: Vec<JoinHandle<()>>,
 }
 
-/// A request that was not answered yet.
+/// A request in flight.
 struct UnderWay {
     correlation_id: i32,
     sent_ns: u64,
@@ -94,7 +94,7 @@ impl Lane {
                 lane.shared.arrivals.hide(lane.reading.hidden());
             }
             for child in lane.children {
-                let _ = child.join(); // It has told its own failure.
+                let _ = child.join(); // The child has reported its own failure.
             }
         })
     }
@@ -136,8 +136,7 @@ impl Lane {
         Ok(self.fetcher.receive(|| wants_a_look(shared, role, drain.as_ref()))?)
     }
 
-    /// Takes an answer to pieces. Where each partition goes on is seen first, so that the broker can work on what comes
-    /// next while the records are counted here.
+    /// Handles a response. The next fetch is sent first, so that the broker works on it while the records are counted.
     fn answered(&mut self, request: &UnderWay) -> Result<Option<UnderWay>> {
         let now_ns = self.shared.now_ns();
         self.advance(request.correlation_id)?;
@@ -156,7 +155,7 @@ impl Lane {
         Ok(Some(UnderWay { correlation_id: self.fetcher.send(&request)?, sent_ns }))
     }
 
-    /// Takes over partitions that this lane's leader leads now.
+    /// Takes over the partitions that have moved to this lane's leader.
     fn take_over(&mut self) {
         for (partition, offset) in self.peers.take(self.leader) {
             self.add(partition, offset);
@@ -176,7 +175,7 @@ impl Lane {
         Ok(self.drain.as_ref().is_none_or(|drain| drain.is_done(&self.session)))
     }
 
-    /// Fails on an error that would not go away by itself; counts any other.
+    /// Counts a retriable error, and fails on any other.
     pub(super) fn refused(&self, code: i16, what: &str) -> Result<()> {
         let error = thalweg_protocol::ErrorCode::from_code(code);
         let out_of_range = thalweg_protocol::ErrorCode::OffsetOutOfRange;
@@ -192,19 +191,19 @@ impl Lane {
         })
     }
 
-    /// What a partition is called in messages.
+    /// A partition's name in messages.
     pub(super) fn name(&self, (topic, index): Partition) -> String {
         let topic = self.manner.topics.get(topic).map_or("?", |topic| topic.name.as_str());
         format!("{topic}-{index}")
     }
 
-    /// The partitions that are being fetched, by slot.
+    /// The slots of the partitions being fetched.
     pub(super) fn fetched(&self) -> BTreeMap<Partition, usize> {
         self.session.live().map(|(slot, partition)| (partition, slot)).collect()
     }
 }
 
-/// Whether something is to be done that does not wait for the answer under way.
+/// Whether the lane must stop waiting for the response in flight.
 fn wants_a_look(shared: &Shared, role: Role, drain: Option<&Drain>) -> bool {
     match (role, drain) {
         (Role::Tail, Some(drain)) => shared.has_failed() || drain.is_late(),

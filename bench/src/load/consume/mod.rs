@@ -1,7 +1,7 @@
 //! Tail and catch-up consumers.
 //!
-//! The partitions are dealt out among the consumers, without a group; each has a connection to each leader of its
-//! partitions and a thread for it, a [`Lane`](self::lane::Lane).
+//! A group's consumers split the partitions, without a coordinator. Each consumer has one [`Lane`](self::lane::Lane), a
+//! connection with its thread, per leader.
 
 mod advance;
 mod arrivals;
@@ -34,21 +34,20 @@ use super::topics::Cluster;
 use crate::client::Access;
 use crate::result::{Role, Step};
 
-/// Among what was refused: acknowledged records that did not come before the limit at the end.
+/// The key in `refused` for acknowledged records that did not arrive in time.
 const NEVER_ARRIVED: &str = "never arrived";
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A partition: its topic's place among the run's topics, and its index.
+/// A partition: the index of its topic among the run's topics, and its own index.
 type Partition = (usize, i32);
 
-/// Starts the consumers that `[tail]` and `[catch_up]` of the scenario ask for, a thread for each and each leader.
+/// Starts the scenario's consumers, with one thread per consumer and leader.
 ///
-/// It is called before the run begins and returns when those at the tail know the end of each of their partitions, so that
-/// nothing which is produced then escapes them. Those that catch up begin to read when measuring begins. They end when
-/// [`Shared::is_producing`] does: those at the tail once they have read what was written by then, within a limit of
-/// their own, those that catch up at once; and when [`Shared::has_failed`]. What fails in a thread it gives to
-/// [`Shared::fail`].
+/// It is called before the run begins, and returns when the tail consumers know their start offsets, so that they miss
+/// no record. Catch-up consumers start with the measurement, and stop when [`Shared::is_producing`] turns false. Tail
+/// consumers then read the remaining records, within a time limit. A thread reports its error to [`Shared::fail`],
+/// which stops all of them.
 pub(super) fn start(shared: &Arc<Shared>, cluster: &Arc<Cluster>) -> Result<Vec<JoinHandle<()>>> {
     let mut lanes = Vec::new();
     for (role, consume) in [(Role::Tail, &shared.scenario.tail), (Role::CatchUp, &shared.scenario.catch_up)] {
@@ -59,8 +58,8 @@ pub(super) fn start(shared: &Arc<Shared>, cluster: &Arc<Cluster>) -> Result<Vec<
     Ok(lanes.into_iter().map(Lane::spawn).collect())
 }
 
-/// Says in the result how many acknowledged records never came to the consumers at the tail. Where the run has a number
-/// that others may share, what they wrote came too, and nothing follows from the count.
+/// Adds the acknowledged records that never arrived to the result. With an explicit run id, other processes' records
+/// arrive too, so the count is skipped.
 pub(super) fn tell_missing(shared: &Shared, steps: &mut [Step]) {
     if shared.scenario.run != 0 {
         return;
@@ -73,7 +72,7 @@ pub(super) fn tell_missing(shared: &Shared, steps: &mut [Step]) {
     }
 }
 
-/// The lanes of one kind of consumers, connected, each partition at the offset from which it is read.
+/// Connects the lanes of one role, with each partition at its start offset.
 fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consume) -> Result<Vec<Lane>> {
     let topic = |topic: &super::topics::Topic| FetchedTopic { name: topic_name(&topic.name), id: topic.id };
     let manner = Manner {
@@ -116,7 +115,7 @@ fn limits(consume: &Consume) -> FetchLimits {
     }
 }
 
-/// The partitions of the consumer with this number, by leader.
+/// One consumer's partitions, by leader.
 fn dealt(cluster: &Cluster, consumer: usize, consumers: usize) -> BTreeMap<i32, Vec<Partition>> {
     let mut dealt: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();
     for (leader, partition) in led(cluster).skip(consumer).step_by(consumers) {
@@ -125,7 +124,7 @@ fn dealt(cluster: &Cluster, consumer: usize, consumers: usize) -> BTreeMap<i32, 
     dealt
 }
 
-/// Every partition behind its leader.
+/// Every partition, with its leader.
 fn led(cluster: &Cluster) -> impl Iterator<Item = (i32, Partition)> {
     cluster.topics.iter().enumerate().flat_map(|(topic, described)| {
         (0..).zip(&described.leaders).map(move |(index, leader)| (*leader, (topic, index)))
@@ -137,7 +136,7 @@ fn address(cluster: &Cluster, leader: i32) -> Result<&str> {
     address.with_context(|| format!("the address of broker {leader} is unknown"))
 }
 
-/// An offset in every partition. A partition that is new may refuse at first, so it is asked again for a while.
+/// Looks up an offset in every partition. It retries, because a new partition may return errors at first.
 fn offsets(
     access: &Access,
     cluster: &Cluster,

@@ -10,7 +10,7 @@ use super::lane::Lane;
 use super::{Partition, TIMEOUT, address};
 use crate::load::topics::Cluster;
 
-/// Before the brokers are asked again: an election takes a moment.
+/// The pause before a metadata lookup, because an election takes a moment.
 const AGAIN: Duration = Duration::from_millis(100);
 
 /// Partitions without a lane, and the offset of each; `None` is the start of the log.
@@ -33,14 +33,14 @@ impl Moved {
 }
 
 impl Lane {
-    /// Gives partitions that are without a leader to the lane of the one they have now.
+    /// Hands the partitions without a lane to their current leaders' lanes.
     pub(super) fn find_leaders(&mut self) -> Result<()> {
         let due = self.moved.take_due();
         if due.is_empty() {
             return Ok(());
         }
         let Ok(cluster) = Cluster::find(&self.shared.scenario, &self.shared.scenario.bootstrap) else {
-            // Brokers that are in the middle of an election. How long that takes is what the run shows.
+            // An election is in progress. Its duration shows in the run's figures.
             due.into_iter().for_each(|(partition, offset)| self.moved.add(partition, offset));
             return Ok(());
         };

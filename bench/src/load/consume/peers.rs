@@ -5,15 +5,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::Partition;
 
-/// A partition on its way to its leader's lane, and the offset from which it is read.
+/// A partition in transit to its leader's lane, and its fetch offset.
 pub(super) type Moving = (Partition, i64);
 
-/// By leader, what its lane is to take over.
+/// By leader, the partitions that its lane must take over.
 #[derive(Default)]
 pub(super) struct Peers(Mutex<BTreeMap<i32, Vec<Moving>>>);
 
 impl Peers {
-    /// There is a lane for this leader from now on.
+    /// Registers a lane for this leader.
     pub(super) fn join(&self, leader: i32) {
         self.lock().entry(leader).or_default();
     }

@@ -12,7 +12,7 @@ use super::Producer;
 use super::backlog::Batch;
 use super::lane::{InFlight, Lane};
 
-/// Before something is sent again, as in Kafka's client (`retry.backoff.ms`).
+/// The pause before a retry, as in Kafka's client (`retry.backoff.ms`).
 const BACKOFF_NS: u64 = 100_000_000;
 
 impl Producer {
@@ -26,7 +26,7 @@ impl Producer {
     pub(super) fn receive(&mut self, lane: usize) -> Result<()> {
         let received = self.lanes.get_mut(lane).map_or(Ok(()), Lane::receive);
         let now_ns = self.shared.now_ns();
-        // What came before an end is an answer still.
+        // Responses that arrived before a close still count.
         while let Some((request, frame)) = self.lanes.get_mut(lane).map_or(Ok(None), Lane::next_answer)? {
             self.answered(lane, request, frame, now_ns)?;
         }
@@ -36,7 +36,7 @@ impl Producer {
         }
     }
 
-    /// Without answers a request is done with when it is written.
+    /// With acks=0, a request is complete once it is written.
     pub(super) fn settle_written(&mut self, lane: usize) -> Result<()> {
         if self.awaits_answers() {
             return Ok(());
@@ -56,7 +56,7 @@ impl Producer {
         let peer = self.lanes.get(lane).map_or("", Lane::peer);
         let answer = decode::<ProduceRequest>(frame, version, request.correlation_id)
             .with_context(|| format!("the connection to {peer}"))?;
-        // In the order of their partitions; answers may come in any other.
+        // The batches are in partition order. The response may have any order.
         let mut batches: Vec<(usize, Option<Batch>)> =
             request.batches.into_iter().map(|batch| (batch.partition, Some(batch))).collect();
         for topic in &answer.responses {
@@ -77,7 +77,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Where the topic's partitions begin.
+    /// The index of the topic's first partition in the backlog.
     fn first_partition(&self, topic: &TopicProduceResponse, version: i16) -> Option<usize> {
         let index = if version >= 13 {
             self.topics_by_id.get(&topic.topic_id)
@@ -92,7 +92,7 @@ impl Producer {
         let idempotent = self.session.is_some();
         match error {
             Some(ErrorCode::None) => {}
-            // It was there already: an attempt before this one arrived, and its answer did not.
+            // An earlier attempt was written, but its response was lost.
             Some(ErrorCode::DuplicateSequenceNumber) if idempotent => {}
             Some(error) if idempotent && self.may_pass(&batch, error) => {
                 if error == ErrorCode::NotLeaderOrFollower || error == ErrorCode::UnknownTopicOrPartition {
@@ -118,7 +118,7 @@ impl Producer {
         self.acknowledged(&batch, sent_ns, now_ns)
     }
 
-    /// Whether sending again helps: the error passes, or it follows from an earlier batch's.
+    /// Whether a retry can help: the error is transient, or follows from an earlier batch's.
     fn may_pass(&self, batch: &Batch, error: ErrorCode) -> bool {
         let follows = matches!(error, ErrorCode::OutOfOrderSequenceNumber) && self.backlog.has_failed(batch.partition);
         error.is_retriable() || follows
@@ -155,7 +155,7 @@ impl Producer {
         })
     }
 
-    /// A connection ended. An idempotent producer sends again what was under way; for any other the run is over.
+    /// Handles a lost connection. An idempotent producer retries its batches in flight. Any other ends the run.
     fn lost(&mut self, lane: usize, error: anyhow::Error) -> Result<()> {
         if self.session.is_none() {
             return Err(error);

@@ -1,7 +1,7 @@
 //! The record accumulator: one open batch and a queue of closed batches per partition.
 //!
-//! Queues say which partitions have something to do, so that a round costs what is ready and not what there is: of ten
-//! thousand partitions most are idle at any moment.
+//! Queues list the partitions that have work, so that a round's cost depends on them only. With ten thousand
+//! partitions, most are idle at any moment.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 
 use crate::load::records::Due;
 
-/// A record in a batch: when it was due, and the bytes of its value.
+/// A record in a batch: its due time and its value's size.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Noted {
     pub(super) due_ns: u64,
@@ -26,7 +26,7 @@ pub(super) struct Batch {
     pub(super) bytes: Bytes,
     pub(super) records: Vec<Noted>,
     pub(super) value_bytes: usize,
-    /// Rises with each batch of the producer: the order in which they are sent again.
+    /// Increases with each batch of the producer. Retries follow this order.
     pub(super) number: u64,
 }
 
@@ -37,7 +37,7 @@ struct Open {
     number: u64,
 }
 
-/// Who an idempotent producer is to the brokers.
+/// An idempotent producer's id and epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Identity {
     pub(super) id: i64,
@@ -47,20 +47,20 @@ pub(super) struct Identity {
 
 #[derive(Default)]
 struct Partition {
-    /// Over which it goes: its leader's.
+    /// The lane of the partition's leader.
     lane: usize,
     open: Option<Open>,
-    /// The open batch has lingered long enough. It still takes records until there is room for a request: what would be gained
-    /// by closing it before, when it cannot leave, would be many small batches.
+    /// The open batch's linger time is over. It accepts records until a request can carry it, because closing it
+    /// earlier would only make many small batches.
     due: bool,
     closed: VecDeque<Batch>,
-    /// Of the next batch, as long as the identity is this one.
+    /// The next batch's sequence, for the identity stored with it.
     sequence: i32,
     identity: Option<Identity>,
     in_flight: usize,
-    /// What is to be sent again, once nothing of the partition is under way any more: in the order it had.
+    /// The batches to retry, in their original order, once none of the partition's is in flight.
     failed: Vec<Batch>,
-    /// In the list of those that are ready.
+    /// The partition is in its lane's ready list.
     listed: bool,
 }
 
@@ -71,12 +71,12 @@ pub(super) struct Backlog {
     batch_bytes: usize,
     linger_ns: u64,
     pub(super) identity: Option<Identity>,
-    /// When open batches have lingered long enough, in order; a number that is not the open batch's is of one closed before.
+    /// The linger deadlines of open batches, in order. An entry is stale if its number is not the open batch's.
     lingering: VecDeque<(u64, usize, u64)>,
     /// For each lane, the partitions with something to send.
     ready: Vec<VecDeque<usize>>,
     batches: u64,
-    /// Of values of all records that are not acknowledged.
+    /// The value bytes of all unacknowledged records.
     pub(super) held_bytes: usize,
 }
 
@@ -95,7 +95,7 @@ impl Backlog {
         }
     }
 
-    /// Whether everything that was put in has been acknowledged or given up.
+    /// Whether every record has been acknowledged or abandoned.
     pub(super) const fn is_empty(&self) -> bool {
         self.held_bytes == 0
     }
@@ -123,7 +123,7 @@ impl Backlog {
         Ok(())
     }
 
-    /// The batches that have lingered long enough are ready; with `all`, every one.
+    /// Marks the batches whose linger time is over as ready; with `all`, every batch.
     pub(super) fn note_due(&mut self, now_ns: u64, all: bool) {
         while let Some((closes_ns, index, number)) = self.lingering.front().copied() {
             if self.is_open(index, number) {
@@ -137,7 +137,7 @@ impl Backlog {
             }
             self.lingering.pop_front();
         }
-        // A long linger beside batches that are full soon: what is behind the first would pile up.
+        // With a long linger and batches that fill quickly, stale entries would pile up after the first.
         if self.lingering.len() > 2 * self.partitions.len() + 1024 {
             let mut lingering = std::mem::take(&mut self.lingering);
             lingering.retain(|(_, partition, number)| self.is_open(*partition, *number));
@@ -145,7 +145,7 @@ impl Backlog {
         }
     }
 
-    /// When the next batch has lingered long enough.
+    /// The next linger deadline.
     pub(super) fn next_due_ns(&self) -> Option<u64> {
         self.lingering.front().map(|(closes_ns, ..)| *closes_ns)
     }
@@ -175,7 +175,7 @@ impl Backlog {
         Ok(())
     }
 
-    /// From now on the partition goes over this lane.
+    /// Assigns the partition to a lane.
     pub(super) fn set_lane(&mut self, index: usize, lane: usize) {
         if self.ready.len() <= lane {
             self.ready.resize_with(lane + 1, VecDeque::new);
@@ -185,7 +185,7 @@ impl Backlog {
         }
     }
 
-    /// After leaders have changed: what is ready goes into the lists of the lanes it now has.
+    /// Rebuilds the ready lists after a leader change.
     pub(super) fn list_again(&mut self) {
         let listed: Vec<usize> = self.ready.iter_mut().flat_map(std::mem::take).collect();
         for index in listed {
@@ -213,10 +213,8 @@ impl Backlog {
         self.ready.get(lane).is_some_and(|ready| !ready.is_empty())
     }
 
-    /// The batches of one request: at most one of each partition, as many as fit, but at least one if one is ready.
-    ///
-    /// # Errors
-    /// When a batch cannot be built.
+    /// Takes the batches of one request: at most one per partition, as many as fit, and at least one if any is ready.
+    /// Fails if a batch cannot be encoded.
     pub(super) fn gather(&mut self, lane: usize, bytes_max: usize) -> Result<Vec<Batch>> {
         let mut batches: Vec<Batch> = Vec::new();
         let mut bytes = 0;
@@ -242,18 +240,18 @@ impl Backlog {
             if let Some(ready) = self.ready.get_mut(lane) {
                 ready.pop_front();
             }
-            self.list(index); // behind the others, or in the list of its new leader
+            self.list(index); // At the end of the list, or in its new leader's list.
         }
         Ok(batches)
     }
 
-    /// A batch is done with, one way or the other. Says whether what failed before it is to be sent again now.
+    /// Completes a batch, acknowledged or refused. Returns whether the partition's failed batches can now be retried.
     pub(super) fn done(&mut self, batch: &Batch) -> bool {
         self.held_bytes = self.held_bytes.saturating_sub(batch.value_bytes);
         self.landed(batch.partition)
     }
 
-    /// A batch has to be sent again. Says whether it can be: nothing else of its partition is under way.
+    /// Marks a batch for a retry. Returns whether it can be retried now, because its partition has nothing in flight.
     pub(super) fn failed(&mut self, batch: Batch) -> bool {
         let index = batch.partition;
         if let Some(partition) = self.partitions.get_mut(index) {
@@ -262,7 +260,7 @@ impl Backlog {
         self.landed(index)
     }
 
-    /// Whether an earlier batch of the partition waits to be sent again: later ones then fail because of it.
+    /// Whether an earlier batch of the partition awaits a retry, which makes later ones fail.
     pub(super) fn has_failed(&self, index: usize) -> bool {
         self.partitions.get(index).is_some_and(|partition| !partition.failed.is_empty())
     }
@@ -273,7 +271,7 @@ impl Backlog {
         partition.in_flight == 0 && !partition.failed.is_empty()
     }
 
-    /// Puts what failed in front of everything else, in the order it had.
+    /// Queues the failed batches first, in their original order.
     pub(super) fn send_again(&mut self, index: usize) {
         let Some(partition) = self.partitions.get_mut(index) else { return };
         partition.failed.sort_by_key(|batch| batch.number);
@@ -283,7 +281,7 @@ impl Backlog {
         self.list(index);
     }
 
-    /// Gives up what waits here, closed or not.
+    /// Discards the unsent batches, open or closed.
     pub(super) fn abandon(&mut self) -> Vec<Noted> {
         let mut left = Vec::new();
         for partition in &mut self.partitions {
@@ -317,7 +315,7 @@ mod tests {
         backlog.push(now_ns, TimestampMs(0), &due).unwrap();
     }
 
-    /// Partition, and when its records were due, of each batch.
+    /// The partition and the records' due times of each batch.
     fn gather(backlog: &mut Backlog) -> Vec<(usize, Vec<u64>)> {
         let batches = backlog.gather(0, usize::MAX).unwrap();
         for batch in &batches {

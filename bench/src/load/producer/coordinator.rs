@@ -1,6 +1,6 @@
 //! A producer's coordinator requests: obtaining its id, and beginning and ending transactions.
 //!
-//! These calls wait: a producer has nothing else to do meanwhile, as Kafka's own has not.
+//! These calls block. Kafka's producer also sends nothing during them.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use super::backlog::Identity;
 use crate::load::shared::Shared;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long what may pass is tried again.
+/// The time limit for retries of transient errors.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Between two attempts: Kafka's client waits as long (`retry.backoff.ms`), and less where a transaction only has to end.
+/// The pause between attempts, as in Kafka's client (`retry.backoff.ms`). It is shorter while a transaction is ending.
 const BACKOFF: Duration = Duration::from_millis(100);
 const BACKOFF_CONCURRENT: Duration = Duration::from_millis(20);
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
@@ -30,7 +30,7 @@ pub(super) struct Coordinator {
     shared: Arc<Shared>,
     transactional_id: Option<TransactionalId>,
     connection: Option<Connection>,
-    /// Produce requests add their partitions themselves, and each transaction has an epoch of its own (KIP-890).
+    /// Produce requests add their partitions, and each transaction has its own epoch (KIP-890).
     v2: bool,
 }
 
@@ -55,7 +55,7 @@ impl Coordinator {
         Ok(Identity { id: answer.producer_id.0, epoch: answer.producer_epoch, transactional })
     }
 
-    /// Only without [`is_v2`](Self::is_v2).
+    /// Needed only without [`is_v2`](Self::is_v2).
     pub(super) fn add_partitions(&mut self, who: Identity, topics: Vec<AddPartitionsToTxnTopic>) -> Result<()> {
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(self.transactional_id.clone().unwrap_or_default())
@@ -70,7 +70,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Ends the transaction; answers with who the producer is in the next one.
+    /// Ends the transaction. Returns the producer's identity for the next one.
     pub(super) fn end(&mut self, who: Identity, commit: bool) -> Result<Identity> {
         let request = EndTxnRequest::default()
             .with_transactional_id(self.transactional_id.clone().unwrap_or_default())
@@ -85,7 +85,7 @@ impl Coordinator {
         Ok(who)
     }
 
-    /// Asks until there is an answer that is final.
+    /// Retries the request until its response is final.
     fn call<Q: Request>(
         &mut self,
         request: &Q,
@@ -129,14 +129,15 @@ impl Coordinator {
         Ok(connection.call_in(request, version)?)
     }
 
-    /// A connection to whom these calls go: with transactions their coordinator, otherwise any broker.
+    /// Connects to the transaction coordinator, or to any broker without transactions.
     fn find(&mut self) -> Result<Connection> {
         let scenario = &self.shared.scenario;
         let mut connection = scenario.access.open(&scenario.bootstrap, TIMEOUT)?;
         let versions = connection.versions()?;
         let Some(id) = &self.transactional_id else { return Ok(connection) };
         versions.pick(ApiKey::FindCoordinator, 1..=6).context(NotServed)?;
-        // Before the coordinator is looked for: that alone creates a topic, and then says nothing about what is missing.
+        // This check comes first, because FindCoordinator creates a topic, and its error would not name the missing
+        // API.
         versions.pick(ApiKey::EndTxn, 0..=5).context(NotServed)?;
         let found = coordinator::find(&mut connection, Key::Transaction(id))?;
         let mut connection = scenario.access.open(&found.address, TIMEOUT)?;
@@ -145,7 +146,7 @@ impl Coordinator {
     }
 }
 
-/// Trying again does not help.
+/// A permanent error: the broker lacks an API.
 #[derive(Debug)]
 struct NotServed;
 

@@ -15,13 +15,13 @@ use crate::client::Access;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const READ_BYTES: usize = 64 << 10;
 
-/// A request under way.
+/// A request in flight.
 pub(super) struct InFlight {
     pub(super) correlation_id: i32,
     pub(super) sent_ns: u64,
-    /// In the order of their partitions.
+    /// The batches, in partition order.
     pub(super) batches: Vec<Batch>,
-    /// Bytes handed to the connection when its last one is.
+    /// The connection's byte count at the end of this request.
     ends_at: u64,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Lane {
     out: VecDeque<Bytes>,
     queued: u64,
     written: u64,
-    /// What is read at once, so that it is not cleared each time.
+    /// The read buffer, kept so that it is not zeroed for each read.
     buffer: Box<[u8]>,
     came: BytesMut,
     under_way: VecDeque<InFlight>,
@@ -68,7 +68,7 @@ impl Lane {
         self.under_way.len()
     }
 
-    /// What is worth waking up for.
+    /// The events to poll for.
     pub(super) fn interest(&self) -> PollFlags {
         if self.out.is_empty() && !self.has_buffered_output() { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT }
     }
@@ -80,7 +80,7 @@ impl Lane {
         self.out.push_back(frame);
     }
 
-    /// Writes what the socket takes.
+    /// Writes as much as the socket accepts.
     pub(super) fn flush(&mut self) -> Result<()> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         while let Some(frame) = self.out.front_mut() {
@@ -105,7 +105,7 @@ impl Lane {
         self.stream.as_ref().is_some_and(Transport::has_buffered_output)
     }
 
-    /// The next request that is written whole: where nobody answers, all there is to wait for.
+    /// The next fully written request. With acks=0, that completes it.
     pub(super) fn next_written(&mut self) -> Option<InFlight> {
         let written = self.under_way.front().is_some_and(|request| request.ends_at <= self.written);
         // The last request counts only once TLS has passed all of it to the socket.
@@ -113,7 +113,7 @@ impl Lane {
         if written { self.under_way.pop_front() } else { None }
     }
 
-    /// Reads what has come.
+    /// Reads the available bytes.
     pub(super) fn receive(&mut self) -> Result<()> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         loop {
@@ -134,7 +134,7 @@ impl Lane {
         }
     }
 
-    /// The next answer that has come whole, and the request it is to.
+    /// The next complete response, with its request.
     pub(super) fn next_answer(&mut self) -> Result<Option<(InFlight, Bytes)>> {
         let frame =
             thalweg_client::frame::split(&mut self.came).with_context(|| format!("the connection to {}", self.peer))?;
@@ -148,7 +148,7 @@ impl Lane {
         &self.peer
     }
 
-    /// Gives the connection up; answers with the batches that were under way.
+    /// Closes the connection. Returns the batches that were in flight.
     pub(super) fn give_up(&mut self) -> Vec<Batch> {
         self.stream = None;
         self.out.clear();

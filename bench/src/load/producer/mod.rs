@@ -27,11 +27,11 @@ use super::shared::Shared;
 use super::topics::Cluster;
 use crate::result::Role;
 
-/// Records taken from the schedule before answers are looked at again: their arrival is noted when they are.
+/// The most records generated between two polls. It bounds the delay of a response's timestamp.
 const TAKEN_AT_ONCE: usize = 250;
-/// The longest sleep: the end of the run and failures are looked at so often.
+/// The longest sleep between two checks for the run's end and for failures.
 const NAP_NS: u64 = 20_000_000;
-/// How long the end waits for the answers under way.
+/// The time to wait for outstanding responses after the end.
 const DRAIN_NS: u64 = 10_000_000_000;
 
 pub(super) struct Producer {
@@ -43,22 +43,22 @@ pub(super) struct Producer {
     lanes: Vec<Lane>,
     session: Option<Session>,
     meter: Arc<Meter>,
-    /// Topic and partition of each entry of the backlog, and where each topic's begin.
+    /// The topic and partition of each backlog entry, and the index of each topic's first entry.
     partitions: Vec<(usize, i32)>,
     firsts: Vec<usize>,
     topics_by_name: HashMap<String, usize>,
     topics_by_id: HashMap<uuid::Uuid, usize>,
     requests: i32,
-    /// When partitions are to be sent again, in order.
+    /// The partitions' retry times, in order.
     retries: VecDeque<(u64, usize)>,
-    /// Since when a leader cannot be reached, or is not the one it was.
+    /// The time since which a leader is unreachable or has changed.
     lost_ns: Option<u64>,
     last_loss: Option<anyhow::Error>,
     next_attempt_ns: u64,
 }
 
 impl Producer {
-    /// Connects, and introduces itself to the brokers.
+    /// Connects to the leaders, and gets a producer id if it needs one.
     pub(super) fn new(shared: &Arc<Shared>, index: u32, cluster: Cluster) -> Result<Self> {
         let produce = shared.scenario.produce.clone().context("the scenario has no producers")?;
         let session = Session::begin(shared, index)?;
@@ -110,7 +110,7 @@ impl Producer {
                     return self.give_up(now_ns);
                 }
             } else if over {
-                self.backlog.abandon(); // what waits here was never asked for by a schedule
+                self.backlog.abandon(); // A closed loop does not count unsent records.
                 if now_ns >= self.shared.plan.ends_ns() + DRAIN_NS {
                     return Ok(());
                 }
@@ -137,11 +137,11 @@ impl Producer {
         }
     }
 
-    /// Takes what the schedule has until now; without a schedule, what there is room for.
+    /// Takes the records that are due; in a closed loop, as many as fit.
     fn take_due(&mut self, now_ns: u64) -> Result<()> {
         let at = TimestampMs(i64::try_from(self.shared.unix_ns(now_ns) / 1_000_000)?);
         for _ in 0..TAKEN_AT_ONCE {
-            // Memory is bounded, the schedule is not: what finds no room is taken later, and was due when it was due.
+            // A record that does not fit is taken later, and keeps its due time.
             if self.is_full() {
                 return Ok(());
             }
@@ -163,14 +163,14 @@ impl Producer {
         self.backlog.held_bytes >= (self.produce.buffer_mib as usize) << 20
     }
 
-    /// Everything of the transaction is acknowledged.
+    /// Ends the transaction, after all its records are acknowledged.
     fn end_transaction(&mut self) -> Result<()> {
         let Some(session) = &mut self.session else { return Ok(()) };
         let asked_ns = self.shared.now_ns();
         let due_ns = session.end()?;
         self.backlog.identity = Some(session.identity);
         let now_ns = self.shared.now_ns();
-        // It counts for what its records count for, however late it is.
+        // The commit counts for the same step as its records, however late it is.
         let counts_ns = due_ns.filter(|_| self.records.is_open_loop()).unwrap_or(now_ns);
         self.meter.note(|tally| {
             tally.at(now_ns, counts_ns)?;
@@ -179,7 +179,7 @@ impl Producer {
         })
     }
 
-    /// Sleeps until something is due, or something came: the next record, a batch that has lingered, an answer.
+    /// Sleeps until the next record, linger deadline or response.
     fn rest(&mut self, now_ns: u64, takes_none: bool) -> Result<()> {
         let next = if takes_none || self.is_full() { None } else { self.records.next_due_ns() };
         let retry = self.retries.front().map(|(at_ns, _)| *at_ns);
@@ -215,7 +215,7 @@ impl Producer {
         Ok(())
     }
 
-    /// At the end of an open loop: what is not acknowledged by now counts as refused.
+    /// Ends an open loop. Records that are still unacknowledged count as refused.
     fn give_up(&mut self, now_ns: u64) -> Result<()> {
         let under_way: Vec<_> = self.lanes.iter_mut().flat_map(Lane::give_up).collect();
         let noted = under_way.into_iter().flat_map(|batch| batch.records);

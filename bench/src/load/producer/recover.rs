@@ -6,18 +6,18 @@ use super::Producer;
 use super::lane::Lane;
 use crate::load::topics::Cluster;
 
-/// How long an idempotent producer looks for its leaders before the run is over.
+/// An idempotent producer ends the run after this time without its leaders.
 const PATIENCE_NS: u64 = 30_000_000_000;
 const BETWEEN_ATTEMPTS_NS: u64 = 100_000_000;
 
 impl Producer {
-    /// A lane for each leader, and each partition on its leader's.
+    /// Opens a lane per leader, and assigns each partition to its leader's lane.
     pub(super) fn connect(&mut self) -> Result<()> {
         for (broker, peer) in self.cluster.brokers.clone() {
             let place = self.lanes.iter().position(|lane| lane.broker == broker);
             match place.and_then(|place| self.lanes.get_mut(place)) {
                 Some(lane) if lane.stream().is_some() && lane.peer() == peer => {}
-                // Nothing is under way on it: what was, went into what is to be sent again.
+                // The lane has nothing in flight, because its batches were marked for a retry.
                 Some(lane) if lane.stream().is_none() => {
                     *lane = Lane::open(&self.shared.scenario.access, broker, &peer)?
                 }
@@ -35,7 +35,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Looks for leaders that were lost, and lets partitions go on whose time has come.
+    /// Looks up lost leaders, and resumes the partitions whose backoff is over.
     pub(super) fn retry(&mut self, now_ns: u64) -> Result<()> {
         if let Some(lost_ns) = self.lost_ns
             && now_ns >= self.next_attempt_ns
@@ -62,7 +62,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Any broker that is known may say who leads now.
+    /// Asks any known broker for the current leaders.
     fn find_leaders(&mut self) -> Result<()> {
         let scenario = &self.shared.scenario;
         let known = std::iter::once(&scenario.bootstrap).chain(self.cluster.brokers.values());

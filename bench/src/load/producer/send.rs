@@ -17,7 +17,7 @@ const TIMEOUT_MS: i32 = 30_000;
 const TOPIC_IDS: i16 = 13;
 
 impl Producer {
-    /// Sends what is ready, to each leader as much as may be under way.
+    /// Sends the ready batches, up to each leader's limit on requests in flight.
     pub(super) fn send_ready(&mut self) -> Result<()> {
         for lane in 0..self.lanes.len() {
             while self.may_send(lane) {
@@ -36,7 +36,7 @@ impl Producer {
     }
 
     fn send(&mut self, lane: usize, mut batches: Vec<Batch>) -> Result<()> {
-        // Answers are matched by this order.
+        // Responses are matched by this order.
         batches.sort_unstable_by_key(|batch| batch.partition);
         if let Some(session) = &mut self.session {
             let (partitions, cluster) = (&self.partitions, &self.cluster);
@@ -59,7 +59,7 @@ impl Producer {
 
     pub(super) fn produce_version(&self, lane: usize) -> Result<i16> {
         let (least, most) = self.session.as_ref().map_or((3, 13), super::Session::produce_versions);
-        // Where the broker did not say a topic's id, it goes by its name.
+        // Topics are named if the broker reported no topic id.
         let most = if self.topics_by_id.contains_key(&uuid::Uuid::nil()) { most.min(TOPIC_IDS - 1) } else { most };
         let lane = self.lanes.get(lane).context("there is no such connection")?;
         Ok(lane.versions.pick(ApiKey::Produce, least..=most)?)

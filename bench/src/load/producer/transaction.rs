@@ -25,15 +25,15 @@ pub(super) struct Session {
 
 struct Transaction {
     ends_ns: u64,
-    /// When its last record was due.
+    /// The due time of its last record.
     due_ns: u64,
     records: u64,
-    /// Partitions that the coordinator knows of, where Produce requests do not tell it.
+    /// The partitions added at the coordinator. Unused if Produce requests add them.
     added: HashSet<usize>,
 }
 
 impl Session {
-    /// `None` where producers are not idempotent.
+    /// Returns `None` for producers without idempotence.
     pub(super) fn begin(shared: &Arc<Shared>, index: u32) -> Result<Option<Self>> {
         let Some(produce) = shared.scenario.produce.as_ref().filter(|produce| produce.idempotent) else {
             return Ok(None);
@@ -57,7 +57,7 @@ impl Session {
         self.transactional_id.clone()
     }
 
-    /// Versions of Produce that go with how transactions are done.
+    /// The Produce versions that fit the transaction protocol.
     pub(super) const fn produce_versions(&self) -> (i16, i16) {
         match (self.identity.transactional, self.coordinator.is_v2()) {
             (true, true) => (12, 13),
@@ -66,7 +66,7 @@ impl Session {
         }
     }
 
-    /// A record goes into the transaction, which begins with it if none is under way.
+    /// Adds a record to the transaction, and begins one if none is open.
     pub(super) fn took(&mut self, now_ns: u64, due_ns: u64) {
         if self.identity.transactional {
             let ends_ns = now_ns + self.length_ns;
@@ -77,7 +77,7 @@ impl Session {
         }
     }
 
-    /// Whether the transaction takes no more and is to end.
+    /// Whether the transaction has reached a limit and must end.
     pub(super) fn is_due(&self, now_ns: u64) -> bool {
         self.open.as_ref().is_some_and(|open| now_ns >= open.ends_ns || open.records >= self.records_max)
     }
@@ -90,7 +90,7 @@ impl Session {
         self.open.as_ref().map(|open| open.ends_ns)
     }
 
-    /// Before batches are sent: adds their partitions to the transaction, where the requests do not.
+    /// Adds the batches' partitions to the transaction before they are sent, unless Produce requests do that.
     pub(super) fn add(&mut self, batches: &[Batch], names: impl Fn(usize) -> Option<(String, i32)>) -> Result<()> {
         if self.coordinator.is_v2() {
             return Ok(());
@@ -110,7 +110,7 @@ impl Session {
         self.coordinator.add_partitions(self.identity, topics.collect()).context("adding partitions to a transaction")
     }
 
-    /// Ends the transaction, all of whose records are acknowledged; answers with when the last of them was due.
+    /// Ends the transaction, whose records are all acknowledged. Returns the due time of the last one.
     pub(super) fn end(&mut self) -> Result<Option<u64>> {
         let due_ns = self.open.take().map(|open| open.due_ns);
         let commit = self.random.below(100) >= self.abort_percent;

@@ -9,17 +9,17 @@ use super::totals::Totals;
 use crate::load::plan::{Place, Plan, SECOND_NS};
 use crate::result::Role;
 
-/// Latencies held before the totals take them: a meter is some tens of KiB.
+/// The most buffered latencies. A meter then takes some tens of KiB.
 const SAMPLES_MAX: usize = 2048;
 
 pub(crate) struct Meter(Mutex<Tally>);
 
-/// What has been noted since the totals took the last. All of it is of one second and one place.
+/// The measurements since the last flush to the totals. All belong to one second and one place.
 pub(crate) struct Tally {
     role: Role,
     plan: Arc<Plan>,
     totals: Arc<Mutex<Totals>>,
-    /// Moments of which `held.place` is true.
+    /// The period in which `held.place` applies.
     bounds: (u64, u64),
     held: Held,
 }
@@ -30,7 +30,7 @@ pub(super) struct Held {
     pub(super) place: Place,
     pub(super) records: u64,
     pub(super) bytes: u64,
-    /// By index: nanoseconds, and how many took so long.
+    /// Per latency index: pairs of nanoseconds and count.
     pub(super) samples: [Vec<(u64, u64)>; 3],
     pub(super) refused: BTreeMap<String, u64>,
 }
@@ -40,7 +40,7 @@ impl Meter {
         Self(Mutex::new(Tally { role, plan, totals, bounds: (0, 0), held: Held::default() }))
     }
 
-    /// Notes what came at one time. The lock is the thread's own but for a moment in each second.
+    /// Records measurements. Another thread takes the lock only once per second.
     pub(crate) fn note(&self, note: impl FnOnce(&mut Tally) -> Result<()>) -> Result<()> {
         note(&mut self.lock())
     }
@@ -55,8 +55,8 @@ impl Meter {
 }
 
 impl Tally {
-    /// What is noted from here on came at `now_ns` and counts for what `counts_ns` lies in: in an open loop the moment
-    /// when it was due, otherwise when it came.
+    /// Sets the time of the following measurements. `now_ns` selects their second, and `counts_ns` their step. That is
+    /// the due time in an open loop, and otherwise the arrival.
     pub(crate) fn at(&mut self, now_ns: u64, counts_ns: u64) -> Result<()> {
         let second = now_ns / SECOND_NS;
         let same = (self.bounds.0..self.bounds.1).contains(&counts_ns) && second == self.held.second;
@@ -71,13 +71,13 @@ impl Tally {
         Ok(())
     }
 
-    /// `bytes` are those of values.
+    /// `bytes` counts value bytes.
     pub(crate) fn records(&mut self, records: u64, bytes: u64) {
         self.held.records += records;
         self.held.bytes += bytes;
     }
 
-    /// A latency by its index in [`latencies`](super::latencies), as often as `count`.
+    /// Records a latency `count` times. `index` refers to [`latencies`](super::latencies).
     pub(crate) fn latency(&mut self, index: usize, nanoseconds: u64, count: u64) {
         let Some(samples) = self.held.samples.get_mut(index) else { return };
         match samples.last_mut() {
@@ -86,7 +86,7 @@ impl Tally {
         }
     }
 
-    /// Records (of consumers: requests) that failed, by the broker's error.
+    /// Counts failed records by error; for consumers, failed requests.
     pub(crate) fn refused(&mut self, error: &str, records: u64) {
         match self.held.refused.get_mut(error) {
             Some(so_far) => *so_far += records,

@@ -1,8 +1,8 @@
 //! Collects the measurements of all threads of a run.
 //!
-//! Each thread has a [`Meter`]: a small buffer behind a lock that nobody else wants, emptied into the totals when it is
-//! full, when a second is over, and by who watches the run. So a record costs no shared lock, and memory is bounded
-//! whatever the rate: one histogram per step and latency, and one per second that is not over yet.
+//! Each thread has a [`Meter`], a small buffer with an uncontended lock. It is flushed to the totals when it is full
+//! and after each second, so a record takes no shared lock. Memory is bounded at any rate: one histogram per step and
+//! latency, and one per unfinished second.
 
 mod meter;
 mod totals;
@@ -17,7 +17,7 @@ use super::plan::{Plan, SECOND_NS};
 use crate::report::hlog::{HlogFile, HlogWriter};
 use crate::result::{Role, Step};
 
-/// The latencies of a flow, in the order of their indices. The first is what its seconds show.
+/// A flow's latencies, by index. The per-second rows show the first.
 pub(crate) const fn latencies(role: Role) -> &'static [&'static str] {
     match role {
         Role::Produce => &["latency", "service", "commit"],
@@ -32,14 +32,14 @@ pub(crate) struct Recorder {
     meters: Mutex<Vec<Arc<Meter>>>,
 }
 
-/// How far a flow is, for who watches.
+/// A flow's figures for the progress line.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Progress {
     pub(crate) role: Role,
-    /// In the last second that is over.
+    /// The records of the last full second.
     pub(crate) records: u64,
     pub(crate) p99_us: f64,
-    /// Since measuring began.
+    /// The refusals since the measurement began.
     pub(crate) refused: u64,
 }
 
@@ -49,12 +49,12 @@ impl Recorder {
         Self { plan, totals, meters: Mutex::default() }
     }
 
-    /// From here on each second's histograms are written there when it is over.
+    /// Writes each later second's histograms to this log.
     pub(crate) fn log_to(&self, hlog: HlogWriter<HlogFile>) {
         self.lock_totals().log_to(hlog);
     }
 
-    /// For one thread.
+    /// Creates a thread's meter.
     pub(crate) fn meter(&self, role: Role) -> Arc<Meter> {
         let meter = Arc::new(Meter::new(role, Arc::clone(&self.plan), Arc::clone(&self.totals)));
         self.lock_totals().add_flow(role);
@@ -62,13 +62,13 @@ impl Recorder {
         meter
     }
 
-    /// Ends the seconds that are over; says how the last one was.
+    /// Closes the elapsed seconds. Returns the figures of the last one.
     pub(crate) fn turn_seconds(&self, now_ns: u64) -> Result<Vec<Progress>> {
         self.empty_meters()?;
         self.lock_totals().fold(now_ns / SECOND_NS)
     }
 
-    /// All steps that began before the end.
+    /// Returns all steps that began before the end.
     pub(crate) fn finish(&self, ended_ns: u64) -> Result<Vec<Step>> {
         self.empty_meters()?;
         self.lock_totals().steps(ended_ns)
@@ -93,7 +93,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// A second of warm-up, two that are measured; then two at another rate, of which one is measured not at all.
+    /// Two steps, each with one unmeasured and two measured seconds.
     fn recorder() -> Recorder {
         let produce = Produce { steps: vec![10, 20], ..Produce::default() };
         let scenario =
@@ -118,7 +118,7 @@ mod tests {
         note(500, 501);
         note(1500, 1502);
         note(1600, 1700);
-        note(2900, 3100); // late: of the first step, in the second's second
+        note(2900, 3100); // Late: it counts for the first step, in a second of the next.
         note(4500, 4505);
         let steps = recorder.finish(6000 * MS).unwrap();
         assert_eq!(steps.iter().map(|step| step.offered_records_s).collect::<Vec<_>>(), [Some(10.0), Some(20.0)]);
@@ -155,7 +155,7 @@ mod tests {
                 recorder.turn_seconds(ms * MS).unwrap();
             }
         }
-        // One that was held up: its second is told already, so it shows in the next.
+        // A delayed measurement whose second is closed shows in the next second.
         recorder.turn_seconds(3000 * MS).unwrap();
         meters[0].note(|tally| tally.at(2999 * MS, 2999 * MS).map(|()| tally.records(1, 1))).unwrap();
         let flow = recorder.finish(6000 * MS).unwrap().remove(0).flows.remove(0);

@@ -16,7 +16,7 @@ use crate::result::{Flow, Latency, Role, Second, Step, micros};
 pub(super) struct Totals {
     plan: Arc<Plan>,
     flows: BTreeMap<Role, Vec<StepTally>>,
-    /// Seconds before this one are told: what comes for them late shows in this one.
+    /// Earlier seconds are closed. Their late measurements show in this one.
     open_second: u64,
     hlog: Option<HlogWriter<HlogFile>>,
 }
@@ -58,7 +58,7 @@ impl Totals {
         step.map_or(Ok(()), |step| step.add(second, held))
     }
 
-    /// Tells the seconds before this one; answers with the last of them.
+    /// Closes the seconds before `before`. Returns the figures of the last one.
     pub(super) fn fold(&mut self, before: u64) -> Result<Vec<Progress>> {
         self.log(before)?;
         let mut progress = Vec::new();
@@ -76,7 +76,7 @@ impl Totals {
         Ok(progress)
     }
 
-    /// Writes the seconds that are about to be told, in the order of time.
+    /// Logs the seconds that are about to be closed, in time order.
     fn log(&mut self, before: u64) -> Result<()> {
         let Some(hlog) = &mut self.hlog else { return Ok(()) };
         for second in self.open_second..before {
@@ -119,7 +119,7 @@ impl Totals {
     }
 }
 
-/// Tells one second of all steps: of the one it lies in, even if nothing came.
+/// Closes one second in all steps. The step that contains it gets a row even without records.
 fn tell(plan: &Plan, steps: &mut [StepTally], second: u64) -> Option<Second> {
     let at_ns = second * SECOND_NS;
     let now = (at_ns < plan.ends_ns()).then(|| plan.place(at_ns).step);
@@ -189,7 +189,7 @@ impl StepTally {
         for (index, (name, histogram)) in latencies(role).iter().zip(&self.latencies).enumerate() {
             let latency = match histogram {
                 Some(histogram) => Latency::of(histogram)?,
-                // The flow's first is always there, so that who reads needs no case for it.
+                // The first latency is always present, which spares readers a special case.
                 None if index == 0 => Latency::of(&Latency::empty()?)?,
                 None => continue,
             };

@@ -27,7 +27,7 @@ impl KeySource {
         Self { kind, key: vec![0; produce.key_bytes as usize] }
     }
 
-    /// The key of the record with this number: a number itself, its last byte last.
+    /// The key of record `number`. A key is a big-endian number.
     pub(crate) fn next(&mut self, number: u64, random: &mut Random) -> Option<&[u8]> {
         let number = match &self.kind {
             Kind::None => return None,

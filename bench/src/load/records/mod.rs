@@ -20,10 +20,10 @@ use super::moment;
 use super::scenario::Spread;
 use super::shared::Shared;
 
-/// One producer's share of the run's records: of `producers`, each takes every so-manieth.
+/// One producer's share of the run's records. The producers take turns in the numbering.
 pub(crate) struct Records {
     shared: Arc<Shared>,
-    /// Without it as many as there is room for.
+    /// `None` in a closed loop.
     schedule: Option<Schedule>,
     index: u64,
     producers: u64,
@@ -37,10 +37,10 @@ pub(crate) struct Records {
     payload: Payload,
     spread: Spread,
     batch_bytes: usize,
-    /// Where each topic's partitions begin in the list of all, and how many it has.
+    /// Each topic's first index in the list of all partitions, and its partition count.
     topics: Vec<(usize, usize)>,
     partitions: usize,
-    /// Where the next record goes that has no key, and how many bytes of records went there.
+    /// The partition for records without a key, and the bytes sent to it so far.
     partition: usize,
     sticky_bytes: usize,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Due<'a> {
 }
 
 impl Records {
-    /// `topics` are the numbers of partitions of each.
+    /// `topics` has each topic's partition count.
     pub(crate) fn new(shared: &Arc<Shared>, index: u32, topics: &[usize]) -> Option<Self> {
         let produce = shared.scenario.produce.as_ref()?;
         let mut partitions = 0;
@@ -97,12 +97,12 @@ impl Records {
         self.limit.is_some_and(|limit| self.number() >= limit)
     }
 
-    /// When the next record is due: in a closed loop at once, and `None` behind the last.
+    /// The next record's due time, which is 0 in a closed loop; `None` after the last record.
     pub(crate) fn next_due_ns(&self) -> Option<u64> {
         if self.is_open_loop() { self.next_due_ns } else { (!self.is_exhausted()).then_some(0) }
     }
 
-    /// Passes over the next record of the schedule; answers with when it was due.
+    /// Skips the next record of the schedule. Returns its due time.
     pub(crate) fn skip(&mut self) -> Option<u64> {
         let due_ns = self.next_due_ns?;
         self.taken += 1;
@@ -124,7 +124,7 @@ impl Records {
         let key = self.keys.next(number, &mut self.random);
         let partition = match (self.spread, key) {
             (Spread::Key, Some(key)) => {
-                // Topics in turn; within one, each key has its partition.
+                // Topics take turns. Within a topic, the key selects the partition.
                 let topic = usize::try_from(self.taken).unwrap_or(0) % self.topics.len().max(1);
                 let (first, count) = self.topics.get(topic).copied().unwrap_or((0, 1));
                 first + partition_for_key(key, count)
@@ -134,7 +134,7 @@ impl Records {
                 std::mem::replace(&mut self.partition, next)
             }
             (Spread::Batch | Spread::Key, _) => {
-                // As KIP-794 has it: on to the next when a batch's bytes went to this one, in however many batches.
+                // As in KIP-794, the partition changes after one batch size of bytes, in any number of batches.
                 let partition = self.partition;
                 self.sticky_bytes += size;
                 if self.sticky_bytes >= self.batch_bytes {

@@ -3,24 +3,23 @@
 use super::random::Random;
 use crate::load::moment;
 
-/// Bytes from which every value is cut.
+/// The size of the pool from which all values are sliced.
 const POOL_BYTES: usize = 1 << 20;
 
-/// Values, each a different cut of the same bytes, with a head of its own.
+/// Generates values: different slices of one pool, each with its own header.
 pub(crate) struct Payload {
     pool: Vec<u8>,
     at: usize,
-    /// What the last value's head took the place of.
+    /// The pool bytes that the last value's header overwrote.
     covered: Option<[u8; moment::LEN]>,
 }
 
 impl Payload {
-    /// Values up to `size_max` bytes. `compressible` is the share of them, in per cent, that a compressor should get rid
-    /// of.
+    /// Values have up to `size_max` bytes. Compression should remove `compressible` per cent of them.
     pub(crate) fn new(size_max: usize, compressible: u8, seed: u64) -> Self {
         let mut random = Random::new(seed);
         let mut pool = Vec::with_capacity(POOL_BYTES + size_max);
-        // Runs of 64 bytes: long enough for every codec to see that they are all alike.
+        // Runs of 64 equal bytes are long enough for every codec to compress.
         while pool.len() < POOL_BYTES + size_max {
             if random.below(100) < u64::from(compressible) {
                 pool.extend_from_slice(&[b' '; 64]);
@@ -31,14 +30,14 @@ impl Payload {
         Self { pool, at: 0, covered: None }
     }
 
-    /// The next value; where it is long enough, it begins with this head.
+    /// The next value. It begins with `head` if it is long enough.
     pub(crate) fn next(&mut self, size: usize, head: &[u8; moment::LEN]) -> &[u8] {
-        // The head is written into the pool and taken out again, so that no value is copied before it is in its batch.
+        // The header is written into the pool and later restored, so that a value is copied only into its batch.
         let head_before = self.pool.get_mut(self.at..).and_then(|cut| cut.first_chunk_mut());
         if let (Some(place), Some(covered)) = (head_before, self.covered.take()) {
             *place = covered;
         }
-        // A step that is prime to the pool's size, so that cuts do not repeat soon.
+        // The step is coprime to the pool's size, so that slices repeat rarely.
         self.at = (self.at + 4099) % POOL_BYTES;
         let cut = self.pool.get_mut(self.at..self.at + size).unwrap_or_default();
         self.covered = cut.first_chunk_mut().map(|place| std::mem::replace(place, *head));

@@ -1,27 +1,27 @@
 //! The open-loop send schedule. A slow broker does not delay it.
 //!
-//! An open loop measures from here. A broker that stalls does not slow the schedule down: what should have been sent
-//! meanwhile is late, and its latency says so (no coordinated omission).
+//! Latency counts from these due times. Records that were due during a broker's stall are therefore measured as late,
+//! which avoids coordinated omission.
 
 use crate::load::plan::Plan;
 
-/// One step's records: a rate that is reached after a ramp and then held.
+/// One step's records: a ramp, then a constant rate.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct Piece {
-    /// Number of its first record.
+    /// The number of its first record.
     first: u64,
     begins_ns: u64,
     records_per_ns: f64,
     ramp_ns: f64,
 }
 
-/// The records of all producers together, numbered from 0.
+/// The records of all producers, numbered from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Schedule {
     pieces: Vec<Piece>,
-    /// How many there are in all.
+    /// The total number of records.
     records: u64,
-    /// The piece that the last record asked for lies in: numbers are asked for in order.
+    /// The piece of the last lookup. Lookups are in increasing order.
     at: usize,
 }
 
@@ -41,13 +41,14 @@ impl Schedule {
             let ramp_ns = if step == 0 { ramp_ns as f64 } else { 0.0 };
             let length_ns = (stretch.ends_ns - stretch.begins_ns) as f64;
             pieces.push(Piece { first, begins_ns: stretch.begins_ns, records_per_ns, ramp_ns });
-            // Half of the ramp is lost. What falls onto the end by rounding belongs to the next.
+            // The ramp sends half as many records as the full rate. A record rounded onto the end belongs to the next
+            // step.
             first += (((length_ns - ramp_ns / 2.0) * records_per_ns) - 1e-6).ceil() as u64;
         }
         Some(Self { pieces, records: first, at: 0 })
     }
 
-    /// When this record is due; `None` behind the last one.
+    /// A record's due time; `None` after the last record.
     pub(crate) fn due_ns(&mut self, number: u64) -> Option<u64> {
         if number >= self.records {
             return None;
@@ -68,7 +69,7 @@ impl Piece {
     )]
     fn due_ns(&self, number: u64) -> u64 {
         let number = (number - self.first) as f64;
-        // While it rises, the rate's integral is a parabola; behind it half of the ramp is lost.
+        // During the ramp, the record count is a parabola. After it, the count lags by half the ramp.
         let in_ramp = self.records_per_ns * self.ramp_ns / 2.0;
         let since_ns = if number < in_ramp {
             (2.0 * self.ramp_ns * number / self.records_per_ns).sqrt()

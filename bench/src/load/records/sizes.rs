@@ -5,7 +5,7 @@ use crate::load::scenario::Size;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Sizes {
-    /// Bytes, and the sum of the weights so far.
+    /// Each size in bytes, with the cumulative weight.
     steps: Vec<(usize, u64)>,
     total: u64,
 }

@@ -1,17 +1,17 @@
 //! The Zipf distribution: the k-th of `count` items is 1/k as frequent as the first.
 //!
-//! By rejection from the integral of 1/x (Hörmann and Derflinger, "Rejection-inversion to generate variates from monotone
-//! discrete distributions"): constant time and memory, whatever `count` is.
+//! It samples by rejection from the integral of 1/x, in constant time and memory (Hörmann and Derflinger,
+//! "Rejection-inversion to generate variates from monotone discrete distributions").
 
 use super::random::Random;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Zipf {
     count: f64,
-    /// The area under 1/x from which points are drawn: from just enough to hold the first thing to the end of the last.
+    /// The bounds of the sampled area under 1/x, from the first item to the end of the last.
     from: f64,
     until: f64,
-    /// How far below a thing's number a point may lie and be taken without a further look.
+    /// A point at most this far below an item's number is accepted without the exact test.
     surely: f64,
 }
 
@@ -22,7 +22,7 @@ impl Zipf {
         Self { count, from: 1.5_f64.ln() - 1.0, until: (count + 0.5).ln(), surely: 2.0 - (2.5_f64.ln() - 0.5).exp() }
     }
 
-    /// From 0, which is the most frequent.
+    /// An item's index. Item 0 is the most frequent.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 1 to the count")]
     pub(crate) fn next(&self, random: &mut Random) -> u64 {
         loop {

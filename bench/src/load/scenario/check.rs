@@ -7,13 +7,13 @@ use anyhow::{Result, bail};
 
 use super::{Acks, Consume, Keys, Produce, STEPS_MAX, Scenario, Size, Spread};
 
-/// Rates beyond this are a slip of the hand.
+/// A higher rate is a typing error.
 const RATE_MAX: u64 = 100_000_000;
-/// Names of partitions are held for each producer.
+/// Each producer keeps state for every partition.
 const PARTITIONS_MAX: i64 = 200_000;
 
 impl Scenario {
-    /// Fills in what follows from the rest, and refuses what cannot be.
+    /// Fills in implied values, and refuses invalid ones.
     pub(crate) fn checked(mut self) -> Result<Self> {
         if self.name.is_empty() {
             self.name = Self::default().name;
@@ -113,7 +113,7 @@ fn check_sizes(produce: &mut Produce) -> Result<()> {
     Ok(())
 }
 
-/// As Kafka's `ProducerConfig` refuses it.
+/// Applies the rules of Kafka's `ProducerConfig`.
 fn check_transactions(produce: &mut Produce) -> Result<()> {
     produce.idempotent |= produce.transactional;
     if produce.idempotent && produce.in_flight > 5 {

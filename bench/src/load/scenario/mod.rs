@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::produce::{Acks, Keys, Produce, Size, Spread};
 use crate::client::Access;
 
-/// The steps of one run: each has histograms of its own.
+/// The most steps of a run. Each has its own histograms.
 pub(crate) const STEPS_MAX: usize = 100;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -27,14 +27,14 @@ pub(crate) struct Scenario {
     #[serde(skip)]
     pub(crate) access: Access,
     pub(crate) warmup_s: u64,
-    /// Of each further step, what is not counted.
+    /// The unmeasured time of each step after the first.
     pub(crate) settle_s: u64,
-    /// Of each step, what is measured.
+    /// The measured time of each step.
     pub(crate) duration_s: u64,
     pub(crate) ramp_s: u64,
-    /// Milliseconds since 1970 at which to begin; 0 is at once.
+    /// The start time in Unix milliseconds; 0 starts at once.
     pub(crate) start_at_ms: u64,
-    /// In each record's head: several processes with the same number count each other's records. 0 is a random one.
+    /// The run id in each record's header; 0 picks a random one. Processes with the same id count each other's records.
     pub(crate) run: u32,
     pub(crate) topics: Topics,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,13 +68,13 @@ impl Default for Scenario {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Topics {
-    /// Of several, the beginning of their names.
+    /// The topic's name, or the prefix of several.
     pub(crate) name: String,
     pub(crate) count: u32,
-    /// Of each.
+    /// Partitions per topic.
     pub(crate) partitions: i32,
     pub(crate) replication: i16,
-    /// Create what is missing; what exists is used as it is.
+    /// Creates missing topics. Existing topics are used unchanged.
     pub(crate) create: bool,
     pub(crate) config: BTreeMap<String, String>,
 }
@@ -93,7 +93,7 @@ impl Default for Topics {
 }
 
 impl Topics {
-    /// Their names: one is called as it is, several are numbered.
+    /// The topics' names. Several are numbered.
     pub(crate) fn names(&self) -> Vec<String> {
         match self.count {
             1 => vec![self.name.clone()],
@@ -115,7 +115,7 @@ pub(crate) struct Consume {
     pub(crate) fetch_max_bytes: i32,
     pub(crate) partition_max_bytes: i32,
     pub(crate) read_committed: bool,
-    /// Of those that catch up: at the end they begin again from the start. Filled in by the check.
+    /// Whether catch-up consumers restart at the end. Validation fills in the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) repeat: Option<bool>,
 }
@@ -136,7 +136,7 @@ impl Default for Consume {
 }
 
 impl Scenario {
-    /// Reads a file; it is not checked before the flags are in.
+    /// Reads a file. Validation follows after the flags are applied.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let text = thalweg_protocol::java_text::decode(&bytes);
@@ -148,7 +148,7 @@ impl Scenario {
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        /// Tells a name that is given from one that is not.
+        /// Detects whether the file has a name.
         #[derive(Deserialize)]
         struct Named {
             name: Option<String>,
@@ -158,7 +158,7 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Rates in records per second, one for each step; a single `None` without one.
+    /// The rate of each step in records per second; a single `None` without a rate.
     pub(crate) fn rates(&self) -> Vec<Option<u64>> {
         let Some(produce) = &self.produce else { return vec![None] };
         if produce.steps.is_empty() { vec![produce.rate] } else { produce.steps.iter().copied().map(Some).collect() }

@@ -8,16 +8,16 @@ use thalweg_protocol::records::Compression;
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Produce {
     pub(crate) producers: u32,
-    /// Records per second of all producers together; without it and without steps a closed loop.
+    /// Records per second over all producers. Without it and `steps`, the run is a closed loop.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rate: Option<u64>,
-    /// Rates that are offered one after the other.
+    /// Rates that are offered in sequence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) steps: Vec<u64>,
     /// Ends a closed loop after this many records, over all producers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) records: Option<u64>,
-    /// A way to write one size; the check turns it into `sizes`.
+    /// A shorthand for one size. Validation turns it into `sizes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) size: Option<u32>,
     pub(crate) sizes: Vec<Size>,
@@ -27,7 +27,7 @@ pub(crate) struct Produce {
     pub(crate) keys: Keys,
     pub(crate) key_count: u64,
     pub(crate) key_bytes: u32,
-    /// Filled in by the check.
+    /// Validation fills in the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) spread: Option<Spread>,
     pub(crate) batch_bytes: u32,
@@ -71,7 +71,7 @@ impl Default for Produce {
     }
 }
 
-/// Of values, and how often it comes beside the others.
+/// A value size, and its relative frequency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Size {
@@ -104,17 +104,17 @@ pub(crate) enum Spread {
     Key,
 }
 
-/// Who must have a record before it is acknowledged.
+/// The acknowledgement level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Acks {
     All,
     Leader,
-    /// Nobody: there is no answer.
+    /// The broker sends no response.
     None,
 }
 
 impl Acks {
-    /// As a Produce request says it.
+    /// The value in a Produce request.
     pub(crate) const fn code(self) -> i16 {
         match self {
             Self::All => -1,
@@ -145,7 +145,7 @@ impl Serialize for Acks {
 
 impl<'de> Deserialize<'de> for Acks {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        /// Both `"all"` and `1` are natural to write.
+        /// Accepts both `"all"` and `1`.
         #[derive(Deserialize)]
         #[serde(untagged)]
         enum Written {

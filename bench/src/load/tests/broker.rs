@@ -26,7 +26,7 @@ use crate::result::RunResult;
 
 pub(super) const PARTITIONS: i32 = 3;
 
-/// What the broker does with a Produce request, given the time since its connection's first.
+/// Chooses the reaction to a Produce request, from the time since the connection's first one.
 type Behaviour = Arc<dyn Fn(Duration) -> Deed + Send + Sync>;
 
 pub(super) enum Deed {
@@ -35,7 +35,7 @@ pub(super) enum Deed {
     Hang(Duration),
     Garbage,
     Close,
-    /// Takes the records, and closes without an answer.
+    /// Appends the records, and closes without a response.
     TakeAndClose,
 }
 
@@ -51,16 +51,16 @@ pub(super) struct FakeBroker {
     pub(super) state: Arc<Mutex<State>>,
 }
 
-/// What it was told.
+/// The state that the requests have built.
 #[derive(Default)]
 pub(super) struct State {
     pub(super) topics: BTreeMap<String, i32>,
     pub(super) configs: BTreeMap<String, String>,
-    /// Headers of the batches that were taken, by topic and partition.
+    /// The headers of the appended batches, by topic and partition.
     pub(super) log: BTreeMap<(String, i32), Vec<BatchHeader>>,
     pub(super) duplicates: usize,
     pub(super) out_of_order: usize,
-    /// Partitions of the transaction that is open, of all that ended, and how those ended.
+    /// The partitions of the open transaction and of all ended ones, and their outcomes.
     added: BTreeSet<(String, i32)>,
     pub(super) ends: Vec<bool>,
     busy: bool,
@@ -83,7 +83,7 @@ impl FakeBroker {
         let state = Arc::new(Mutex::new(State::default()));
         let port = i32::from(address.port());
         let seen = Arc::clone(&state);
-        // Ends with the test's process.
+        // The thread ends with the test process.
         std::thread::spawn(move || {
             for stream in listener.incoming() {
                 let (behaviour, state) = (Arc::clone(&behaviour), Arc::clone(&seen));
@@ -127,7 +127,7 @@ impl Serving {
         }
     }
 
-    /// `None` ends the connection.
+    /// `None` closes the connection.
     fn answer(&self, stream: &mut TcpStream, mut frame: Bytes, began: &mut Option<Instant>) -> Option<Bytes> {
         let head = parse_head(&mut frame).unwrap();
         let (id, version) = (head.correlation_id, head.api_version);
@@ -193,10 +193,10 @@ impl Serving {
         Some(self.take(request, code))
     }
 
-    /// Looks at the batches as a broker would, and keeps them unless there is an error.
+    /// Checks the batches as a broker would, and appends them unless there is an error.
     fn take(&self, request: ProduceRequest, code: ErrorCode) -> ProduceResponse {
         let transactional = request.transactional_id.is_some();
-        // Backwards: nobody says that answers come in the order of the request.
+        // The order is reversed, because a response need not follow the request's order.
         let topics = request.topic_data.into_iter().rev().map(|topic| {
             let partitions = topic.partition_data.into_iter().rev().map(|partition| {
                 let records = partition.records.unwrap();
@@ -215,7 +215,7 @@ impl Serving {
         ProduceResponse::default().with_responses(topics.collect())
     }
 
-    /// As `ProducerStateManager` checks it, without its memory of the last five batches: the log is the memory.
+    /// Checks sequences as `ProducerStateManager` does, but against the whole log instead of the last five batches.
     fn append(&self, place: (String, i32), header: BatchHeader) -> ErrorCode {
         let mut state = self.state.lock().unwrap();
         if header.attributes.is_transactional() {
@@ -272,7 +272,7 @@ impl Serving {
             |index| MetadataResponsePartition::default().with_partition_index(index).with_leader_id(BrokerId(1));
         let topics = request.topics.as_ref().unwrap().iter().map(|asked| {
             let name = asked.name.clone().unwrap();
-            // `t` was there before.
+            // Topic `t` always exists.
             let count = match self.state.lock().unwrap().topics.get(name.as_str()) {
                 Some(count) => *count,
                 None if name.as_str() == "t" => PARTITIONS,
@@ -326,7 +326,7 @@ impl Serving {
         let mut state = self.state.lock().unwrap();
         assert_eq!((request.producer_id, request.producer_epoch), (ProducerId(7), state.epoch));
         assert!(!state.added.is_empty(), "a transaction without records is not ended");
-        // Asked for the first time while the one before is not written whole.
+        // The first such request arrives while the previous transaction is still completing.
         if state.ends.len() == 1 && !std::mem::replace(&mut state.busy, true) {
             return EndTxnResponse::default().with_error_code(ErrorCode::ConcurrentTransactions.code());
         }

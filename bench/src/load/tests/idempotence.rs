@@ -7,7 +7,7 @@ use super::*;
 
 const RATE: [&str; 6] = ["--rate", "2000", "--warmup", "0", "--duration", "2"];
 
-/// What each partition's log holds is every record once, in order: the broker saw to the order of the numbers.
+/// The number of records in all logs. The broker's sequence checks ensure that each is there once and in order.
 fn records(broker: &FakeBroker) -> i32 {
     let state = broker.state.lock().unwrap();
     state.log.values().flatten().map(|batch| batch.records_count).sum()
@@ -31,7 +31,7 @@ fn a_lost_connection_loses_and_doubles_nothing() {
 fn what_passes_is_sent_again_in_order() {
     let requests = AtomicUsize::new(0);
     let broker = FakeBroker::with(Transactions::V1, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
-        // While it hangs others follow, so that the refusal that comes next has something behind it.
+        // More requests queue up during the hang, so that the next refusal has batches after it.
         n if n % 40 == 4 => Deed::Hang(Duration::from_millis(30)),
         n if n % 40 == 5 => Deed::Refuse(ErrorCode::NotEnoughReplicas),
         n if n % 40 == 25 => Deed::Refuse(ErrorCode::NotLeaderOrFollower),
@@ -54,7 +54,7 @@ fn what_does_not_pass_ends_an_idempotent_run() {
 #[test]
 fn transactions_end_by_count_and_by_time_and_some_are_aborted() {
     for transactions in [Transactions::V1, Transactions::V2] {
-        // The last ones are asked for behind the end, and count all the same.
+        // The last commits are requested after the end, and still count.
         let held_up = Duration::from_millis(1900)..Duration::from_millis(2100);
         let deed = move |since| {
             if held_up.contains(&since) { Deed::Hang(Duration::from_millis(200)) } else { Deed::Acknowledge }

@@ -20,7 +20,7 @@ fn flow(result: &RunResult) -> &Flow {
 
 #[test]
 fn a_stall_shows_in_the_percentiles_of_all_who_should_have_been_sent_meanwhile() {
-    // A fifth of a second in two: a tenth of all records is late by up to that.
+    // A stall of 0.2 s in 2 s delays a tenth of the records by up to that time.
     let stall = Duration::from_millis(200);
     let stalled = std::sync::atomic::AtomicBool::new(false);
     let broker = FakeBroker::start(move |since| {
@@ -35,7 +35,7 @@ fn a_stall_shows_in_the_percentiles_of_all_who_should_have_been_sent_meanwhile()
     let latency = flow(&report).latencies["latency"].us;
     assert!(latency.p50 < 50_000.0, "{latency:?}");
     assert!(latency.max > 190_000.0, "{latency:?}");
-    // A closed loop would have one late record in thousands: its p99 would show nothing.
+    // A closed loop would have one late record in thousands, which its p99 would miss.
     assert!((150_000.0..400_000.0).contains(&latency.p99), "{latency:?}");
     assert!(
         flow(&report).latencies["service"].us.p90 < 150_000.0,
@@ -64,7 +64,7 @@ fn without_a_rate_it_sends_as_fast_as_it_is_answered_and_stops_in_time() {
     let flags = ["--warmup", "0", "--duration", "1", "--in-flight", "1", "--batch-bytes", "1000", "--buffer-mib", "1"];
     let (report, failure) = broker.run(&flags);
     assert_eq!(failure, None);
-    // A request each 10 ms at most, with a batch of ten records for each of three partitions.
+    // At most one request per 10 ms, with a batch of ten records for each of three partitions.
     assert!((300..=3300).contains(&flow(&report).records), "{}", flow(&report).records);
     assert!(began.elapsed() < Duration::from_secs(15), "what waits at the end is sent or given up");
 }

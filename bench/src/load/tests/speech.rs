@@ -18,12 +18,12 @@ pub(in crate::load) fn read(stream: &mut TcpStream) -> Option<Bytes> {
     Some(frame.into())
 }
 
-/// What a server of another protocol would say.
+/// Responds like a server of another protocol.
 pub(in crate::load) fn talk_garbage(stream: &mut TcpStream) {
     let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
 }
 
-/// The versions served, from and to.
+/// Takes each API's lowest and highest version.
 pub(in crate::load) fn api_versions(served: &[(ApiKey, i16, i16)]) -> ApiVersionsResponse {
     let served = served.iter().map(|(api, min, max)| {
         ApiVersion::default().with_api_key(*api as i16).with_min_version(*min).with_max_version(*max)
@@ -31,7 +31,7 @@ pub(in crate::load) fn api_versions(served: &[(ApiKey, i16, i16)]) -> ApiVersion
     ApiVersionsResponse::default().with_api_keys(served.collect())
 }
 
-/// A broker on this machine.
+/// A broker on localhost.
 pub(in crate::load) fn broker(id: i32, port: i32) -> MetadataResponseBroker {
     let host = StrBytes::from_static_str("127.0.0.1");
     MetadataResponseBroker::default().with_node_id(BrokerId(id)).with_host(host).with_port(port)

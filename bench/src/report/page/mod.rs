@@ -63,7 +63,7 @@ pub(crate) fn page(runs: &[Named<'_>], limits: Option<&Limits>) -> Result<String
     Ok(out)
 }
 
-/// Each once, with whose it is unless it is everyone's.
+/// Writes each note once. A note names its runs unless it applies to all.
 fn put_notes(out: &mut String, runs: &[Named<'_>]) {
     let mut said: Vec<(&str, Vec<&str>)> = Vec::new();
     for (run, note) in runs.iter().flat_map(|run| notes(run.result).into_iter().map(move |note| (run, note))) {
@@ -104,7 +104,7 @@ pub(crate) fn described(host: &Host) -> String {
     format!("{cpu}, {cores} cores, {memory_mib} MiB, {kernel}")
 }
 
-/// Equal machines once, with their number.
+/// The distinct hosts, with their counts.
 pub(crate) fn grouped(hosts: &[Host]) -> Vec<(&Host, usize)> {
     let mut groups: Vec<(&Host, usize)> = Vec::new();
     for host in hosts {
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn with_a_probe_tables_say_how_far_from_the_limit() {
         let page = page(&named(&[sample::steady("x")]), Some(&sample::limits())).unwrap();
-        // Median and p90 of the floor are 100 and 150 µs, those of the run 248 and 288.
+        // The floor's p50 and p90 are 100 and 150 µs, and the run's are 248 and 288.
         let row = "<tr class=\"limit\"><td class=\"l\"></td><td class=\"l\">× of the limit</td><td></td><td></td>\
                    <td>2.48</td><td>1.92</td><td>1.48</td><td>7.4</td><td></td><td>28.9</td></tr>";
         let found = page.lines().find(|line| line.starts_with("<tr class=\"limit\">"));

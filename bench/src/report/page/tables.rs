@@ -9,7 +9,7 @@ use crate::report::units::{count, digits, duration};
 use crate::report::xml::escape;
 use crate::result::{Flow, Percentiles, Role, RunResult, Step};
 
-/// Of each run, step and flow the figures that are looked at first.
+/// The main figures of each run, step and flow.
 pub(super) fn overview(runs: &[Named<'_>]) -> String {
     let mut out = String::from(
         "<div class=\"scroll\"><table><thead><tr><th class=\"l\">run</th><th>offered</th><th class=\"l\">flow</th>\
@@ -49,7 +49,7 @@ fn put_overview(out: &mut String, run: &str, step: &Step, flow: &Flow) {
     let _ = writeln!(out, "<td>{refused}</td></tr>");
 }
 
-/// All that is known of one step.
+/// All figures of one step.
 pub(super) fn step(run: &RunResult, number: usize, step: &Step, limits: Option<&Limits>) -> String {
     let place = if run.steps.len() > 1 { format!("Step {number} of {}: ", run.steps.len()) } else { String::new() };
     let mut out = format!("<h3>{place}offered {}, measured {} s</h3>\n", step.offered(), digits(step.measured_s));
@@ -72,7 +72,7 @@ pub(super) fn step(run: &RunResult, number: usize, step: &Step, limits: Option<&
     out
 }
 
-/// With the floor under the first of them.
+/// The floor's row follows the first latency's.
 fn put_latencies(out: &mut String, flow: &Flow, floor: Option<&Micros>) {
     let first = flow.first_latency().map(|(name, _)| name);
     for (name, latency) in &flow.latencies {

@@ -10,13 +10,13 @@ pub(crate) use self::scale::Unit;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Plot {
-    /// Its file's name, without the ending.
+    /// The file name, without its extension.
     pub(crate) stem: String,
     pub(crate) title: String,
     pub(crate) x: Axis,
     pub(crate) y: Axis,
     pub(crate) lines: Vec<Line>,
-    /// Parts of the x axis that stand back: what was not counted.
+    /// The unmeasured ranges of the x axis, drawn shaded.
     pub(crate) shaded: Vec<(f64, f64)>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Axis {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Line {
     pub(crate) label: String,
-    /// Of the palette; lines that belong together share one.
+    /// An index into the palette. Related lines share one.
     pub(crate) colour: usize,
     pub(crate) stroke: Stroke,
     /// A dot at each point.
@@ -53,7 +53,7 @@ impl Line {
 }
 
 impl Plot {
-    /// None when there is nothing to see.
+    /// `None` if the plot is empty.
     fn worthwhile(self) -> Option<Self> {
         self.lines.iter().any(|line| line.points.iter().any(Option::is_some)).then_some(self)
     }
@@ -72,8 +72,8 @@ impl Plot {
         }
     }
 
-    /// Latencies that differ by more than a factor of eight are on a logarithmic axis: on a linear one the tail would press
-    /// everything else to the floor.
+    /// Latencies that span more than a factor of eight get a logarithmic axis. On a linear one, the tail would flatten
+    /// the rest.
     fn y_scale(&self) -> Scale {
         let (low, high) = ends(self.points().map(|(_, y)| y));
         if self.y.unit == Unit::Microseconds && low > 0.0 && high / low > 8.0 {

@@ -8,7 +8,7 @@ use crate::report::names::{Named, latency_title};
 use crate::report::units::count;
 use crate::result::{Role, Step};
 
-/// More lines than a reader tells apart; tables have the rest.
+/// A reader cannot tell more lines apart. The tables have the rest.
 const LINES_MAX: usize = 16;
 
 pub(crate) fn plots(runs: &[Named<'_>]) -> Result<Vec<Plot>> {
@@ -25,7 +25,7 @@ pub(crate) fn plots(runs: &[Named<'_>]) -> Result<Vec<Plot>> {
     Ok(plots)
 }
 
-/// Of the latency of that name, or of the flow's first.
+/// Plots the named latency, or the flow's first.
 fn by_percentile(runs: &[Named<'_>], role: Role, name: Option<&str>) -> Result<Option<Plot>> {
     let (mut lines, mut title, mut left_out) = (Vec::new(), "latency", false);
     for (at_run, run) in runs.iter().enumerate() {
@@ -58,8 +58,8 @@ fn by_percentile(runs: &[Named<'_>], role: Role, name: Option<&str>) -> Result<O
     Ok(plot.worthwhile())
 }
 
-/// Of several runs each has its colour, the same in every plot, and strokes tell its steps apart. The steps of a single run have
-/// colours. A second round of the palette has the next stroke.
+/// With several runs, each has one colour in all plots, and its steps differ in stroke. With a single run, the steps
+/// differ in colour. The stroke also changes when the palette repeats.
 fn look(runs: &[Named<'_>], at_run: usize, at_step: usize) -> (usize, Stroke) {
     let (colour, step) = if runs.len() > 1 { (at_run, at_step) } else { (at_step, 0) };
     let stroke = match (step + colour / svg::COLOURS) % 4 {
@@ -71,7 +71,7 @@ fn look(runs: &[Named<'_>], at_run: usize, at_step: usize) -> (usize, Stroke) {
     (colour, stroke)
 }
 
-/// What tells a run's step from the others in the same plot.
+/// A label that is unique among the plot's runs and steps.
 fn line_label(runs: &[Named<'_>], run: &Named<'_>, step: &Step) -> String {
     let rate = step.offered_records_s.map_or("closed loop".to_owned(), |rate| format!("{} records/s", count(rate)));
     match (runs.len(), run.result.steps.len()) {
@@ -121,7 +121,7 @@ fn throughput_over_time(runs: &[Named<'_>], role: Role) -> Option<Plot> {
     over_time(runs, role, "throughput", ("records/s".to_owned(), Unit::PerSecond), lines)
 }
 
-/// One line for all that were offered the same, in grey.
+/// The offered rates: one grey line if all runs share them, and otherwise one line per run.
 fn offered(runs: &[Named<'_>]) -> Vec<Line> {
     let points: Vec<Points> = runs.iter().map(|run| Clock::of(run.result).offered(run.result)).collect();
     let lines: Vec<Line> = match points.split_first() {
@@ -140,7 +140,7 @@ fn offered(runs: &[Named<'_>]) -> Vec<Line> {
 fn over_time(runs: &[Named<'_>], role: Role, what: &str, (y, unit): (String, Unit), lines: Vec<Line>) -> Option<Plot> {
     let mut uncounted = runs.iter().map(|run| Clock::of(run.result).uncounted(run.result));
     let mut shaded = uncounted.next().unwrap_or_default();
-    // Only what no run counted.
+    // Only ranges that no run measured are shaded.
     uncounted.for_each(|others| shaded.retain(|part| others.contains(part)));
     let hint = if shaded.is_empty() { "" } else { "; grey: not counted" };
     let plot = Plot {
@@ -154,7 +154,7 @@ fn over_time(runs: &[Named<'_>], role: Role, what: &str, (y, unit): (String, Uni
     plot.worthwhile()
 }
 
-/// Only where the rate climbs. What was achieved is on the x axis: at the broker's limit the line goes up and not on.
+/// Drawn only for runs with steps. The x axis has the achieved rate, so the line turns upwards at the broker's limit.
 fn throughput_against_latency(runs: &[Named<'_>], role: Role) -> Option<Plot> {
     if !runs.iter().any(|run| run.result.steps.len() > 1) {
         return None;
@@ -236,7 +236,7 @@ mod tests {
         let labels: Vec<_> = plots[0].lines.iter().map(|line| line.label.as_str()).collect();
         assert_eq!(labels, ["ours, p99", "ours, p50", "theirs, p99", "theirs, p50"]);
         assert_eq!(plots[1].lines.len(), 6);
-        // Both were offered the same, which is said once.
+        // Both runs have the same offered rate, which gets one line.
         let labels: Vec<_> = plots[3].lines.iter().map(|line| line.label.as_str()).collect();
         assert_eq!(labels, ["ours", "theirs", "offered"]);
     }

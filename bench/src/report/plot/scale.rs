@@ -2,13 +2,13 @@
 
 use crate::report::units::{count, digits, duration};
 
-/// What an axis shows, and so how its values are written.
+/// An axis's quantity, which decides how its values are formatted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Unit {
     Microseconds,
     PerSecond,
     Seconds,
-    /// 1/(1-p), as HdrHistogram's plots have it: each decade is one nine more.
+    /// 1/(1-p), as in HdrHistogram's plots: each decade adds a nine.
     Nines,
 }
 
@@ -23,7 +23,7 @@ impl Unit {
     }
 }
 
-/// `99.9 %` of 1000.
+/// Formats 1000 as `99.9 %`.
 fn percentile(nines: f64) -> String {
     let places = (nines.log10().round() - 2.0).clamp(0.0, 12.0);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "0 to 12")]
@@ -39,7 +39,7 @@ pub(crate) struct Scale {
 }
 
 impl Scale {
-    /// Holds all values; from zero when they come near it.
+    /// A scale that covers all values. It starts at zero if they come near it.
     pub(super) fn linear(low: f64, high: f64) -> Self {
         let low = if low > 0.0 && low < high * 0.7 { 0.0 } else { low };
         let high = if high > low { high } else { low + 1.0 };
@@ -47,19 +47,19 @@ impl Scale {
         Self { log: false, low: (low / step).floor() * step, high: (high / step).ceil() * step }
     }
 
-    /// Holds all values, which are greater than zero; ends at one, two or five of a power of ten.
+    /// A scale that covers all values, which must be positive. Its ends are 1, 2 or 5 times a power of ten.
     pub(super) fn log(low: f64, high: f64) -> Self {
         let below = mantissas(low).rev().find(|round| *round <= low * 1.000_001).unwrap_or(low);
         let above = mantissas(high).find(|round| *round >= high * 0.999_999).unwrap_or(high);
         Self { log: true, low: below, high: if above > below { above } else { below * 10.0 } }
     }
 
-    /// With the ends as they are.
+    /// A scale with unrounded ends.
     pub(super) fn exact(log: bool, low: f64, high: f64) -> Self {
         Self { log, low, high: if high > low { high } else { low + 1.0 } }
     }
 
-    /// 0 at the axis' beginning, 1 at its end.
+    /// A value's position: 0 at the start of the axis, 1 at its end.
     pub(super) fn place(self, value: f64) -> f64 {
         let on = |value: f64| if self.log { value.log10() } else { value };
         (on(value) - on(self.low)) / (on(self.high) - on(self.low))
@@ -72,7 +72,7 @@ impl Scale {
             let first = (self.low / step).ceil();
             return (0..20).map(|n| (first + f64::from(n)) * step).filter(|t| *t <= self.high + step * 1e-6).collect();
         }
-        // Decades alone would leave a short axis bare.
+        // A short axis needs more ticks than one per decade.
         let every = if self.high / self.low > 2000.0 { 3 } else { 1 };
         let (first, last) = (decade(self.low), decade(self.high));
         let all = (first..=last).flat_map(|exponent| [1.0, 2.0, 5.0].map(|m| m * 10f64.powi(exponent)));
@@ -85,13 +85,13 @@ fn decade(value: f64) -> i32 {
     (value.log10() + 1e-9).floor() as i32
 }
 
-/// The round values around one, in order.
+/// The round values around `value`, in order.
 fn mantissas(value: f64) -> impl DoubleEndedIterator<Item = f64> {
     let exponent = decade(value);
     [(1.0, 0), (2.0, 0), (5.0, 0), (1.0, 1)].into_iter().map(move |(m, more)| m * 10f64.powi(exponent + more))
 }
 
-/// One, two or five of a power of ten, so that about six fit.
+/// 1, 2 or 5 times a power of ten, so that about six steps fit in `span`.
 fn round_step(span: f64) -> f64 {
     let rough = span / 6.0;
     mantissas(rough).find(|step| *step >= rough).unwrap_or(rough)

@@ -9,10 +9,10 @@ use crate::result::{Role, RunResult, Second};
 
 pub(super) type Points = Vec<Option<(f64, f64)>>;
 
-/// More than a plot has room for.
+/// A plot has no room for more points.
 const POINTS_MAX: usize = 1000;
 
-/// Latency in microseconds over 1/(1-p), as far as there are records that say something.
+/// Latency in microseconds over 1/(1-p), up to the highest percentile that the record count supports.
 #[expect(clippy::cast_precision_loss, reason = "an hour in nanoseconds is far below 2^53")]
 pub(super) fn percentiles(of: &Histogram<u64>) -> Points {
     let end = of.len() as f64;
@@ -21,11 +21,11 @@ pub(super) fn percentiles(of: &Histogram<u64>) -> Points {
     if of.is_empty() { Points::new() } else { nines.map(point).map(Some).collect() }
 }
 
-/// Where each step of a run stands in a plot over time: steps come one behind the other, and second 0 of the first is 0.
+/// The position of each step on a time axis. Steps are consecutive, and the first one's measurement starts at 0.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Clock(Vec<Span>);
 
-/// Of a step: when its warm-up began, when measuring did, and when it ended.
+/// The start of a step's warm-up, the start of its measurement, and its end.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct Span {
     low: f64,
@@ -48,7 +48,7 @@ impl Clock {
         Self(spans)
     }
 
-    /// What was not counted: warm-ups, and what came when the last step was over.
+    /// The unmeasured ranges: warm-ups, and the time after the last step.
     pub(super) fn uncounted(&self, result: &RunResult) -> Vec<(f64, f64)> {
         let warm_ups = self.0.iter().map(|span| (span.low, span.zero as f64));
         let late = self.0.iter().zip(&result.steps).next_back().map(|(span, step)| {
@@ -58,7 +58,7 @@ impl Clock {
         warm_ups.chain(late).filter(|(from, to)| from < to).collect()
     }
 
-    /// The worst of each point's seconds. A second in which nothing came is a gap.
+    /// The worst latency of each point's seconds. A second without records is a gap.
     pub(super) fn latency(&self, result: &RunResult, role: Role, of: impl Fn(&Second) -> f64) -> Points {
         let worst = |one: f64, other: f64| one.max(other);
         let points = self.seconds(result, role, |second| if second.records > 0 { of(second) } else { 0.0 }, worst);
@@ -66,7 +66,7 @@ impl Clock {
         thinned(&seen.collect::<Points>(), |values| values.iter().copied().fold(0.0, f64::max))
     }
 
-    /// Records per second; the mean of each point's seconds. A second in which the load ended is left out: it is not a whole one.
+    /// The mean records per second of each point's seconds. The partial second in which the load ended is omitted.
     pub(super) fn rate(&self, result: &RunResult, role: Role) -> Points {
         let mut points = self.seconds(result, role, |second| second.records as f64, |one, other| one + other);
         let end = self.0.last().map_or(0.0, |span| span.high);
@@ -74,7 +74,7 @@ impl Clock {
         thinned(&points, |values| values.iter().sum::<f64>() / values.len().max(1) as f64)
     }
 
-    /// What came late for a step shows in the seconds of the next: both are put together.
+    /// A step's late records fall into the next step's seconds, so both are combined.
     fn seconds(
         &self,
         result: &RunResult,
@@ -107,7 +107,7 @@ impl Clock {
     }
 }
 
-/// So that a day's run makes no file of megabytes: neighbours become one point, none of them left out.
+/// Combines neighbouring points, so that a day's run does not take megabytes.
 fn thinned(points: &[Option<(f64, f64)>], together: impl Fn(&[f64]) -> f64) -> Points {
     let each = points.len().div_ceil(POINTS_MAX).max(1);
     let point = |chunk: &[Option<(f64, f64)>]| {
@@ -118,7 +118,7 @@ fn thinned(points: &[Option<(f64, f64)>], together: impl Fn(&[f64]) -> f64) -> P
     points.chunks(each).map(point).collect()
 }
 
-/// `p99 end-to-end latency`.
+/// For example, `p99 end-to-end latency`.
 pub(super) fn first_latency_title(result: &RunResult, role: Role) -> &str {
     let flow = result.steps.iter().find_map(|step| step.flow(role));
     flow.and_then(|flow| flow.first_latency()).map_or("latency", |(name, _)| latency_title(name))
@@ -149,7 +149,7 @@ mod tests {
     fn steps_stand_one_behind_the_other_with_their_warm_ups_between() {
         let run = sample::steps("x", &[1000.0, 2000.0]);
         let clock = Clock::of(&run);
-        // Each has two seconds of warm-up and ten that are measured.
+        // Each step has 2 s of warm-up and 10 s of measurement.
         assert_eq!(clock.uncounted(&run), [(-2.0, 0.0), (10.0, 12.0)]);
         let offered: Vec<_> = clock.offered(&run).into_iter().flatten().collect();
         assert_eq!(offered, [(-2.0, 1000.0), (10.0, 1000.0), (10.0, 2000.0), (22.0, 2000.0)]);

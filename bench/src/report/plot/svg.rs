@@ -11,14 +11,14 @@ const RIGHT: f64 = 36.0;
 const TOP: f64 = 62.0;
 const HEIGHT: f64 = 300.0;
 pub(super) const COLOURS: usize = 8;
-/// Of what is there for comparison.
+/// The colour of reference lines.
 pub(super) const GREY: usize = 7;
-/// A guess at the width of a character of the legend, as nothing here knows the reader's font: rather too wide.
+/// A generous estimate of a legend character's width, because the reader's font is unknown.
 const CHARACTER: f64 = 6.9;
-/// Longer labels lose their end.
+/// Longer labels are truncated.
 const LABEL_CHARACTERS: usize = 60;
 
-/// Colours that people with the common kinds of colour blindness tell apart, on white and on black.
+/// The colours are distinct with the common kinds of colour blindness, on white and on black.
 pub(crate) const STYLE: &str = "\
 .plot{font:12px system-ui,-apple-system,'Segoe UI','DejaVu Sans',sans-serif}\
 .plot text{fill:#444}.plot .title{font-size:15px;font-weight:600;fill:#111}\
@@ -32,12 +32,12 @@ pub(crate) const STYLE: &str = "\
 .plot .c1{stroke:#ff8f3f}.plot .c2{stroke:#2fd6a5}.plot .c3{stroke:#e58bd0}.plot .c4{stroke:#e6c245}\
 .plot .c5{stroke:#8fd3f7}.plot .c6{stroke:#a994ff}.plot .c7{stroke:#aaa}}";
 
-/// Of a file of its own, with its style.
+/// A standalone SVG file, with its style.
 pub(crate) fn file(plot: &Plot) -> String {
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}", element(plot, &format!("<style>{STYLE}</style>")))
 }
 
-/// Of a page that has [`STYLE`] in its head.
+/// An SVG element for a page that has [`STYLE`] in its head.
 pub(crate) fn inline(plot: &Plot) -> String {
     element(plot, "")
 }
@@ -90,7 +90,7 @@ fn axes(out: &mut String, plot: &Plot, x: Scale, y: Scale) {
         let half = width(&label) / 2.0;
         let _ = writeln!(out, "<path class=\"grid\" d=\"M{at:.1} {TOP}V{bottom}\"/>");
         let at = at.min(WIDTH - half);
-        // A label that would run into the one before it is left out; its line stays.
+        // A label that would overlap the previous one is omitted. Its grid line stays.
         if at - half > free {
             let _ = writeln!(out, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{label}</text>", bottom + 18.0);
             free = at + half + 6.0;
@@ -103,7 +103,7 @@ fn axes(out: &mut String, plot: &Plot, x: Scale, y: Scale) {
     let _ = writeln!(out, "<text x=\"{middle}\" y=\"{}\" text-anchor=\"middle\">{title}</text>", bottom + 38.0);
 }
 
-/// Nines have a tick of their own in each decade, and the median.
+/// A percentile axis has one tick per decade, and one for the median.
 fn x_ticks(plot: &Plot, x: Scale) -> Vec<f64> {
     if plot.x.unit == Unit::Nines {
         let decades = (0..13).map(|exponent| 10f64.powi(exponent));
@@ -121,7 +121,7 @@ fn draw(out: &mut String, line: &Line, x: Scale, y: Scale) {
         for (at, (px, py)) in run.iter().flatten().copied().map(place).enumerate() {
             let _ = write!(path, "{}{px:.1} {py:.1}", if at == 0 { 'M' } else { 'L' });
         }
-        // A point between two gaps would have no line at all.
+        // A point between two gaps has no line, so it gets a dot.
         if run.len() == 1 {
             path.push_str("h0");
         }
@@ -147,7 +147,7 @@ fn width(label: &str) -> f64 {
     label.chars().map(|_| CHARACTER).sum()
 }
 
-/// The legend from `top` on, and how many rows it took.
+/// Draws the legend from `top` down. Also returns its number of rows.
 fn legend(lines: &[Line], top: f64) -> (String, f64) {
     let (mut out, mut left, mut row) = (String::new(), LEFT, 0.0);
     for line in lines {

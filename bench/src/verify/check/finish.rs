@@ -6,7 +6,7 @@ use super::ledger::Promise;
 use super::{Checker, Kind, Partition, Violation, records};
 
 impl Checker {
-    /// Judges what was acknowledged for a partition whose last reading ended at `end`.
+    /// Checks a partition's acknowledgements. Its final read ended at `end`.
     pub(crate) fn finish(&mut self, index: i32, end: i64) {
         let Some(partition) = usize::try_from(index).ok().and_then(|index| self.partitions.get(index)) else { return };
         let mut found = Vec::new();
@@ -20,11 +20,11 @@ impl Checker {
     }
 }
 
-/// Violations that one partition's end may bring: each is looked up in the whole history, and memory is not endless.
+/// The most violations of one partition's final check. It bounds the memory and the searches in the history.
 const FOUND_MAX: usize = 10_000;
 
 impl Partition {
-    /// Each record of a promise must be at its offset.
+    /// Checks that each record of an acknowledged range is at its offset.
     fn hold(&self, base: i64, promise: Promise, end: i64, found: &mut Vec<Violation>) {
         let mut by = 0;
         while by < promise.count {
@@ -39,7 +39,7 @@ impl Partition {
         }
     }
 
-    /// Says what became of the first record of a promise; gives how many records of it that covers.
+    /// Reports the violation at a range's first record. Returns the number of records that it covers.
     fn broken(&self, offset: i64, promise: Promise, end: i64, found: &mut Vec<Violation>) -> u64 {
         let name = Name { producer: promise.producer, partition: self.index, sequence: promise.first };
         let expected = format!("{name}, as acknowledged");
@@ -61,7 +61,7 @@ impl Partition {
             return promise.count;
         }
         let there = self.history.at(offset).unwrap_or(Content::Nothing);
-        // Damaged bytes were reported where they were read.
+        // The reader has already reported damaged bytes.
         if there != Content::Bad {
             let elsewhere = self.whereabouts(&self.history, promise, found.len());
             let is = there.words(self.index);
@@ -73,15 +73,15 @@ impl Partition {
         1
     }
 
-    /// Where the first record of a promise is now.
+    /// The current offset of a range's first record.
     fn whereabouts(&self, history: &History, promise: Promise, looked: usize) -> Option<i64> {
         let stream = self.streams.get(promise.producer as usize)?;
-        // A look takes the whole history: the first ones are the evidence, and the others are counted with them.
+        // A search scans the whole history, so only the first violations get this evidence.
         let seen = stream.was_seen(promise.first) && looked < LOOKED_UP_MAX;
         seen.then(|| history.find(promise.producer, promise.first)).flatten()
     }
 
-    /// Acknowledged without an offset: it must have been seen anywhere.
+    /// Checks that records acknowledged without an offset were seen at some offset.
     fn hold_floating(&self, promise: Promise, found: &mut Vec<Violation>) {
         let Some(stream) = self.streams.get(promise.producer as usize) else { return };
         let missing = (promise.first..promise.first + promise.count).filter(|sequence| !stream.was_seen(*sequence));
@@ -99,5 +99,5 @@ impl Partition {
     }
 }
 
-/// Records that are looked for in the whole history.
+/// The most records to search for in the whole history.
 const LOOKED_UP_MAX: usize = 1000;

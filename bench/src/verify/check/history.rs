@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use super::super::record::Name;
 
-/// What lies at an offset.
+/// The content of an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Content {
-    /// This record of a producer; in a run, the first of those that follow each other.
+    /// A producer's record. In a run, it is the first of the consecutive records.
     Record {
         producer: u32,
         sequence: u64,
     },
-    /// Something that cannot be told apart: damaged, or another's.
+    /// A damaged or foreign record.
     Bad,
     Nothing,
 }
 
 impl Content {
-    /// What lies `by` offsets further in the same run.
+    /// The content `by` offsets later in the same run.
     pub(crate) const fn further(self, by: u64) -> Self {
         match self {
             Self::Record { producer, sequence } => Self::Record { producer, sequence: sequence.saturating_add(by) },
@@ -35,22 +35,22 @@ impl Content {
     }
 }
 
-/// Offsets behind each other whose records follow each other. Where it ends, the next begins.
+/// Consecutive offsets with consecutive records. A run ends where the next one begins.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     base: i64,
     content: Content,
 }
 
-/// Later findings that differ from the first are kept apart, because they are few.
+/// Changed offsets are rare, so they are stored apart from the runs, up to this number.
 const CHANGED_MAX: usize = 100_000;
 
 #[derive(Debug)]
 pub(crate) struct History {
     runs: Vec<Run>,
-    /// The offset behind the last one that was looked at.
+    /// The offset after the last one read.
     end: i64,
-    /// What was found where something else had been found before.
+    /// The offsets whose content differed in a later read.
     changed: BTreeMap<i64, Content>,
 }
 
@@ -67,7 +67,7 @@ impl History {
         self.runs.len()
     }
 
-    /// What is at the end now.
+    /// Appends the content of the next offset.
     pub(crate) fn append(&mut self, content: Content) {
         self.append_many(content, 1);
     }
@@ -80,7 +80,7 @@ impl History {
         self.end = self.end.saturating_add_unsigned(count);
     }
 
-    /// What was last found at an offset; `None` where nobody looked.
+    /// The content last read at an offset; `None` if it was never read.
     pub(crate) fn at(&self, offset: i64) -> Option<Content> {
         self.changed.get(&offset).copied().or_else(|| self.first_at(offset))
     }
@@ -93,14 +93,14 @@ impl History {
         self.runs.get(index).map(|run| run.content.further(distance(run.base, offset)))
     }
 
-    /// Takes note of what is at an offset in place of what was.
+    /// Replaces an offset's content.
     pub(crate) fn change(&mut self, offset: i64, content: Content) {
         if self.changed.len() < CHANGED_MAX || self.changed.contains_key(&offset) {
             self.changed.insert(offset, content);
         }
     }
 
-    /// How many of `count` offsets from `offset` on hold what follows `content`, before the first that does not.
+    /// The length of the prefix of `count` offsets from `offset` that holds `content` and its successors.
     pub(crate) fn matching(&self, offset: i64, count: u64, content: Content) -> u64 {
         let Some(end) = offset.checked_add_unsigned(count) else { return 0 };
         if self.changed.range(offset..end).next().is_some() {
@@ -120,7 +120,7 @@ impl History {
         matched
     }
 
-    /// Where a record is now. Looks through everything: for evidence only.
+    /// A record's current offset. It scans the whole history, so it is only used for evidence.
     pub(crate) fn find(&self, producer: u32, sequence: u64) -> Option<i64> {
         let wanted = Content::Record { producer, sequence };
         let ends = self.runs.iter().skip(1).map(|run| run.base).chain([self.end]);
@@ -134,7 +134,7 @@ impl History {
     }
 }
 
-/// From one offset to a later one.
+/// The number of offsets from `from` to `to`.
 fn distance(from: i64, to: i64) -> u64 {
     u64::try_from(to.saturating_sub(from)).unwrap_or(0)
 }

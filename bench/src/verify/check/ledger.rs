@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Records behind each other at offsets behind each other.
+/// Consecutive records that were acknowledged at consecutive offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Promise {
     pub(crate) producer: u32,
@@ -18,18 +18,18 @@ impl Promise {
 
 #[derive(Default, Debug)]
 pub(crate) struct Ledger {
-    /// By base offset; none reaches into the next.
+    /// The ranges by base offset. They do not overlap.
     promises: BTreeMap<i64, Promise>,
-    /// Made for offsets that were promised to others before. They are promises all the same.
+    /// Ranges whose offsets were already acknowledged for other records. They are checked too.
     contested: Vec<(i64, Promise)>,
-    /// Acknowledged without an offset: a broker that knows a batch again may not know any more where it is.
+    /// Ranges acknowledged without an offset. A broker may recognise a duplicate batch but no longer know its offset.
     floating: Vec<Promise>,
-    /// The offset behind the last one that was acknowledged.
+    /// The offset after the last acknowledged one.
     end: i64,
 }
 
 impl Ledger {
-    /// Notes a promise; gives back one that was made for the same offsets to another, and its offset.
+    /// Adds a range. Returns an earlier range of other records at the same offsets, if any, with its offset.
     pub(crate) fn enter(&mut self, base: i64, promise: Promise) -> Option<(i64, Promise)> {
         let end = promise.end(base);
         self.end = self.end.max(end);
@@ -65,7 +65,7 @@ impl Ledger {
         self.promises.iter().map(|(base, promise)| (*base, *promise)).chain(self.contested.iter().copied())
     }
 
-    /// The promise with the highest base offset that is not above `offset`.
+    /// The range with the highest base offset that is not above `offset`.
     pub(crate) fn below(&self, offset: i64) -> Option<(i64, Promise)> {
         self.promises.range(..=offset).next_back().map(|(base, promise)| (*base, *promise))
     }

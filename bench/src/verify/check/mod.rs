@@ -1,7 +1,7 @@
 //! The sans-IO checker: it takes sends, acknowledgements and reads, and reports violations.
 //!
-//! What readers find is kept as one history per partition. A record is judged when it is seen for the first time; later
-//! readers must find the same at the same offset. At the end, what was acknowledged is held against the history.
+//! Each partition has one history of the records read. A record is checked when it is first seen, and later reads must
+//! find it at the same offset. At the end, the acknowledgements are compared with the history.
 
 mod finish;
 mod history;
@@ -20,35 +20,35 @@ pub(crate) use violation::{Kind, Violation, Violations};
 
 use super::record::{Name, Unreadable};
 
-/// Batches and runs that are remembered, over all partitions: some 700 MiB.
+/// The most batches and runs kept, over all partitions. They take about 700 MiB.
 pub(crate) const REMEMBERED_MAX: usize = 10_000_000;
 
-/// What the broker is held to.
+/// The guarantees to check.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
-    /// Nothing may stand twice. Without it, what was sent twice may.
+    /// No record may appear twice. Otherwise, a record may appear as often as it was sent.
     pub(crate) idempotent: bool,
-    /// Each producer's records stand in the order in which they were sent.
+    /// Each producer's records appear in the order in which they were sent.
     pub(crate) ordered: bool,
-    /// What was acknowledged lies below the high watermark (acks=all).
+    /// Acknowledged records are below the high watermark (acks=all).
     pub(crate) committed: bool,
 }
 
-/// What nobody is blamed for, but should know.
+/// Counts that are reported, but are not violations.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub(crate) struct Tally {
     pub(crate) acknowledged: u64,
-    /// Records at offsets where nobody had looked before.
+    /// Records at offsets that were read for the first time.
     pub(crate) seen: u64,
-    /// Records that were found again where they were.
+    /// Records that a later read found unchanged.
     pub(crate) seen_again: u64,
-    /// Records that stand again because they were sent again, without idempotence.
+    /// Duplicates from retries without idempotence.
     pub(crate) repeated: u64,
-    /// Records behind later ones, where no order is promised.
+    /// Reordered records, if order is not guaranteed.
     pub(crate) out_of_order: u64,
 }
 
-/// What was known when a broker was asked; its answer must not fall behind that.
+/// The state known when a request was sent. The response must not be older.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Floor {
     watermark: i64,
@@ -56,16 +56,16 @@ pub(crate) struct Floor {
 }
 
 impl Floor {
-    /// Whether a high watermark may be told.
+    /// Whether this high watermark is allowed.
     pub(crate) fn holds(self, watermark: i64) -> bool {
         watermark >= self.watermark && watermark >= self.acknowledged
     }
 }
 
-/// One reader's way through a partition, from the start to a high watermark.
+/// One reader's pass over a partition, from the start to a high watermark.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pass {
-    /// The offset that was asked for: batches begin before it.
+    /// The requested offset. A batch may begin before it.
     asked: i64,
     next: i64,
 }
@@ -75,14 +75,14 @@ impl Pass {
         self.next
     }
 
-    /// Asks for what comes next.
+    /// Returns the next offset to request.
     pub(crate) const fn ask(&mut self) -> i64 {
         self.asked = self.next;
         self.next
     }
 }
 
-/// Where a batch belongs.
+/// The identity of a batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Batch {
     pub(crate) producer: u32,
@@ -97,10 +97,10 @@ struct Partition {
     start: i64,
     history: History,
     ledger: Ledger,
-    /// By producer.
+    /// One stream per producer.
     streams: Vec<Stream>,
     watermark: i64,
-    /// Below this, everything that was acknowledged must lie below the high watermark.
+    /// The end of the acknowledged records, which the high watermark must cover.
     committed: i64,
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    /// `starts`: the offset behind the last record of each partition before the run.
+    /// `starts` has each partition's end offset before the run.
     pub(crate) fn new(rules: Rules, producers: u32, starts: &[i64]) -> Self {
         let partition = |(index, start): (i32, &i64)| Partition {
             index,
@@ -128,20 +128,20 @@ impl Checker {
         Self { rules, partitions, violations: Violations::default(), tally: Tally::default() }
     }
 
-    /// Whether no more can be remembered: production must end.
+    /// Whether the history is at its limit, so that production must end.
     pub(crate) fn is_full(&self) -> bool {
         let entries = |partition: &Partition| partition.ledger.entries() + partition.history.runs();
         self.partitions.iter().map(entries).sum::<usize>() >= REMEMBERED_MAX
     }
 
-    /// A batch is about to go out, for the first time or again.
+    /// Records a send or a retry, before it happens.
     pub(crate) fn send(&mut self, batch: Batch) {
         if let Some(stream) = self.partition(batch.partition).and_then(|partition| partition.stream(batch.producer)) {
             stream.send(batch.first, batch.count);
         }
     }
 
-    /// A batch was acknowledged. Without an offset it stands somewhere.
+    /// Records an acknowledgement. Without an offset, the batch may be anywhere.
     pub(crate) fn acknowledge(&mut self, batch: Batch, base_offset: Option<i64>) {
         self.tally.acknowledged += batch.count;
         let Some(partition) = self.partition(batch.partition) else { return };
@@ -162,7 +162,7 @@ impl Checker {
         }
     }
 
-    /// An idempotent producer's batch was refused though everything before it was acknowledged.
+    /// Reports an idempotent producer's batch that was refused although all earlier ones were acknowledged.
     pub(crate) fn refuse(&mut self, batch: Batch, error: &str) {
         let promise = Promise { producer: batch.producer, first: batch.first, count: batch.count };
         self.violations.add(Violation {
@@ -175,7 +175,7 @@ impl Checker {
         });
     }
 
-    /// A reader is about to ask for a partition; the answer goes to [`answered`](Self::answered) with what this gives.
+    /// Called before a fetch. Pass the result to [`answered`](Self::answered) with the response.
     pub(crate) fn asked(&self, partition: i32) -> Floor {
         let known = usize::try_from(partition).ok().and_then(|index| self.partitions.get(index));
         known.map_or(Floor { watermark: 0, acknowledged: 0 }, |known| Floor {
@@ -184,14 +184,14 @@ impl Checker {
         })
     }
 
-    /// The high watermark that an answer told.
+    /// Checks the high watermark of a response.
     pub(crate) fn answered(&mut self, index: i32, floor: Floor, watermark: i64) {
         let Some(partition) = self.partition(index) else { return };
         if floor.holds(watermark) {
             partition.watermark = partition.watermark.max(watermark);
             return;
         }
-        // From here on it is held to what it says now, so that one fall is one violation.
+        // The lower value is the new reference, so that one regression is one violation.
         partition.watermark = watermark;
         partition.committed = watermark;
         let expected = if floor.watermark >= floor.acknowledged {
@@ -209,14 +209,14 @@ impl Checker {
         });
     }
 
-    /// A new way through a partition, from where it stood when the run began.
+    /// Begins a pass at the partition's end offset before the run.
     pub(crate) fn pass(&self, partition: i32) -> Pass {
         let known = usize::try_from(partition).ok().and_then(|index| self.partitions.get(index));
         let start = known.map_or(0, |known| known.start);
         Pass { asked: start, next: start }
     }
 
-    /// What a reader found next on its way.
+    /// Checks the next record of a pass.
     pub(crate) fn read(&mut self, index: i32, pass: &mut Pass, offset: i64, record: Result<Name, Unreadable>) {
         if offset < pass.asked {
             return;
@@ -236,7 +236,7 @@ impl Checker {
         }
     }
 
-    /// The broker says that there is nothing at an offset which is within what it had.
+    /// Reports OFFSET_OUT_OF_RANGE for an offset that the broker had.
     pub(crate) fn out_of_range(&mut self, index: i32, offset: i64) {
         let Some(partition) = self.partition(index) else { return };
         let end = partition.history.end();
@@ -245,7 +245,7 @@ impl Checker {
         self.violate(Kind::Gone, index, Some(offset), expected, found);
     }
 
-    /// What lies below the high watermark cannot be had.
+    /// Reports an offset below the high watermark that cannot be fetched.
     pub(crate) fn unreadable(&mut self, index: i32, offset: i64, why: String) {
         self.violate(Kind::Unreadable, index, Some(offset), "records up to the high watermark".to_owned(), why);
     }
@@ -266,7 +266,7 @@ impl Checker {
         }
     }
 
-    /// One that is damaged, or that belongs elsewhere.
+    /// Handles a damaged or foreign record.
     fn not_ours(&mut self, index: i32, offset: i64, record: Result<Name, Unreadable>) {
         let (kind, found) = match record {
             Ok(name) => (Kind::Foreign, name.to_string()),
@@ -332,7 +332,7 @@ impl Checker {
             && let Some(stream) = partition.stream(producer)
             && !stream.was_seen(sequence)
         {
-            // So that it is known to be somewhere; its place is a violation already.
+            // The record counts as seen. Its position is already a violation.
             stream.see(sequence);
         }
         let found = match record {
@@ -343,7 +343,7 @@ impl Checker {
         self.violate(Kind::Changed, index, Some(offset), expected, found);
     }
 
-    /// A reader came from `from` to `to` with nothing in between.
+    /// Handles a read that jumped from `from` to `to`.
     fn skipped(&mut self, index: i32, from: i64, to: i64) {
         let Some(partition) = self.partition(index) else { return };
         let end = partition.history.end();
@@ -373,7 +373,7 @@ impl Checker {
         }
     }
 
-    /// What was acknowledged for an offset.
+    /// The record acknowledged at an offset.
     fn promised(&self, index: i32, offset: i64) -> Option<Name> {
         let partition = usize::try_from(index).ok().and_then(|index| self.partitions.get(index))?;
         let (base, promise) = partition.ledger.below(offset)?;
@@ -390,7 +390,7 @@ impl Checker {
     }
 }
 
-/// Offsets that are looked at one by one where a reader was led past them.
+/// The most skipped offsets that are checked one by one.
 const SKIPPED_MAX: usize = 100_000;
 
 impl Partition {

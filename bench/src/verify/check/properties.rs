@@ -10,7 +10,7 @@ use super::*;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// A producer's batch is written; `copies` more go in before it is acknowledged, if it is.
+    /// A producer writes a batch and `copies` retries of it, which may be acknowledged.
     Write {
         producer: u32,
         count: u64,
@@ -18,7 +18,7 @@ enum Step {
         acknowledged: bool,
     },
     Read,
-    /// The reader at the end goes on.
+    /// The tail reader advances.
     Follow,
 }
 
@@ -31,7 +31,7 @@ fn step(copies_max: u64) -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Plays a history; gives the world and the offsets that were acknowledged.
+/// Plays a history. Returns the world and the acknowledged offsets.
 fn play(rules: Rules, steps: &[Step]) -> (World, Vec<i64>) {
     let mut world = World::new(rules);
     let (mut next, mut acknowledged) = ([0, 0], Vec::new());
@@ -59,7 +59,7 @@ fn play(rules: Rules, steps: &[Step]) -> (World, Vec<i64>) {
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Drop,
-    /// What follows moves up.
+    /// Later records shift down by one offset.
     Remove,
     Repeat,
     Swap,
@@ -71,7 +71,7 @@ enum Fault {
 const FAULTS: [Fault; 7] =
     [Fault::Drop, Fault::Remove, Fault::Repeat, Fault::Swap, Fault::Damage, Fault::Foreign, Fault::Truncate];
 
-/// Plants a fault at or near an offset; says which kinds must be found, one of them at least.
+/// Injects a fault at or near an offset. At least one of the returned kinds must be reported.
 fn plant(log: &mut Vec<tests::Slot>, fault: Fault, at: usize) -> Vec<Kind> {
     match fault {
         Fault::Drop => {
@@ -111,12 +111,12 @@ fn fault_is_found(rules: Rules, steps: &[Step], fault: Fault, place: usize) -> T
     let (mut world, acknowledged) = play(rules, steps);
     prop_assume!(world.log.len() >= 2 && !acknowledged.is_empty());
     let at = acknowledged[place % acknowledged.len()] as usize;
-    // A hole behind which nothing comes is the reader's to find: it waits for the watermark in vain (`unreadable`).
+    // Only the reader detects a gap at the log's end, as `unreadable`: it never reaches the high watermark.
     prop_assume!(!(matches!(fault, Fault::Drop) && at + 1 == world.log.len()));
     let kinds = plant(&mut world.log, fault, at);
     let found = world.end();
     prop_assert!(found.iter().any(|kind| kinds.contains(kind)), "{fault:?} at {at}: {:?}", world.checker.violations);
-    // Reading it all once more finds nothing new.
+    // A second full read finds no new violation.
     let before = world.checker.violations.total();
     world.read();
     let again = world.checker.violations.total() - before;

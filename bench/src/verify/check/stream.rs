@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-/// How a record that is seen for the first time at its offset stands to those seen before it.
+/// How a newly read record relates to the earlier ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Seen {
-    /// Behind all others.
+    /// It follows all earlier records.
     Next,
-    /// In front of it there is a later one.
+    /// It follows a record that was sent later.
     Late { behind: u64 },
-    /// There already; this is copy number `copies`.
+    /// It is a duplicate: copy number `copies`.
     Again { copies: u32 },
     /// It was never sent.
     Unsent,
@@ -17,20 +17,20 @@ pub(crate) enum Seen {
 
 #[derive(Default, Debug)]
 pub(crate) struct Stream {
-    /// All sequences below were sent.
+    /// All lower sequences were sent.
     sent: u64,
-    /// Batches that were sent again: first sequence to count and how often they were sent in all.
+    /// The retried batches by first sequence: their record count and total number of sends.
     resent: BTreeMap<u64, (u64, u32)>,
-    /// The sequence behind the highest that was seen.
+    /// The sequence after the highest one seen.
     next: u64,
-    /// Sequences below `next` that were not seen, as first to end.
+    /// The ranges of unseen sequences below `next`, as start and end.
     missing: BTreeMap<u64, u64>,
-    /// How often those that were seen more than once were seen.
+    /// The number of copies of each duplicated record.
     copies: BTreeMap<u64, u32>,
 }
 
 impl Stream {
-    /// A batch goes out, for the first time or again.
+    /// Records a send or a retry.
     pub(crate) fn send(&mut self, first: u64, count: u64) {
         if first >= self.sent {
             self.sent = first + count;
@@ -64,7 +64,7 @@ impl Stream {
         before.filter(|(first, (count, _))| sequence - **first < *count).map_or(1, |(_, (_, times))| *times)
     }
 
-    /// Whether a reader ever saw it.
+    /// Whether any reader saw the record.
     pub(crate) fn was_seen(&self, sequence: u64) -> bool {
         sequence < self.next && self.hole(sequence).is_none()
     }

@@ -4,7 +4,7 @@
 
 use super::*;
 
-/// What lies at one offset, `None` for nothing.
+/// The content of one offset; `None` is a gap.
 pub(super) type Slot = Option<Result<Name, Unreadable>>;
 
 pub(super) const IDEMPOTENT: Rules = Rules { idempotent: true, ordered: true, committed: true };
@@ -34,7 +34,7 @@ impl World {
         Self { checker: Checker::new(rules, 2, &[0]), log: Vec::new() }
     }
 
-    /// Sends and appends; gives the base offset.
+    /// Sends and appends a batch. Returns its base offset.
     pub(super) fn append(&mut self, batch: Batch) -> i64 {
         self.checker.send(batch);
         let base = self.log.len() as i64;
@@ -47,7 +47,7 @@ impl World {
         self.checker.acknowledge(batch, Some(base));
     }
 
-    /// Reads everything, as a reader that starts over.
+    /// Reads the whole partition from its start.
     pub(super) fn read(&mut self) {
         let mut pass = self.checker.pass(0);
         let floor = self.checker.asked(0);
@@ -81,7 +81,7 @@ impl World {
     }
 }
 
-/// Two producers, three batches each, in turn: 30 records.
+/// Two producers alternate, with three batches each: 30 records.
 fn written(rules: Rules) -> World {
     let mut world = World::new(rules);
     for round in 0..3 {
@@ -103,7 +103,7 @@ fn a_broker_that_keeps_its_word_is_not_blamed() {
 
 #[test]
 fn what_was_acknowledged_and_is_not_there_is_lost() {
-    // The end of the partition.
+    // The end of the partition is lost.
     let mut world = written(IDEMPOTENT);
     let floor = world.checker.asked(0);
     world.log.truncate(27);
@@ -112,7 +112,7 @@ fn what_was_acknowledged_and_is_not_there_is_lost() {
     let lost = world.checker.violations.list.iter().find(|violation| violation.kind == Kind::Lost).unwrap();
     assert_eq!((lost.offset, lost.count), (Some(27), 3));
     assert!(lost.found.contains("ends at 27"), "{lost:?}");
-    // A batch whose place another has taken, whose own batch was never acknowledged.
+    // An unacknowledged batch has replaced an acknowledged one.
     let mut world = written(IDEMPOTENT);
     world.checker.send(batch(0, 15, 5));
     (0..5).for_each(|at| world.log[25 + at] = slot(0, 15 + at as u64));
@@ -139,7 +139,7 @@ fn a_record_may_stand_once_with_idempotence() {
     let duplicate = world.only();
     assert_eq!((duplicate.offset, duplicate.count), (Some(30), 5));
     assert!(duplicate.found.contains("record 10 of producer 0") && duplicate.found.contains("2th"), "{duplicate:?}");
-    // Also one that was never acknowledged.
+    // The same holds for an unacknowledged record.
     let mut world = written(IDEMPOTENT);
     world.append(batch(0, 15, 5));
     assert_eq!(world.end(), []);
@@ -153,7 +153,7 @@ fn without_idempotence_a_record_may_stand_as_often_as_it_was_sent() {
     world.append(batch(0, 10, 5));
     assert_eq!(world.end(), []);
     assert_eq!(world.checker.tally.repeated, 5);
-    // Once more than sent.
+    // One copy more than was sent.
     world.log.push(slot(0, 12));
     assert_eq!(world.end(), [Kind::Duplicate]);
     assert!(world.only().expected.contains("2 times"), "{:?}", world.only());
@@ -173,7 +173,7 @@ fn records_stand_in_the_order_of_sending() {
     assert_eq!(world.end(), [Kind::Reordered]);
     assert_eq!((world.only().offset, world.only().count), (Some(5), 5));
     assert!(world.only().found.contains("record 0 of producer 0 for partition 0 behind record 9"));
-    // Where no order is promised, it is counted.
+    // Without an order guarantee, reordering is only counted.
     let mut world = World::new(UNORDERED);
     world.append(batch(0, 0, 5));
     world.append(batch(0, 5, 5));
@@ -212,7 +212,7 @@ fn every_offset_holds_a_record() {
     world.write(batch(0, 5, 5));
     assert_eq!(world.end(), [Kind::Gap]);
     assert_eq!((world.only().offset, world.only().count), (Some(5), 2));
-    // Offsets that go back within a reading.
+    // Offsets go backwards within one read.
     let mut world = written(IDEMPOTENT);
     let mut pass = world.checker.pass(0);
     for offset in [0, 1, 0] {
@@ -252,25 +252,25 @@ fn what_nobody_wrote_is_foreign() {
 
 #[test]
 fn what_was_read_once_stays() {
-    // Another record.
+    // The offset has another record.
     let mut world = written(IDEMPOTENT);
     world.read();
     world.checker.send(batch(0, 15, 1));
     world.log[29] = slot(0, 15);
     assert_eq!(world.end(), [Kind::Lost, Kind::Changed]);
     assert_eq!(world.checker.violations.total(), 2, "a second reading must not count it again");
-    // Nothing.
+    // The offset has no record.
     let mut world = written(IDEMPOTENT);
     world.read();
     world.log[12] = None;
     assert_eq!(world.end(), [Kind::Lost, Kind::Gone]);
     assert_eq!(world.end(), [Kind::Lost, Kind::Gone]);
-    // Other bytes.
+    // The record's bytes differ.
     let mut world = written(IDEMPOTENT);
     world.read();
     world.log[12] = Some(Err(Unreadable::Damaged("byte 9".to_owned())));
     assert_eq!(world.end(), [Kind::Changed]);
-    // No end any more.
+    // The log was truncated.
     let mut world = written(IDEMPOTENT);
     world.read();
     world.checker.out_of_range(0, 28);
@@ -282,14 +282,14 @@ fn a_high_watermark_does_not_go_back() {
     let mut world = written(IDEMPOTENT);
     let (early, floor) = (Floor { watermark: 0, acknowledged: 0 }, world.checker.asked(0));
     world.checker.answered(0, floor, 30);
-    // An answer to a question from before may be older.
+    // The response to an earlier request may be older.
     world.checker.answered(0, early, 10);
     assert_eq!(world.kinds(), []);
     let floor = world.checker.asked(0);
     world.checker.answered(0, floor, 29);
     assert_eq!(world.kinds(), [Kind::WatermarkBack]);
     assert!(world.only().expected.contains("at least 30"), "{:?}", world.only());
-    // What was acknowledged by all lies below it; what only the leader acknowledged need not, yet.
+    // The high watermark must cover acknowledgements with acks=all, but may lag those with acks=1.
     for (rules, expected) in [(PLAIN, vec![Kind::WatermarkBack]), (Rules { committed: false, ..PLAIN }, vec![])] {
         let mut world = written(rules);
         let floor = world.checker.asked(0);
@@ -305,7 +305,7 @@ fn an_offset_is_acknowledged_once() {
     world.checker.acknowledge(batch(0, 15, 5), Some(28));
     assert_eq!(world.kinds(), [Kind::PromisedTwice]);
     assert!(world.only().found.contains("producer 1") && world.only().expected.contains("producer 0"));
-    // It is a promise all the same.
+    // The second acknowledgement is checked too.
     assert!(world.end().contains(&Kind::Lost));
     assert_eq!(world.checker.violations.counts[&Kind::Lost], 5);
 }
@@ -337,11 +337,11 @@ fn the_list_is_capped_and_the_counts_are_not() {
     let mut world = World::new(IDEMPOTENT);
     world.checker.send(batch(0, 0, 2000));
     for sequence in 0..1000 {
-        // Every other offset is nothing.
+        // Every other offset is a gap.
         world.log.extend([slot(0, sequence), None]);
     }
     world.end();
-    // A kind that comes late is told all the same.
+    // A new kind is listed even after the list is full of another.
     world.checker.unreadable(0, 12, "nothing came".to_owned());
     let violations = &world.checker.violations;
     let listed = |kind| violations.list.iter().filter(|violation| violation.kind == kind).count();

@@ -4,40 +4,40 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// A broken rule. The order is that of the report.
+/// The kinds of violations, in the report's order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Kind {
-    /// Acknowledged, and nowhere in the partition.
+    /// An acknowledged record is not in the partition.
     Lost,
-    /// Acknowledged at one offset, and found at another.
+    /// A record is not at its acknowledged offset.
     Moved,
-    /// There more often than it may be.
+    /// A record appears more often than allowed.
     Duplicate,
-    /// Behind a later record of the same producer.
+    /// A record follows a later record of the same producer.
     Reordered,
-    /// Not the bytes that were written.
+    /// A record's bytes differ from those written.
     Damaged,
-    /// A reader saw another record there before.
+    /// An earlier read found another record at the offset.
     Changed,
-    /// A reader saw a record there before, and now there is none.
+    /// An earlier read found a record at the offset, and now there is none.
     Gone,
     /// An offset without a record.
     Gap,
-    /// A record that nobody wrote.
+    /// A record comes from no producer of this run.
     Foreign,
-    /// A high watermark below one that was told, or below what was acknowledged.
+    /// A high watermark is below an earlier one, or below an acknowledged offset.
     WatermarkBack,
-    /// One offset acknowledged for two records.
+    /// One offset was acknowledged for two records.
     PromisedTwice,
-    /// An idempotent producer's next batch refused, though all before it were acknowledged.
+    /// An idempotent producer's next batch was refused, although all earlier ones were acknowledged.
     SequenceRefused,
-    /// Below the high watermark, and not to be had.
+    /// An offset below the high watermark cannot be fetched.
     Unreadable,
 }
 
 impl Kind {
-    /// As the text of a verdict says it.
+    /// The kind's name in the verdict's text.
     pub(crate) const fn words(self) -> &'static str {
         match self {
             Self::Lost => "lost",
@@ -57,22 +57,22 @@ impl Kind {
     }
 }
 
-/// One thing that is wrong, or several of the same kind that lie side by side.
+/// One violation, or several adjacent ones of the same kind.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Violation {
     pub(crate) kind: Kind,
     pub(crate) partition: i32,
-    /// Where it begins.
+    /// Its first offset.
     pub(crate) offset: Option<i64>,
-    /// How many records, offsets or occurrences it is.
+    /// The number of records, offsets or occurrences.
     pub(crate) count: u64,
     pub(crate) expected: String,
     pub(crate) found: String,
 }
 
-/// The list is for people: the first ones tell what happened, and the counts how much of it.
+/// Only the first violations are listed. The counts cover all of them.
 const LISTED_MAX: usize = 100;
-/// Of each kind, so that one that comes early does not hide the others.
+/// The limit per kind, so that an early kind does not hide the others.
 const LISTED_OF_A_KIND_MAX: usize = 20;
 
 #[derive(Default, Debug)]
@@ -95,14 +95,14 @@ impl Violations {
         self.counts.values().sum()
     }
 
-    /// Whether evidence is still taken. Whatever others there are, the first of a kind is told.
+    /// Whether a violation would be listed. The first of its kind always is.
     fn has_room_for(&self, kind: Kind) -> bool {
         let listed = self.list.iter().filter(|violation| violation.kind == kind).count();
         listed == 0 || (listed < LISTED_OF_A_KIND_MAX && self.list.len() < LISTED_MAX)
     }
 }
 
-/// Whether it is one more of what was said last, right behind it.
+/// Whether `next` directly continues `last`.
 fn continues(last: &Violation, next: &Violation) -> bool {
     let end = last.offset.and_then(|offset| offset.checked_add_unsigned(last.count));
     last.kind == next.kind && last.partition == next.partition && next.offset.is_some() && next.offset == end

@@ -12,7 +12,7 @@ use super::super::record::Name;
 use super::Producer;
 
 impl Producer {
-    /// A new batch for a partition, if there is something to write now.
+    /// Generates a batch for a partition, if records are due.
     pub(super) fn make(&mut self, partition: usize) -> Result<()> {
         let settings = &self.shared.settings;
         self.random ^= self.random << 13;
@@ -46,7 +46,7 @@ impl Producer {
         let now = TimestampMs(i64::try_from(now.as_millis())?);
         let mut batch = BatchBuilder::new().with_compression(settings.compression);
         if let Some((id, epoch)) = self.identity {
-            // Sequences on the wire begin again at 0 behind the largest i32, as Kafka's do.
+            // Sequences wrap to 0 after the largest i32, as in Kafka.
             batch = batch.with_producer(id, epoch, i32::try_from(first & 0x7fff_ffff)?);
         }
         let partition = i32::try_from(partition)?;

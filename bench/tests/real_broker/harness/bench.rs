@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::BENCH;
 
-/// No run of these tests has a reason to take this long.
+/// The time limit of one run.
 const TIME_MAX: Duration = Duration::from_secs(240);
 
 pub(crate) struct Running(thalweg_testkit::Running);

@@ -7,7 +7,7 @@ pub(crate) use bench::{Outcome, Running, start};
 pub(crate) use proxy::{Fault, Proxy};
 use thalweg_testkit::Options;
 
-/// With these, a short run goes through rolling, checkpoints and recycling.
+/// Settings with which a short run reaches segment rolls, checkpoints and recycling.
 pub(crate) fn small_files() -> Options {
     Options::default()
         .property("log.segment.bytes", 1 << 20)

@@ -16,19 +16,19 @@ use thalweg_protocol::{Decodable, Encodable, HeaderVersion};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
     Nothing,
-    /// Acknowledges a request and throws it away.
+    /// Acknowledges a request and discards it.
     Drop,
     /// Writes a request twice.
     Repeat,
     /// Writes the records of a batch in reverse.
     Reverse,
-    /// Changes a byte of what is read.
+    /// Changes a byte of fetched records.
     Damage,
-    /// Leaves out the records of an answer, and says that they are there.
+    /// Omits a response's records, although its high watermark covers them.
     Withhold,
 }
 
-/// Every so many requests of its kind suffer the fault.
+/// The fault hits one in this many requests of its kind.
 const EVERY: u64 = 10;
 const PRODUCE: i16 = 0;
 const FETCH: i16 = 1;
@@ -38,7 +38,7 @@ struct State {
     fault: Fault,
     requests: AtomicU64,
     planted: AtomicU64,
-    /// The offset behind the last one of each partition, as far as answers tell.
+    /// Each partition's end offset, according to the responses so far.
     ends: Mutex<HashMap<i32, i64>>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Takes a port; nothing is forwarded yet.
+    /// Binds a port, without forwarding yet.
     pub(crate) fn bind(fault: Fault) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (requests, planted) = (AtomicU64::new(0), AtomicU64::new(0));
@@ -66,13 +66,13 @@ impl Proxy {
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 let (state, broker) = (Arc::clone(&state), broker.clone());
-                // An error is the end of the connection, as between any two programs.
+                // An error just closes the connection.
                 thread::spawn(move || state.serve(client, &broker));
             }
         });
     }
 
-    /// How often the fault was planted.
+    /// The number of injected faults.
     pub(crate) fn planted(&self) -> u64 {
         self.state.planted.load(Ordering::SeqCst)
     }
@@ -94,7 +94,7 @@ impl State {
         }
     }
 
-    /// Whether it is the turn of the fault.
+    /// Whether this request gets the fault.
     fn is_due(&self) -> bool {
         let due = self.requests.fetch_add(1, Ordering::SeqCst) % EVERY == EVERY - 1;
         if due {
@@ -140,7 +140,7 @@ impl State {
         }
     }
 
-    /// What a broker would answer that had written it.
+    /// The response of a broker that wrote the request's records.
     fn acknowledge(&self, request: Bytes) -> Bytes {
         let (header, request) = open(request);
         let ends = self.ends.lock().unwrap();
@@ -161,7 +161,7 @@ impl State {
 
     fn fetch(&self, request: &Bytes, broker: &mut TcpStream) -> std::io::Result<Bytes> {
         let mut answer = BytesMut::from(&ask(broker, request)?[..]);
-        // Answers without records have nothing to break.
+        // Responses without records have nothing to damage.
         if answer.len() > 1000 {
             match self.fault {
                 Fault::Damage if self.is_due() => change_records(&mut answer, damage),
@@ -173,7 +173,7 @@ impl State {
     }
 }
 
-/// The version that the bench speaks; another would not be understood here, and is noticed by the first assertion.
+/// The version that `thalweg-bench` sends. The first assertion catches any other.
 const PRODUCE_VERSION: i16 = 9;
 
 fn open(mut request: Bytes) -> (RequestHeader, ProduceRequest) {
@@ -199,7 +199,7 @@ fn reverse(request: Bytes) -> Bytes {
     bytes.freeze()
 }
 
-/// Changes what an answer to a Fetch gives of each partition that it gives something of.
+/// Changes the records of each non-empty partition in a Fetch response.
 fn change_records(answer: &mut BytesMut, change: impl Fn(Bytes) -> Bytes) {
     use thalweg_protocol::messages::FetchResponse;
     let version = 12;
@@ -214,7 +214,7 @@ fn change_records(answer: &mut BytesMut, change: impl Fn(Bytes) -> Bytes) {
     fetched.encode(answer, version).unwrap();
 }
 
-/// One bit of the last record's value.
+/// Flips one bit of the last record's value.
 fn damage(records: Bytes) -> Bytes {
     let mut records = BytesMut::from(&records[..]);
     let place = records.len() - 10;

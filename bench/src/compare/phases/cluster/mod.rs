@@ -19,10 +19,10 @@ use crate::compare::session::Session;
 use crate::result::Role;
 
 const NODES: u16 = 3;
-/// A majority on every system: with one broker gone, acks=all goes on.
+/// With this, acks=all continues on every system while one broker is down.
 const SETTINGS: [(&str, &str); 1] = [("min.insync.replicas", "2")];
 const WHAT: &str = "1 KiB, 6 partitions, 3 replicas, acks=all";
-/// Until brokers have come to rest behind a creation.
+/// The time for the brokers to settle after a topic's creation.
 const SETTLE: Duration = Duration::from_secs(10);
 
 pub(super) fn setup() -> Setup {
@@ -47,7 +47,7 @@ fn largest(session: &mut Session<'_>) -> Result<()> {
     session.row("three brokers: throughput", WHAT, throughput::metrics(&done))
 }
 
-/// At 70 % of what each other system takes; the others at 70 % of their own.
+/// Thalweg runs at 70 % of each other system's maximum, and the others at 70 % of their own.
 fn at_rates(session: &mut Session<'_>) -> Result<()> {
     session.create("rates", 6, &[])?;
     let maxima = session.bench.cluster_maxima.clone();
@@ -74,7 +74,7 @@ fn at_the_tail(session: &mut Session<'_>) -> Result<()> {
     session.row("three brokers: tail", &format!("{WHAT}, {rate} records/s"), tail::metrics(&done))
 }
 
-/// What many partitions cost that nobody writes to: processor time, and bytes over the loopback, which nothing else uses.
+/// The cost of many idle partitions: CPU time, and bytes on the loopback interface, which must have no other user.
 fn idle(session: &mut Session<'_>) -> Result<()> {
     let (count, idle_s) = (session.bench.sizes.cluster_partitions, session.bench.sizes.idle_s);
     let created = session.create("idle", count, &[])?;

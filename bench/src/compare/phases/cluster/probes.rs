@@ -15,7 +15,7 @@ use crate::compare::admin::write_to;
 use crate::compare::interrupt::Interrupt;
 
 const PAUSE: Duration = Duration::from_millis(2);
-/// Longer than any broker takes that will answer at all.
+/// The response timeout, longer than any live broker takes.
 const ANSWER: Duration = Duration::from_secs(10);
 
 pub(super) struct Probes {
@@ -29,12 +29,12 @@ struct Shared {
     gaps: Vec<Gap>,
 }
 
-/// Of one partition, in microseconds since the beginning.
+/// One partition's acknowledgement times, in microseconds since the probes began.
 #[derive(Default)]
 struct Gap {
-    /// When a record was acknowledged last.
+    /// The time of the last acknowledgement.
     last: AtomicU64,
-    /// The longest time between two of them.
+    /// The longest time between two acknowledgements.
     longest: AtomicU64,
 }
 
@@ -67,12 +67,12 @@ impl Probes {
         self.shared.began.elapsed()
     }
 
-    /// Forgets the gaps that were.
+    /// Resets the longest gaps.
     pub(super) fn begin(&self) {
         self.shared.gaps.iter().for_each(|gap| gap.longest.store(0, Ordering::Release));
     }
 
-    /// Waits until each partition has taken a record since that moment, so that all gaps that began before are over.
+    /// Waits until each partition has acknowledged a record after `moment`, which ends all earlier gaps.
     pub(super) fn await_all_since(&self, moment: Duration, limit: Duration, interrupt: &Interrupt) -> Result<()> {
         let (moment_us, deadline) = (moment.as_micros(), Instant::now() + limit);
         let waits = |gap: &Gap| u128::from(gap.last.load(Ordering::Acquire)) <= moment_us;
@@ -86,7 +86,7 @@ impl Probes {
         Ok(())
     }
 
-    /// Of all partitions, since [`Self::begin`].
+    /// The longest gap of any partition since [`Self::begin`].
     pub(super) fn longest(&self) -> Duration {
         let longest = self.shared.gaps.iter().map(|gap| gap.longest.load(Ordering::Acquire)).max();
         Duration::from_micros(longest.unwrap_or_default())
@@ -112,7 +112,7 @@ fn probe(shared: &Shared, mut brokers: Vec<String>, topic: &str, partition: u16)
             Ok(()) => gap.acknowledged(shared.now_us()),
             Err(_) => {
                 leader = None;
-                // The next question goes to another.
+                // The next lookup goes to another broker.
                 brokers.rotate_left(1);
             }
         }

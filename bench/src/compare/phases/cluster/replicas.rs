@@ -10,11 +10,11 @@ use thalweg_protocol::messages::MetadataResponse;
 use crate::client::{Access, metadata};
 use crate::compare::interrupt::Interrupt;
 
-/// One that is stopped hangs up; one that hangs is not waited for.
+/// The response timeout. It is short, so that a hung broker does not delay the lookup.
 const ANSWER: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(10);
 
-/// What the first broker that answers says about a topic.
+/// A topic's metadata from the first broker that responds.
 pub(super) fn ask(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
     let mut last = None;
     for broker in brokers {
@@ -37,7 +37,7 @@ pub(super) fn leader(brokers: &[String], topic: &str, partition: i32) -> Result<
     leader.map(address).with_context(|| format!("partition {partition} has no leader"))
 }
 
-/// Waits until every partition has so many replicas in sync, by what this broker says.
+/// Waits until this broker reports `replicas` in-sync replicas for every partition.
 pub(super) fn await_in_sync(
     broker: &str,
     topic: &str,

@@ -14,7 +14,7 @@ use crate::host::now_s;
 const TOPIC: &str = "outage";
 const PARTITIONS: u16 = 6;
 const LIMIT: Duration = Duration::from_secs(120);
-/// Before a stop, with everything in sync: gaps of this time are not counted.
+/// The unmeasured pause before a stop, after all replicas are in sync.
 const CALM: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -35,7 +35,7 @@ const SERVED: [(ApiKey, i16, i16); 5] = [
     (ApiKey::ApiVersions, 0, 3),
 ];
 
-/// What a broker does with a Fetch.
+/// A broker's reaction to a Fetch.
 pub(super) enum Deed {
     Serve,
     Hang(Duration),
@@ -58,26 +58,26 @@ impl Log {
         self.batches.push((self.end, batch.into()));
     }
 
-    /// Some batches from this offset on.
+    /// A few batches from this offset on.
     fn read(&self, from: i64) -> Vec<Bytes> {
         self.batches.iter().filter(|(next, _)| *next > from).take(20).map(|(_, batch)| batch.clone()).collect()
     }
 }
 
-/// What all brokers have in common.
+/// The state that all brokers share.
 #[derive(Default)]
 pub(super) struct State {
     pub(super) logs: BTreeMap<i32, Log>,
-    /// Of the brokers in order of their ids, from 1 on.
+    /// The brokers' ports, by id from 1.
     ports: Vec<i32>,
-    /// Of partitions that are not led by the first broker.
+    /// The leaders of the partitions that the first broker does not lead.
     pub(super) led_elsewhere: BTreeMap<i32, i32>,
-    /// Acknowledged and forgotten: as many batches.
+    /// The number of batches to acknowledge and discard.
     pub(super) lose: usize,
-    /// Session epoch and how many partitions it named, of each Fetch.
+    /// The session epoch and partition count of each Fetch.
     pub(super) fetches: Vec<(i32, usize)>,
     sessions: i32,
-    /// What the log's start is said to be, before a Fetch has shown otherwise.
+    /// The log start offset that ListOffsets reports until a Fetch corrects it.
     pub(super) said_start: i64,
 }
 
@@ -101,7 +101,7 @@ impl Brokers {
             state.0.lock().unwrap().ports.push(i32::from(address.port()));
             bootstrap = address.to_string();
             let (state, behaviour) = (Arc::clone(&state), Arc::clone(&behaviour));
-            // Ends with the test's process.
+            // The thread ends with the test process.
             std::thread::spawn(move || {
                 for stream in listener.incoming() {
                     let (state, behaviour) = (Arc::clone(&state), Arc::clone(&behaviour));
@@ -225,7 +225,7 @@ impl Serving {
         ListOffsetsResponse::default().with_topics(topics.collect())
     }
 
-    /// A new session with epoch 0, otherwise what has changed in the one there is.
+    /// Epoch 0 starts a session. Later epochs carry only its changes.
     fn fetch(&mut self, request: &FetchRequest) -> FetchBody {
         let named: Vec<_> = request.topics.iter().flat_map(|topic| &topic.partitions).collect();
         let mut state = self.state.0.lock().unwrap();
@@ -266,7 +266,7 @@ fn leader(state: &State, index: i32) -> i32 {
     state.led_elsewhere.get(&index).copied().unwrap_or(1)
 }
 
-/// A partition's part of an answer, if there is something to say.
+/// A partition's part of a response, if it has anything to report.
 fn answer(state: &mut State, broker: i32, index: i32, from: i64) -> Option<FetchPartition> {
     let log = &state.logs[&index];
     let data = PartitionData::default().with_partition_index(index);

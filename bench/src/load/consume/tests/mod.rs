@@ -39,7 +39,7 @@ fn flow(result: &RunResult, role: Role) -> &Flow {
     result.steps[0].flows.iter().find(|flow| flow.role == role).unwrap()
 }
 
-/// Puts records of nobody's run into every partition.
+/// Appends foreign records to every partition.
 fn fill(brokers: &Brokers, batches: usize) -> u64 {
     let mut batch = BatchBuilder::new();
     (0..10).for_each(|_| batch.push(TimestampMs(1), None, Some(&[7; 50]), &[]).unwrap());
@@ -63,7 +63,7 @@ fn every_record_arrives_once_and_those_of_others_do_not_count() {
     assert!((5..=2000).contains(&fetches), "{fetches} fetches found records");
     assert_eq!(tail.seconds.iter().map(|second| second.records).sum::<u64>(), 2000);
 
-    // Each of two consumers has told of all of its partitions once, and then of those that had moved.
+    // Each of the two consumers listed all its partitions once, and then only those that changed.
     let state = brokers.state();
     let full: Vec<_> = state.fetches.iter().filter(|(epoch, _)| *epoch == 0).map(|(_, named)| *named).collect();
     assert_eq!(full.iter().sum::<usize>(), PARTITIONS.unsigned_abs() as usize, "{full:?}");
@@ -145,7 +145,7 @@ fn a_stall_of_fetches_alone_shows_at_the_tail() {
     let tail = flow(&result, Role::Tail);
     let end_to_end = tail.latencies["end_to_end"].us;
     assert_eq!(tail.records, 2000);
-    // A fifth of all records was due while nothing came.
+    // A fifth of all records were due during the stall.
     assert!(end_to_end.max > 390_000.0 && end_to_end.p90 > 100_000.0, "{end_to_end:?}");
     assert!(flow(&result, Role::Produce).latencies["latency"].us.p90 < end_to_end.p90 / 2.0, "{result:?}");
 }
@@ -182,7 +182,7 @@ fn a_partition_is_followed_to_its_new_leader() {
     let shared = &brokers;
     let (result, failure) = std::thread::scope(|scope| {
         scope.spawn(move || {
-            // Once to a broker that nobody was connected to, and once back.
+            // The partition moves to a broker without a connection, and back.
             for (wait_ms, leader) in [(700, 2), (700, 1)] {
                 std::thread::sleep(Duration::from_millis(wait_ms));
                 shared.state().led_elsewhere.insert(0, leader);
