@@ -51,7 +51,7 @@ pub(crate) fn allowed_cores() -> Result<Vec<usize>> {
 }
 
 /// Pins this thread, and the threads and processes that it starts from now on, to these cores.
-pub(crate) fn keep_to(cores: &[usize]) -> Result<()> {
+pub(crate) fn pin_thread_to(cores: &[usize]) -> Result<()> {
     let mut set = CpuSet::new();
     cores.iter().for_each(|core| set.set(*core));
     sched_setaffinity(None, &set).context("cannot set the CPU affinity to the given cores")
@@ -61,9 +61,9 @@ pub(crate) fn keep_to(cores: &[usize]) -> Result<()> {
 pub(crate) fn spawn_on<T>(cores: Option<&[usize]>, spawn: impl FnOnce() -> Result<T>) -> Result<T> {
     let Some(cores) = cores else { return spawn() };
     let before = allowed_cores()?;
-    keep_to(cores)?;
+    pin_thread_to(cores)?;
     let spawned = spawn();
-    keep_to(&before)?;
+    pin_thread_to(&before)?;
     spawned
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_has_used_user_and_system_time() {
+    fn cpu_ticks_are_user_plus_system_time() {
         assert_eq!(used_ticks("42 (a ) b) S 1 2 3 4 5 6 7 8 9 10 70 5 99 99"), Some(75));
         assert_eq!((used_ticks(""), used_ticks("42 (a) S 1")), (None, None));
     }

@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_target_that_answers_garbage_or_nothing_is_a_clear_error() {
-        for (answer, said) in [(&b"HTTP/1.1 400\r\n"[..], "Kafka's protocol"), (&b""[..], "no answer came")] {
+        for (answer, message) in [(&b"HTTP/1.1 400\r\n"[..], "Kafka's protocol"), (&b""[..], "no answer came")] {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             let peer = listener.local_addr().unwrap().to_string();
             let server = std::thread::spawn(move || {
@@ -177,7 +177,7 @@ mod tests {
             let mut connection = crate::client::Access::default().open(&peer, Duration::from_secs(5)).unwrap();
             let error = metadata(&mut connection, None).unwrap_err();
             server.join().unwrap();
-            assert!(format!("{error:#}").contains(said), "{error:#}");
+            assert!(format!("{error:#}").contains(message), "{error:#}");
         }
     }
 }

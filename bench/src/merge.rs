@@ -73,7 +73,8 @@ fn whole_seconds(ms: i64) -> i64 {
 
 /// The failures of all processes, each with its name.
 fn failures(parts: &[(String, RunResult)]) -> Option<String> {
-    let failed = parts.iter().filter_map(|(name, part)| part.failure.as_ref().map(|said| format!("{name}: {said}")));
+    let failed =
+        parts.iter().filter_map(|(name, part)| part.failure.as_ref().map(|message| format!("{name}: {message}")));
     let failed: Vec<_> = failed.collect();
     (!failed.is_empty()).then(|| failed.join("; "))
 }
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_and_consumers_of_different_hosts_come_together() {
+    fn producers_and_consumers_of_different_hosts_are_merged() {
         let (mut producer, mut consumer) = (sample::steady("p"), sample::steady("c"));
         consumer.steps[0].flows.remove(0);
         consumer.steps[0].offered_records_s = None;
@@ -251,25 +252,25 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_named() {
+    fn differing_scenario_keys_are_named() {
         let (one, mut other) = (sample::steady("a"), sample::steady("b"));
         other.scenario["produce"]["producers"] = 3.into();
         other.scenario["duration_s"] = 9.into();
-        let said = refused(vec![one, other]);
+        let message = refused(vec![one, other]);
         let expected =
             "1.json and 2.json have different scenarios: duration_s is null and 9; produce.producers is 2 and 3";
-        assert_eq!(said, expected);
+        assert_eq!(message, expected);
     }
 
     #[test]
-    fn runs_one_after_the_other_are_refused() {
+    fn runs_that_do_not_overlap_are_refused() {
         let (one, mut other) = (sample::steady("a"), sample::steady("a"));
         other.began_ms += 3_600_000;
         assert!(refused(vec![one, other]).contains("2.json did not run at the same time as 1.json"));
     }
 
     #[test]
-    fn counts_beyond_all_measure_are_an_error() {
+    fn overflowing_counts_are_an_error() {
         let (mut one, other) = (sample::steady("a"), sample::steady("a"));
         one.steps[0].flows[0].records = u64::MAX;
         assert!(refused(vec![one, other]).contains("step 1: produce: counts are too large"));

@@ -31,7 +31,7 @@ pub(crate) struct Args {
 
 /// The check that shows a broker is ready.
 #[derive(Clone, Debug)]
-pub(crate) enum Sign {
+pub(crate) enum ReadyCheck {
     /// `GET /ready` on this address returns 200.
     Http(String),
     /// Metadata from this address lists a broker.
@@ -40,12 +40,12 @@ pub(crate) enum Sign {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let began = args.since.map_or_else(now, Ok)?;
-    let sign = match (&args.http, &args.bootstrap) {
-        (Some(address), _) => Sign::Http(address.clone()),
-        (None, Some(address)) => Sign::Metadata(address.clone()),
+    let ready_check = match (&args.http, &args.bootstrap) {
+        (Some(address), _) => ReadyCheck::Http(address.clone()),
+        (None, Some(address)) => ReadyCheck::Metadata(address.clone()),
         (None, None) => bail!("no address to check: give --http or --bootstrap"),
     };
-    await_ready(&sign, Duration::from_secs(args.seconds), || match args.pid.filter(|pid| ended(*pid)) {
+    await_ready(&ready_check, Duration::from_secs(args.seconds), || match args.pid.filter(|pid| ended(*pid)) {
         Some(pid) => bail!("process {pid} ended before it was ready"),
         None => Ok(()),
     })?;
@@ -53,11 +53,15 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// Calls `hopeful` between attempts. Its error ends the wait.
-pub(crate) fn await_ready(sign: &Sign, limit: Duration, mut hopeful: impl FnMut() -> Result<()>) -> Result<()> {
+/// Calls `keep_waiting` between attempts. Its error ends the wait.
+pub(crate) fn await_ready(
+    ready_check: &ReadyCheck,
+    limit: Duration,
+    mut keep_waiting: impl FnMut() -> Result<()>,
+) -> Result<()> {
     let deadline = Instant::now() + limit;
-    while !sign.shows() {
-        hopeful()?;
+    while !ready_check.passes() {
+        keep_waiting()?;
         if Instant::now() > deadline {
             bail!("not ready after {} s", limit.as_secs());
         }
@@ -70,8 +74,8 @@ fn now() -> Result<f64> {
     Ok(SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).context("the clock is before 1970")?.as_secs_f64())
 }
 
-impl Sign {
-    fn shows(&self) -> bool {
+impl ReadyCheck {
+    fn passes(&self) -> bool {
         match self {
             Self::Http(address) => answers_ready(address).unwrap_or(false),
             Self::Metadata(address) => Access::default()

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::host::{allowed_cores, keep_to, now_s};
+use crate::host::{allowed_cores, now_s, pin_thread_to};
 
 const NAP: Duration = Duration::from_micros(500);
 /// Shorter delays come from the kernel's timer or another real-time thread.
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 fn watch(core: usize, deadline: Instant, found: &Sender<(f64, f64)>) {
-    if keep_to(&[core]).is_err() {
+    if pin_thread_to(&[core]).is_err() {
         return;
     }
     while Instant::now() < deadline {

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_what_was_recorded() {
+    fn percentiles_match_the_recorded_durations() {
         let mut timings = Timings::new().unwrap();
         for microseconds in 1..=1000 {
             timings.record(Duration::from_micros(microseconds));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn absurdly_long_durations_count_as_the_longest() {
+    fn overlong_durations_are_clamped() {
         let mut timings = Timings::new().unwrap();
         timings.record(Duration::MAX);
         assert_eq!(timings.summary("x").count, 1);

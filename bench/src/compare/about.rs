@@ -11,7 +11,7 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     let cpu = if host.cpu.is_empty() { "an unknown processor" } else { &host.cpu };
     let cores: Vec<String> = bench.cores.0.iter().map(ToString::to_string).collect();
     let mut lines = vec![
-        format!("- {}, {}", said("date", &["-u", "+%FT%TZ"]), said("uname", &["-srm"])),
+        format!("- {}, {}", output_of("date", &["-u", "+%FT%TZ"]), output_of("uname", &["-srm"])),
         format!("- {cpu}, {} MiB; cores {}", host.memory_mib, cores.join(",")),
         format!("- data on {}", file_system(bench)),
         format!("- repetitions: {}; each load measured for {} s", bench.sizes.reps, bench.sizes.measure_s),
@@ -23,7 +23,7 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
             Source::Start(kind) if kind.is_thalweg() => format!(
                 "{}, commit {}",
                 programs.thalweg_version().unwrap_or_else(|| "version unknown".to_owned()),
-                said("git", &["describe", "--always", "--dirty"])
+                output_of("git", &["describe", "--always", "--dirty"])
             ),
             Source::Start(_) => format!(
                 "{} on {}",
@@ -39,12 +39,12 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     lines
 }
 
-fn said(program: &str, args: &[&str]) -> String {
-    let said = Command::new(program).args(args).output().ok().filter(|done| done.status.success());
-    said.map_or_else(|| "unknown".to_owned(), |done| String::from_utf8_lossy(&done.stdout).trim().to_owned())
+fn output_of(program: &str, args: &[&str]) -> String {
+    let output_of = Command::new(program).args(args).output().ok().filter(|done| done.status.success());
+    output_of.map_or_else(|| "unknown".to_owned(), |done| String::from_utf8_lossy(&done.stdout).trim().to_owned())
 }
 
 fn file_system(bench: &Bench) -> String {
     let work = bench.work.display().to_string();
-    said("findmnt", &["-rno", "FSTYPE,OPTIONS", "--target", &work])
+    output_of("findmnt", &["-rno", "FSTYPE,OPTIONS", "--target", &work])
 }

@@ -21,13 +21,13 @@ pub(super) struct Broker {
     pub(super) ready_ms: f64,
     /// The time of the last start, in Unix seconds.
     pub(super) started_s: f64,
-    own: Option<Own>,
+    started: Option<Started>,
     /// The process id of an `--address` broker.
-    foreign_pid: Option<u32>,
+    external_pid: Option<u32>,
 }
 
 /// A broker that the benchmark started.
-struct Own {
+struct Started {
     launch: Launch,
     process: Process,
 }
@@ -39,36 +39,36 @@ impl Broker {
         programs: &Programs,
         interrupt: &Interrupt,
     ) -> Result<Vec<Self>> {
-        let begun: Vec<_> = launches.iter().map(|launch| begin(launch, programs, interrupt)).collect::<Result<_>>()?;
+        let begun: Vec<_> = launches.iter().map(|launch| spawn(launch, programs, interrupt)).collect::<Result<_>>()?;
         let serve = |(launch, (mut process, started_s)): (Launch, (Process, f64))| {
-            let ready_ms = served(&launch, &mut process, started_s, interrupt)?;
+            let ready_ms = await_readiness(&launch, &mut process, started_s, interrupt)?;
             let bootstrap = launch.bootstrap();
-            Ok(Self { bootstrap, ready_ms, started_s, own: Some(Own { launch, process }), foreign_pid: None })
+            Ok(Self { bootstrap, ready_ms, started_s, started: Some(Started { launch, process }), external_pid: None })
         };
         launches.into_iter().zip(begun).map(serve).collect()
     }
 
-    pub(super) fn foreign(bootstrap: &str, pid: Option<u32>) -> Self {
-        Self { bootstrap: bootstrap.to_owned(), ready_ms: 0.0, started_s: 0.0, own: None, foreign_pid: pid }
+    pub(super) fn external(bootstrap: &str, pid: Option<u32>) -> Self {
+        Self { bootstrap: bootstrap.to_owned(), ready_ms: 0.0, started_s: 0.0, started: None, external_pid: pid }
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
-        self.own.as_ref().map(|own| own.process.pid()).or(self.foreign_pid)
+        self.started.as_ref().map(|started| started.process.pid()).or(self.external_pid)
     }
 
     pub(super) fn tls_bootstrap(&self) -> Option<String> {
-        self.own.as_ref()?.launch.tls_bootstrap()
+        self.started.as_ref()?.launch.tls_bootstrap()
     }
 
     pub(super) fn dir(&self) -> Option<&Path> {
-        self.own.as_ref().map(|own| own.launch.dir.as_path())
+        self.started.as_ref().map(|started| started.launch.dir.as_path())
     }
 
     /// Fails if the process has exited.
     pub(super) fn check(&mut self) -> Result<()> {
-        let Some(own) = &mut self.own else { return Ok(()) };
-        if !own.process.alive() {
-            bail!("{}", own.process.obituary());
+        let Some(started) = &mut self.started else { return Ok(()) };
+        if !started.process.alive() {
+            bail!("{}", started.process.exit_report());
         }
         Ok(())
     }
@@ -78,30 +78,30 @@ impl Broker {
     }
 
     pub(super) fn stop(&mut self) -> Result<()> {
-        self.own.as_mut().map_or(Ok(()), |own| own.process.stop(STOP_LIMIT))
+        self.started.as_mut().map_or(Ok(()), |started| started.process.stop(STOP_LIMIT))
     }
 
     /// Sends SIGKILL.
     pub(super) fn kill(&mut self) -> Result<()> {
-        self.own.as_mut().map_or(Ok(()), |own| own.process.kill())
+        self.started.as_mut().map_or(Ok(()), |started| started.process.kill())
     }
 
     /// Restarts a stopped or killed broker on its data.
     pub(super) fn start_again(&mut self, programs: &Programs, interrupt: &Interrupt) -> Result<()> {
-        let own = self.own.as_mut().context("cannot restart an external broker")?;
-        (own.process, self.started_s, self.ready_ms) = up(&own.launch, programs, interrupt)?;
+        let started = self.started.as_mut().context("cannot restart an external broker")?;
+        (started.process, self.started_s, self.ready_ms) = spawn_until_ready(&started.launch, programs, interrupt)?;
         Ok(())
     }
 }
 
-fn up(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64, f64)> {
-    let (mut process, began) = begin(launch, programs, interrupt)?;
-    let ready_ms = served(launch, &mut process, began, interrupt)?;
+fn spawn_until_ready(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64, f64)> {
+    let (mut process, began) = spawn(launch, programs, interrupt)?;
+    let ready_ms = await_readiness(launch, &mut process, began, interrupt)?;
     Ok((process, began, ready_ms))
 }
 
 /// Returns the process and its start time.
-fn begin(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64)> {
+fn spawn(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<(Process, f64)> {
     let mut command = launch.command(programs, interrupt)?;
     let what = format!("the broker ({})", command.get_program().display());
     if let Some(cap) = &launch.setup.memory_cap {
@@ -114,8 +114,8 @@ fn begin(launch: &Launch, programs: &Programs, interrupt: &Interrupt) -> Result<
 }
 
 /// Waits for readiness. Returns the milliseconds since `began`.
-fn served(launch: &Launch, process: &mut Process, began: f64, interrupt: &Interrupt) -> Result<f64> {
-    let ready = await_ready(&launch.sign(), READY_LIMIT, || {
+fn await_readiness(launch: &Launch, process: &mut Process, began: f64, interrupt: &Interrupt) -> Result<f64> {
+    let ready = await_ready(&launch.ready_check(), READY_LIMIT, || {
         interrupt.check()?;
         if !process.alive() {
             bail!("it exited before it was ready");
@@ -124,7 +124,7 @@ fn served(launch: &Launch, process: &mut Process, began: f64, interrupt: &Interr
     });
     match ready {
         Ok(()) => Ok((now_s() - began) * 1000.0),
-        Err(error) if interrupt.came() => Err(error),
-        Err(error) => Err(error.context(process.obituary())),
+        Err(error) if interrupt.is_raised() => Err(error),
+        Err(error) => Err(error.context(process.exit_report())),
     }
 }

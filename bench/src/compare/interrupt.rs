@@ -20,12 +20,12 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    pub(super) fn came(&self) -> bool {
+    pub(super) fn is_raised(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
     pub(super) fn check(&self) -> Result<()> {
-        if self.came() {
+        if self.is_raised() {
             bail!("interrupted");
         }
         Ok(())

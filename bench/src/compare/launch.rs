@@ -15,7 +15,7 @@ use super::memory_cap::MemoryCap;
 use super::process::output;
 use super::programs::Programs;
 use super::systems::{Kind, System};
-use crate::ready::Sign;
+use crate::ready::ReadyCheck;
 
 /// These are below Linux's ephemeral ports.
 const PORTS: std::ops::Range<u16> = 25_000..31_000;
@@ -174,11 +174,11 @@ impl Launch {
     }
 
     /// The broker's readiness check.
-    pub(super) fn sign(&self) -> Sign {
+    pub(super) fn ready_check(&self) -> ReadyCheck {
         let [_, second, ..] = self.ports;
         match self.kind {
-            Kind::Thalweg | Kind::ThalwegCached => Sign::Http(format!("127.0.0.1:{second}")),
-            Kind::Kafka | Kind::KafkaDurable => Sign::Metadata(self.bootstrap()),
+            Kind::Thalweg | Kind::ThalwegCached => ReadyCheck::Http(format!("127.0.0.1:{second}")),
+            Kind::Kafka | Kind::KafkaDurable => ReadyCheck::Metadata(self.bootstrap()),
         }
     }
 

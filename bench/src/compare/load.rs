@@ -14,7 +14,7 @@ use crate::load::scenario::Scenario;
 use crate::result::{Flow, Role, RunResult};
 
 /// A load's time limit beyond its planned duration, for connecting and for late responses.
-pub(super) const EXTRA: Duration = Duration::from_secs(120);
+pub(super) const GRACE: Duration = Duration::from_secs(120);
 
 /// The name of loads that only prepare data. They get no plot.
 pub(super) const FILL: &str = "fill";
@@ -33,13 +33,13 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
     let keep = session.run_file(&scenario.name);
     let (file, result) = (keep.with_extension("toml"), keep.with_extension("json"));
     let mut command = command(session, scenario, &file)?;
-    let limit = Duration::from_secs(scenario.warmup_s + scenario.duration_s) + EXTRA;
-    let watched = session.beside(&mut command, &scenario.name, limit)?;
+    let limit = Duration::from_secs(scenario.warmup_s + scenario.duration_s) + GRACE;
+    let monitored = session.run_monitored(&mut command, &scenario.name, limit)?;
     // A load that failed still has a partial result.
-    if !watched.text.is_empty() {
-        std::fs::write(&result, &watched.text).with_context(|| format!("cannot write {}", result.display()))?;
+    if !monitored.text.is_empty() {
+        std::fs::write(&result, &monitored.text).with_context(|| format!("cannot write {}", result.display()))?;
     }
-    let (text, samples) = watched.successful()?;
+    let (text, samples) = monitored.successful()?;
     let result: RunResult = serde_json::from_str(&text).context("cannot parse the load generator's output")?;
     if let Some(failure) = result.failure {
         bail!("{}: {failure}", scenario.name);

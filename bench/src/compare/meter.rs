@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow};
 
 use super::interrupt::Interrupt;
 use super::stalls::{Stalled, Stalls, Watch};
-use crate::host::{allowed_cores, keep_to, now_s, seconds, used_ticks};
+use crate::host::{allowed_cores, now_s, pin_thread_to, seconds, used_ticks};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -188,12 +188,12 @@ impl Samples {
 }
 
 /// Pins this process, and the processes that it starts from now on, to these cores.
-pub(super) fn stay_on(cores: &Cores) -> Result<()> {
+pub(super) fn pin_to(cores: &Cores) -> Result<()> {
     let allowed = allowed_cores()?;
     if let Some(core) = cores.0.iter().find(|core| !allowed.contains(core)) {
         anyhow::bail!("core {core} is not available to this process; choose from {allowed:?}");
     }
-    keep_to(&cores.0)
+    pin_thread_to(&cores.0)
 }
 
 /// Parses a list such as `0-3,6`.
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_between_samples_is_shared_out_evenly() {
+    fn usage_is_interpolated_between_samples() {
         let sample = |at_s, broker_s, load_s, busy_s| Sample { at_s, broker_s, load_s, busy_s, rss_mib: at_s };
         let samples = vec![sample(10.0, 1.0, 0.0, 5.0), sample(12.0, 2.0, 1.0, 8.0), sample(14.0, 2.0, 1.0, 8.0)];
         let samples = Samples { samples, cores: 2.0, broker_known: true, stalls: None };
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_works_is_seen_to() {
+    fn a_busy_process_uses_cpu_time() {
         let (own, cores) = (std::process::id(), Cores(vec![0]));
         assert!(rss_mib(own).unwrap() > 0.5);
         let before = cpu_s(own).unwrap();

@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     systems::add_baselines(&args.baseline, &mut systems)?;
     let cores = Cores(args.cores()?);
     // All child processes inherit these cores.
-    meter::stay_on(&cores)?;
+    meter::pin_to(&cores)?;
     allow_files();
     let interrupt = Interrupt::listen()?;
     let programs = Programs::find(args.thalwegd.as_deref(), args.kafka_libs.as_deref())?;

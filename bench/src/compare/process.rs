@@ -78,21 +78,21 @@ impl Process {
     }
 
     /// The exit status and the end of the log.
-    pub(super) fn obituary(&mut self) -> String {
-        let how = match self.child.try_wait() {
+    pub(super) fn exit_report(&mut self) -> String {
+        let shutdown = match self.child.try_wait() {
             Ok(Some(status)) => format!("ended ({status})"),
             _ => "runs".to_owned(),
         };
-        format!("{} {how}; the end of its log:\n{}", self.what, log_end(&self.log))
+        format!("{} {shutdown}; the end of its log:\n{}", self.what, log_end(&self.log))
     }
 
-    fn wait(&mut self, limit: Duration, mut meanwhile: impl FnMut() -> Result<()>) -> Result<ExitStatus> {
+    fn wait(&mut self, limit: Duration, mut while_waiting: impl FnMut() -> Result<()>) -> Result<ExitStatus> {
         let deadline = Instant::now() + limit;
         loop {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(status);
             }
-            meanwhile()?;
+            while_waiting()?;
             if Instant::now() > deadline {
                 bail!("{} did not finish within {} s", self.what, limit.as_secs());
             }
@@ -138,9 +138,9 @@ impl Tool {
     pub(super) fn finish(
         mut self,
         limit: Duration,
-        meanwhile: impl FnMut() -> Result<()>,
+        while_waiting: impl FnMut() -> Result<()>,
     ) -> Result<(String, Option<String>)> {
-        let status = self.process.wait(limit, meanwhile)?;
+        let status = self.process.wait(limit, while_waiting)?;
         let mut text = String::new();
         File::open(&self.out)?.read_to_string(&mut text).context("a tool's output is not UTF-8")?;
         let failure = (!status.success())

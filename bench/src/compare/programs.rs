@@ -32,10 +32,10 @@ pub(super) fn target_dir() -> Result<PathBuf> {
 impl Programs {
     pub(super) fn find(thalwegd: Option<&Path>, libs: Option<&Path>) -> Result<Self> {
         let bench = std::env::current_exe()?;
-        let beside = bench.with_file_name("thalwegd");
+        let run_monitored = bench.with_file_name("thalwegd");
         let target = target_dir()?;
         Ok(Self {
-            thalwegd: thalwegd.map_or(beside, Path::to_owned),
+            thalwegd: thalwegd.map_or(run_monitored, Path::to_owned),
             libs: libs.map_or_else(|| target.join("kafka/libs"), Path::to_owned),
             bench,
         })
@@ -87,12 +87,12 @@ impl Programs {
     }
 
     pub(super) fn java_version(&self) -> Option<String> {
-        let said = Command::new("java").arg("-version").output().ok()?;
-        String::from_utf8_lossy(&said.stderr).lines().next().map(str::to_owned)
+        let output = Command::new("java").arg("-version").output().ok()?;
+        String::from_utf8_lossy(&output.stderr).lines().next().map(str::to_owned)
     }
 
     pub(super) fn thalweg_version(&self) -> Option<String> {
-        let said = Command::new(&self.thalwegd).arg("--version").output().ok()?;
-        String::from_utf8_lossy(&said.stdout).lines().next().map(str::to_owned)
+        let output = Command::new(&self.thalwegd).arg("--version").output().ok()?;
+        String::from_utf8_lossy(&output.stdout).lines().next().map(str::to_owned)
     }
 }

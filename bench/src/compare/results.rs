@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_come_back_as_they_were_with_their_columns_in_order() {
+    fn lines_round_trip_with_their_column_order() {
         let row = Row {
             phase: "p".to_owned(),
             case: "c".to_owned(),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_not_a_result_is_named() {
+    fn an_invalid_line_is_reported_with_its_number() {
         let error = parse("{\"kind\":\"about\",\"text\":\"x\"}\na\tb\n").unwrap_err();
         assert!(error.to_string().contains("line 2"), "{error:#}");
     }

@@ -23,7 +23,7 @@ pub(super) fn java_defaults(rate: Option<u64>) -> Produce {
 }
 
 /// One consumer of all partitions.
-pub(super) fn one_reader() -> Consume {
+pub(super) fn one_consumer() -> Consume {
     Consume::default()
 }
 
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn a_section_that_is_not_asked_for_is_not_there() {
+    fn unused_sections_are_omitted() {
         let text = toml::to_string(&scenario()).unwrap();
         let read: toml::Table = text.parse().unwrap();
         assert!(!read.contains_key("tail") && !read.contains_key("catch_up"), "{text}");
@@ -57,8 +57,8 @@ mod tests {
     }
 
     #[test]
-    fn the_generator_reads_what_it_is_given() {
-        let text = toml::to_string(&Scenario { tail: Some(one_reader()), ..scenario() }).unwrap();
+    fn the_generator_parses_a_written_scenario() {
+        let text = toml::to_string(&Scenario { tail: Some(one_consumer()), ..scenario() }).unwrap();
         let read = Scenario::parse(&text).unwrap().checked().unwrap();
         assert_eq!(read.produce.unwrap().sizes.first().map(|size| size.bytes), Some(100), "{text}");
         assert_eq!((read.tail.unwrap().consumers, read.topics.create), (1, false), "{text}");

@@ -112,7 +112,7 @@ impl Deployment {
         let scratch = Scratch(parent.join(format!("data-{}", system.name)));
         let dir = &scratch.0;
         let brokers = match &system.source {
-            Source::Address { bootstrap, pid } => vec![Broker::foreign(bootstrap, *pid)],
+            Source::Address { bootstrap, pid } => vec![Broker::external(bootstrap, *pid)],
             Source::Start(kind) => {
                 bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
                 let launches = match setup.nodes {
@@ -213,7 +213,7 @@ impl<'a> Session<'a> {
     }
 
     /// Runs a program while it samples the brokers.
-    pub(super) fn beside(&mut self, command: &mut Command, what: &str, limit: Duration) -> Result<Watched> {
+    pub(super) fn run_monitored(&mut self, command: &mut Command, what: &str, limit: Duration) -> Result<Monitored> {
         let Bench { cores, interrupt, out, programs, .. } = &*self.bench;
         let stalls = Watch::start(&programs.bench, out);
         let began = Instant::now();
@@ -225,7 +225,7 @@ impl<'a> Session<'a> {
         let samples = meter.finish()?;
         let (text, failure) = self.explain(done)?;
         let outcome = self.explain(failure.map_or(Ok(()), |failure| Err(anyhow!(failure))));
-        Ok(Watched { text, outcome, samples, elapsed })
+        Ok(Monitored { text, outcome, samples, elapsed })
     }
 
     /// Replaces an error with the broker's exit status and log, if the broker has died.
@@ -275,7 +275,7 @@ impl<'a> Session<'a> {
 }
 
 /// A program's outcome, with the samples taken while it ran.
-pub(super) struct Watched {
+pub(super) struct Monitored {
     /// Its stdout.
     pub(super) text: String,
     pub(super) outcome: Result<()>,
@@ -283,7 +283,7 @@ pub(super) struct Watched {
     pub(super) elapsed: Duration,
 }
 
-impl Watched {
+impl Monitored {
     pub(super) fn successful(self) -> Result<(String, Samples)> {
         self.outcome.map(|()| (self.text, self.samples))
     }

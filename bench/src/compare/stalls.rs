@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 
-use super::load::EXTRA;
+use super::load::GRACE;
 
 /// The stall sampler. It needs real-time priority, because an ordinary thread would also wait for the load.
 pub(super) struct Watch {
@@ -17,7 +17,7 @@ impl Watch {
     pub(super) fn start(bench: &Path, dir: &Path) -> Option<Self> {
         let mut command = real_time(bench)?;
         let file = dir.join("stalls.tsv");
-        command.arg("stalls").arg("--seconds").arg((10 * EXTRA.as_secs()).to_string());
+        command.arg("stalls").arg("--seconds").arg((10 * GRACE.as_secs()).to_string());
         command.stdin(Stdio::null()).stdout(File::create(&file).ok()?).stderr(Stdio::null());
         Some(Self { child: command.spawn().ok()?, file })
     }
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stalls_count_where_they_are_measured() {
+    fn only_stalls_inside_the_period_count() {
         let stalls = Stalls::parse("9.0\t500.0\n10.5\t20.0\n11.0\t30.0\n13.0\t7.0\n13.5\n");
         let stalled = stalls.between(10.0, 12.0, 2.0);
         // 50 ms in two seconds of two cores.

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ours_comes_last_and_others_are_added_by_address() {
+    fn thalweg_runs_last_after_address_brokers() {
         let own = std::process::id();
         let systems = systems(
             &[Kind::Thalweg, Kind::Kafka],
@@ -208,11 +208,11 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
-        let refused = |addresses: &[&str], pids: &[&str], said: &str| {
+    fn invalid_addresses_and_pids_are_refused() {
+        let refused = |addresses: &[&str], pids: &[&str], message: &str| {
             let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
             let error = format!("{:#}", systems(&[Kind::Kafka], &owned(addresses), &owned(pids), &[]).unwrap_err());
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(message), "{error}");
         };
         refused(&["x"], &[], "NAME=HOST:PORT");
         refused(&["x=host"], &[], "not HOST:PORT");

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn medians_spread_and_ratios_of_ours_to_theirs() {
+    fn tables_show_medians_ranges_and_ratios() {
         let lines = [
             row("thalweg", Side::Ours, 1, &[("rate", 200.0), ("p50", 3.0)]),
             row("kafka", Side::Theirs, 1, &[("rate", 100.0), ("p50", 6.0)]),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_took_has_no_ratio_and_a_mark_when_it_is_much() {
+    fn foreign_cpu_use_has_no_ratio_and_is_marked_when_high() {
         let lines = [
             row("thalweg", Side::Ours, 1, &[("others_pct", 1.0)]),
             row("thalweg", Side::Ours, 2, &[("others_pct", 40.0)]),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_in_a_line() {
+    fn a_missing_measurement_gets_one_line() {
         let missing = Line::Missing {
             phase: "tail".to_owned(),
             system: "kafka".to_owned(),

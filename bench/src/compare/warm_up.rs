@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::Result;
 
 use super::load::{self, Measured};
-use super::scenario::{keyed, one_reader, plain};
+use super::scenario::{keyed, one_consumer, plain};
 use super::session::Session;
 use crate::result::Role;
 
@@ -74,7 +74,7 @@ impl Session<'_> {
         let large = self.write_for("warm", &plain(1024, None), seconds)?;
         let small = self.write_for("warm-small", &keyed(100, None), seconds)?;
         let mut scenario = self.scenario(load::FILL, "warm", plain(1024, Some(self.bench.sizes.tail_rate)));
-        (scenario.warmup_s, scenario.duration_s, scenario.tail) = (0, seconds, Some(one_reader()));
+        (scenario.warmup_s, scenario.duration_s, scenario.tail) = (0, seconds, Some(one_consumer()));
         let single = load::run(self, &scenario)?;
         self.delete_topics()?;
         Ok([large, small, single].each_ref().map(cost_per_record))

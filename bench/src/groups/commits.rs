@@ -16,7 +16,7 @@ use super::member::{COMMIT_VERSION, Member};
 use super::poll::{Arrived, Poll};
 
 /// The time to wait for responses when no commit is due.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 /// The most commits sent between two reads of responses.
 const BURST_MAX: u64 = 256;
 
@@ -43,35 +43,35 @@ impl Schedule {
 /// The numbers of each connection's unanswered commits, in order.
 struct Sent {
     by_line: Vec<VecDeque<u64>>,
-    under_way: u64,
+    in_flight: u64,
 }
 
 /// Sends the commits. Latency counts from a commit's due time.
 pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result<Summary> {
     let schedule = Schedule { rate: args.commits, count: args.commits * args.duration };
-    let mut sent = Sent { by_line: vec![VecDeque::new(); poll.len()], under_way: 0 };
+    let mut sent = Sent { by_line: vec![VecDeque::new(); poll.len()], in_flight: 0 };
     let mut timings = Timings::new()?;
     let (began, mut next, mut arrived) = (Instant::now(), 0, Vec::new());
     let deadline = Duration::from_secs(args.duration) + args.patience();
-    while next < schedule.count || sent.under_way > 0 {
+    while next < schedule.count || sent.in_flight > 0 {
         let elapsed = began.elapsed();
         if elapsed > deadline {
-            bail!("{} commits have no response {} s after the last was due", sent.under_way, args.patience);
+            bail!("{} commits have no response {} s after the last was due", sent.in_flight, args.patience);
         }
         let burst_end = schedule.due_by(elapsed).min(next + BURST_MAX);
         while next < burst_end {
             send(poll, members, next, &mut sent)?;
             next += 1;
         }
-        let due = if next < schedule.count { schedule.due(next).saturating_sub(began.elapsed()) } else { LOOK };
-        poll.wait(due.min(LOOK), &mut arrived)?;
+        let due = if next < schedule.count { schedule.due(next).saturating_sub(began.elapsed()) } else { POLL_TIMEOUT };
+        poll.wait(due.min(POLL_TIMEOUT), &mut arrived)?;
         for Arrived { line, frame } in arrived.drain(..) {
             let number = sent
                 .by_line
                 .get_mut(line)
                 .and_then(VecDeque::pop_front)
                 .context("received a response without a request")?;
-            sent.under_way -= 1;
+            sent.in_flight -= 1;
             check(frame, number)?;
             timings.record(began.elapsed().saturating_sub(schedule.due(number)));
         }
@@ -89,7 +89,7 @@ fn send(poll: &mut Poll, members: &[Member], number: u64, sent: &mut Sent) -> Re
     if let Some(queue) = sent.by_line.get_mut(line) {
         queue.push_back(number);
     }
-    sent.under_way += 1;
+    sent.in_flight += 1;
     Ok(())
 }
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commits_are_due_evenly_and_no_more_than_there_are() {
+    fn commits_are_evenly_spaced_up_to_their_total() {
         let schedule = Schedule { rate: 1000, count: 3000 };
         assert_eq!(schedule.due(0), Duration::ZERO);
         assert_eq!(schedule.due(2500), Duration::from_millis(2500));

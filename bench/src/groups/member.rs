@@ -112,7 +112,7 @@ impl Member {
         Next::Heartbeat(request)
     }
 
-    pub(super) fn heard(&self, answer: &HeartbeatResponse) -> Result<Next> {
+    pub(super) fn heartbeat_answered(&self, answer: &HeartbeatResponse) -> Result<Next> {
         match ErrorCode::from_code(answer.error_code) {
             Some(ErrorCode::None) => Ok(Next::Done),
             _ => self.again("Heartbeat", answer.error_code),
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_takes_its_name_joins_leads_and_is_done() {
+    fn a_member_gets_its_id_joins_leads_and_is_assigned() {
         let mut member = member();
         let Next::Join(first) = member.begin(0) else { panic!("a round begins with a join") };
         assert!(first.member_id.is_empty());
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_overtaken_joins_again_and_what_is_wrong_ends_the_run() {
+    fn a_stale_member_rejoins_and_other_errors_end_the_run() {
         let mut member = member();
         let Next::Join(first) = member.begin(1) else { panic!("a round begins with a join") };
         let Next::Join(second) = member.begin(2) else { panic!("a round begins with a join") };

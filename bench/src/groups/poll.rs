@@ -19,11 +19,11 @@ const READ_BYTES: usize = 16 << 10;
 /// Connections, numbered from 0.
 pub(super) struct Poll {
     epoll: OwnedFd,
-    lines: Vec<Line>,
+    lines: Vec<Connection>,
     events: Vec<Event>,
 }
 
-struct Line {
+struct Connection {
     stream: Transport,
     peer: String,
     input: BytesMut,
@@ -51,7 +51,7 @@ impl Poll {
         let data = EventData::new_u64(self.lines.len() as u64);
         epoll::add(&self.epoll, &stream, data, EventFlags::IN).context("epoll")?;
         let (input, output) = (BytesMut::new(), BytesMut::new());
-        self.lines.push(Line { stream, peer: peer.to_owned(), input, output, wants_room: false });
+        self.lines.push(Connection { stream, peer: peer.to_owned(), input, output, wants_room: false });
         Ok(())
     }
 
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_go_out_and_come_back_however_large_and_an_end_is_an_error() {
+    fn frames_of_any_size_round_trip_and_a_close_is_an_error() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let peer = listener.local_addr().unwrap().to_string();
         let server = echo(listener, 3);

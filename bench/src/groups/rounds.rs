@@ -13,7 +13,7 @@ use super::member::{HEARTBEAT_VERSION, JOIN_VERSION, Member, Next, SYNC_VERSION}
 use super::poll::{Arrived, Poll};
 
 /// The time to wait for responses between two checks of the clock.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Heartbeats tell assigned members that a late member has started another rebalance.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,7 @@ struct Round<'a> {
     members: &'a mut [Member],
     waiting: Vec<Waiting>,
     /// The number of requests in flight.
-    under_way: usize,
+    in_flight: usize,
     /// The number of members without an assignment, per group.
     missing: Vec<usize>,
     /// Per group, the time until its last member was assigned.
@@ -50,7 +50,7 @@ pub(super) fn rebalance(
 ) -> Result<Timings> {
     let (waiting, missing) = (vec![Waiting::Nothing; members.len()], vec![0; groups]);
     let mut round =
-        Round { poll, members, waiting, under_way: 0, missing, timings: Timings::new()?, began: Instant::now() };
+        Round { poll, members, waiting, in_flight: 0, missing, timings: Timings::new()?, began: Instant::now() };
     for line in 0..round.members.len() {
         round.begin(line, number)?;
     }
@@ -68,7 +68,7 @@ impl Round<'_> {
 
     fn run(&mut self, patience: Duration) -> Result<()> {
         let (mut asked, mut arrived) = (self.began, Vec::new());
-        while self.under_way > 0 {
+        while self.in_flight > 0 {
             if self.began.elapsed() > patience {
                 let left: usize = self.missing.iter().sum();
                 bail!("{left} members have no assignment after {} s", patience.as_secs());
@@ -77,7 +77,7 @@ impl Round<'_> {
                 asked = Instant::now();
                 self.ask_for_rebalances()?;
             }
-            self.poll.wait(LOOK, &mut arrived)?;
+            self.poll.wait(POLL_TIMEOUT, &mut arrived)?;
             for answered in arrived.drain(..) {
                 self.take(answered)?;
             }
@@ -106,10 +106,12 @@ impl Round<'_> {
         let next = match state {
             Waiting::Joined => member.joined(decode::<JoinGroupRequest>(frame, JOIN_VERSION, CORRELATION)?)?,
             Waiting::Synced => member.synced(&decode::<SyncGroupRequest>(frame, SYNC_VERSION, CORRELATION)?)?,
-            Waiting::Heartbeat => member.heard(&decode::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?,
+            Waiting::Heartbeat => {
+                member.heartbeat_answered(&decode::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?
+            }
             Waiting::Nothing => bail!("a member received a response without a request"),
         };
-        self.under_way -= 1;
+        self.in_flight -= 1;
         let missing = self.missing.get_mut(member.group).context("a group")?;
         match (state, &next) {
             (Waiting::Heartbeat, Next::Done) => {}
@@ -133,7 +135,7 @@ impl Round<'_> {
             Next::Done => return Ok(()),
         };
         *self.waiting.get_mut(line).context("a member")? = waiting;
-        self.under_way += 1;
+        self.in_flight += 1;
         self.poll.send(line, &frame)
     }
 }

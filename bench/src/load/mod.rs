@@ -92,7 +92,7 @@ fn measure(
     }
     let failure = shared.take_failure();
     let mut steps = shared.recorder.finish(ended_ns)?;
-    consume::tell_missing(&shared, &mut steps);
+    consume::report_missing(&shared, &mut steps);
     if let Some(finished_ns) = shared.catch_up.finished_ns()
         && let Some(step) = steps.get_mut(shared.plan.place(finished_ns).step)
     {
@@ -169,7 +169,7 @@ fn watch(shared: &Shared, running: impl Fn(&Shared) -> bool, progress: &impl Fn(
             (false, 0) => "warm-up".to_owned(),
             (false, _) => "settling".to_owned(),
         };
-        for flow in shared.recorder.turn_seconds(now_ns)? {
+        for flow in shared.recorder.close_seconds(now_ns)? {
             let name = match flow.role {
                 Role::Produce => "produced",
                 Role::Tail => "at the tail",

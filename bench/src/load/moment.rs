@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_read_from_values_of_the_same_run_alone() {
+    fn only_values_of_the_same_run_have_a_due_time() {
         let mut value = stamp(0x0102_0304, 0x1122_3344_5566_7788).to_vec();
         assert_eq!(value, *b"TWB1\x01\x02\x03\x04\x11\x22\x33\x44\x55\x66\x77\x88");
         value.extend_from_slice(b"payload");

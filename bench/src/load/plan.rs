@@ -10,7 +10,7 @@ pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 
 /// A step's rate and times.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) struct Stretch {
+pub(crate) struct StepPlan {
     /// Records per second, over all producers.
     pub(crate) rate: Option<u64>,
     pub(crate) begins_ns: u64,
@@ -21,7 +21,7 @@ pub(crate) struct Stretch {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    stretches: Vec<Stretch>,
+    step_plans: Vec<StepPlan>,
 }
 
 /// The step that a record or request belongs to, and whether it is measured.
@@ -35,52 +35,52 @@ pub(crate) struct Place {
 impl Plan {
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let mut begins_ns = 0;
-        let stretches = scenario.rates().into_iter().enumerate().map(|(step, rate)| {
+        let step_plans = scenario.rates().into_iter().enumerate().map(|(step, rate)| {
             let before = if step == 0 { scenario.warmup_s } else { scenario.settle_s };
             let measured_ns = begins_ns + before * SECOND_NS;
             let ends_ns = measured_ns + scenario.duration_s * SECOND_NS;
-            Stretch { rate, begins_ns: std::mem::replace(&mut begins_ns, ends_ns), measured_ns, ends_ns }
+            StepPlan { rate, begins_ns: std::mem::replace(&mut begins_ns, ends_ns), measured_ns, ends_ns }
         });
-        Self { stretches: stretches.collect() }
+        Self { step_plans: step_plans.collect() }
     }
 
-    pub(crate) fn stretches(&self) -> &[Stretch] {
-        &self.stretches
+    pub(crate) fn step_plans(&self) -> &[StepPlan] {
+        &self.step_plans
     }
 
     pub(crate) fn ends_ns(&self) -> u64 {
-        self.stretches.last().map_or(0, |last| last.ends_ns)
+        self.step_plans.last().map_or(0, |last| last.ends_ns)
     }
 
     /// The start of the first measurement.
     pub(crate) fn measured_ns(&self) -> u64 {
-        self.stretches.first().map_or(0, |first| first.measured_ns)
+        self.step_plans.first().map_or(0, |first| first.measured_ns)
     }
 
     /// The place of an event at this time.
     pub(crate) fn place(&self, at_ns: u64) -> Place {
-        let step = self.stretches.partition_point(|stretch| stretch.ends_ns <= at_ns);
-        match self.stretches.get(step) {
-            Some(stretch) => Place { step, counted: at_ns >= stretch.measured_ns },
-            None => Place { step: self.stretches.len().saturating_sub(1), counted: false },
+        let step = self.step_plans.partition_point(|step_plan| step_plan.ends_ns <= at_ns);
+        match self.step_plans.get(step) {
+            Some(step_plan) => Place { step, counted: at_ns >= step_plan.measured_ns },
+            None => Place { step: self.step_plans.len().saturating_sub(1), counted: false },
         }
     }
 
     /// The start and end of the period whose times have the same place as this one.
     pub(crate) fn bounds(&self, at_ns: u64) -> (u64, u64) {
         let place = self.place(at_ns);
-        match self.stretches.get(place.step) {
-            Some(stretch) if place.counted => (stretch.measured_ns, stretch.ends_ns),
-            Some(stretch) if at_ns < stretch.measured_ns => (stretch.begins_ns, stretch.measured_ns),
+        match self.step_plans.get(place.step) {
+            Some(step_plan) if place.counted => (step_plan.measured_ns, step_plan.ends_ns),
+            Some(step_plan) if at_ns < step_plan.measured_ns => (step_plan.begins_ns, step_plan.measured_ns),
             _ => (self.ends_ns(), u64::MAX),
         }
     }
 
     /// A step's measured time, if the run ended at `ended_ns`.
     pub(crate) fn measured(&self, step: usize, ended_ns: u64) -> Duration {
-        let measured = self.stretches.get(step).map(|stretch| {
-            let ended_ns = ended_ns.min(stretch.ends_ns);
-            ended_ns.saturating_sub(stretch.measured_ns)
+        let measured = self.step_plans.get(step).map(|step_plan| {
+            let ended_ns = ended_ns.min(step_plan.ends_ns);
+            ended_ns.saturating_sub(step_plan.measured_ns)
         });
         Duration::from_nanos(measured.unwrap_or(0))
     }

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clock_stands_until_the_run_begins_and_both_ways_agree() {
+    fn the_clock_starts_with_the_run_and_converts_to_unix_time() {
         let shared = Shared::new(Scenario::default());
         assert_eq!(shared.now_ns(), 0);
         shared.begin();

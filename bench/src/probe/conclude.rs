@@ -1,7 +1,7 @@
 //! Derives conclusions from the measured cells.
 
 use super::file::{Cell, Conclusions, Device, Durable, Extent, Measure, Micros};
-use super::verdict::{Cache, Flush, Medium, Pace, Seen, judge};
+use super::verdict::{Cache, Flush, Medium, Observations, Pace, judge};
 
 const SMALL: u64 = 4096;
 
@@ -20,7 +20,7 @@ pub(super) fn conclude(cells: &[Cell], device: &Device, others_pct: f64) -> Conc
     let durable_4k = at(cells, Durable::ODsync, 1).and_then(|cell| cell.us);
     let plain_4k = at(cells, Durable::No, 1).and_then(|cell| cell.us);
     let durable_p50 = durable_4k.map(|us| us.p50);
-    let seen = Seen {
+    let seen = Observations {
         cache: Cache::of(device),
         medium: Medium::of(device),
         flush: Flush::of(plain_4k.map(|us| us.p50), durable_p50),
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_machine_decides_nothing() {
+    fn a_busy_host_gives_no_conclusions() {
         let file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
         let found = conclude(&file.cells, &file.device, 10.1);
         assert_eq!((found.wal_writes_in_flight, found.drive.verdict), (None, Verdict::Unknown));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_grows_while_it_pays() {
+    fn depth_grows_while_throughput_gains() {
         // Devices with a parallelism of one, of four, and without a limit.
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 101.0, 20.0), (4, 102.0, 40.0)]), Some(1));
         assert_eq!(chosen(&[(1, 100.0, 10.0), (2, 200.0, 10.0), (4, 390.0, 10.5), (8, 400.0, 20.0)]), Some(4));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_measured_is_nothing_concluded() {
+    fn no_cells_give_no_conclusions() {
         let nothing = conclude(&[], &Device::default(), 0.0);
         assert_eq!((nothing.wal_writes_in_flight, nothing.floor, nothing.read_bytes_s), (None, None, None));
         assert!(!nothing.drive.suspected);

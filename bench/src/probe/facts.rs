@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_use_is_what_is_used_without_us() {
+    fn foreign_cpu_time_excludes_this_process() {
         assert_eq!(busy_ticks("cpu  100 20 30 4000 500 6 7 8 0 0\ncpu0 1 1 1"), 158);
         assert_eq!(busy_ticks(""), 0);
     }

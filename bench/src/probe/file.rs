@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_result_comes_back() {
+    fn a_saved_result_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("probe.json");
         let example = ProbeFile::parse(EXAMPLE).unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_result_is_refused_by_name() {
+    fn an_invalid_file_is_refused_with_its_name() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.json");
         let long = " ".repeat(SIZE_MAX_BYTES as usize + 1);

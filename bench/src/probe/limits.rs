@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_set_against_what_the_probe_found() {
+    fn figures_are_compared_with_the_probe() {
         let mut file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
         let limits = Limits::of(&file).unwrap();
         assert_eq!(limits.device, "EXAMPLE SSD 960, nvme0n1, ext4");

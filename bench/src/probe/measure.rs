@@ -44,8 +44,8 @@ impl Bench<'_> {
         let mut run = Run {
             spec,
             ring: Ring::new(scratch.opened_for(spec.durable), spec.depth, spec.size)?,
-            places: Places::new(spec, scratch.len, fresh.is_none()),
-            begun: vec![Begun::default(); spec.depth as usize],
+            positions: Positions::new(spec, scratch.len, fresh.is_none()),
+            in_flight: vec![InFlight::default(); spec.depth as usize],
             timings: Timings::new()?,
             count: 0,
             first: None,
@@ -57,7 +57,7 @@ impl Bench<'_> {
 }
 
 /// Chooses the position of each operation.
-struct Places {
+struct Positions {
     len: u64,
     size: u64,
     next: u64,
@@ -65,7 +65,7 @@ struct Places {
     again: bool,
 }
 
-impl Places {
+impl Positions {
     fn new(spec: Spec, len: u64, again: bool) -> Self {
         let random = (spec.measure == Measure::ReadRandom).then(|| Random::new(u64::from(spec.depth)));
         let size = u64::from(spec.size);
@@ -89,7 +89,7 @@ impl Places {
 
 /// A slot's operation in flight.
 #[derive(Clone, Copy, Default)]
-struct Begun {
+struct InFlight {
     at: Option<Instant>,
     /// False for a slot's first operation, which is a warm-up.
     counts: bool,
@@ -100,8 +100,8 @@ struct Begun {
 struct Run {
     spec: Spec,
     ring: Ring,
-    places: Places,
-    begun: Vec<Begun>,
+    positions: Positions,
+    in_flight: Vec<InFlight>,
     timings: Timings,
     count: u64,
     first: Option<Instant>,
@@ -112,7 +112,7 @@ impl Run {
     /// Uses each slot at least twice, however slow the device is.
     fn all(&mut self, time: Duration, stop: &Stop) -> Result<()> {
         let deadline = Instant::now() + time;
-        for slot in 0..self.begun.len() {
+        for slot in 0..self.in_flight.len() {
             self.begin(slot, false)?;
         }
         let mut done = Vec::new();
@@ -128,10 +128,10 @@ impl Run {
     }
 
     fn begin(&mut self, slot: usize, counts: bool) -> Result<()> {
-        let Some(position) = self.places.next() else { return Ok(()) };
+        let Some(position) = self.positions.next() else { return Ok(()) };
         let now = Instant::now();
-        if let Some(begun) = self.begun.get_mut(slot) {
-            *begun = Begun { at: Some(now), counts, syncing: false };
+        if let Some(in_flight) = self.in_flight.get_mut(slot) {
+            *in_flight = InFlight { at: Some(now), counts, syncing: false };
         }
         if counts {
             self.first.get_or_insert(now);
@@ -150,17 +150,17 @@ impl Run {
 
     /// Advances a slot whose operation has completed.
     fn step(&mut self, slot: usize, now: Instant, deadline: Instant) -> Result<()> {
-        let begun = self.begun.get_mut(slot).context("received a completion for an unknown slot")?;
-        if self.spec.durable == Durable::Fdatasync && !begun.syncing {
-            begun.syncing = true;
+        let in_flight = self.in_flight.get_mut(slot).context("received a completion for an unknown slot")?;
+        if self.spec.durable == Durable::Fdatasync && !in_flight.syncing {
+            in_flight.syncing = true;
             return self.ring.start(slot, Operation::Fdatasync, 0);
         }
-        if let (true, Some(at)) = (begun.counts, begun.at) {
+        if let (true, Some(at)) = (in_flight.counts, in_flight.at) {
             self.timings.record(now - at);
             self.count += 1;
             self.last = Some(now);
         }
-        if !begun.counts || now < deadline { self.begin(slot, true) } else { Ok(()) }
+        if !in_flight.counts || now < deadline { self.begin(slot, true) } else { Ok(()) }
     }
 
     fn cell(self) -> Result<Cell> {
@@ -248,13 +248,13 @@ mod tests {
     }
 
     #[test]
-    fn places_stay_inside_the_file() {
-        let mut once = Places::new(spec(Measure::Write, None, Durable::No), 9000, false);
+    fn positions_stay_inside_the_file() {
+        let mut once = Positions::new(spec(Measure::Write, None, Durable::No), 9000, false);
         assert_eq!((once.next(), once.next(), once.next()), (Some(0), Some(4096), None));
-        let mut again = Places::new(spec(Measure::ReadSequential, None, Durable::No), 8192, true);
+        let mut again = Positions::new(spec(Measure::ReadSequential, None, Durable::No), 8192, true);
         assert_eq!((again.next(), again.next(), again.next()), (Some(0), Some(4096), Some(0)));
-        let mut random = Places::new(spec(Measure::ReadRandom, None, Durable::No), 5 << 12, true);
-        let places: std::collections::BTreeSet<u64> = (0..200).filter_map(|_| random.next()).collect();
-        assert_eq!(places.into_iter().collect::<Vec<_>>(), [0, 4096, 8192, 12288, 16384]);
+        let mut random = Positions::new(spec(Measure::ReadRandom, None, Durable::No), 5 << 12, true);
+        let positions: std::collections::BTreeSet<u64> = (0..200).filter_map(|_| random.next()).collect();
+        assert_eq!(positions.into_iter().collect::<Vec<_>>(), [0, 4096, 8192, 12288, 16384]);
     }
 }

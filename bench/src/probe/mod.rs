@@ -105,8 +105,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     cells.extend(args.floor(&stop)?.cells());
     cells.push(stream(selection)?);
     cells.extend(host::cells(selection.cell_time() / 2, &stop)?);
-    let meanwhile = Meanwhile { file_bytes, others_pct: others.percent() };
-    let result = result(&args.dir, selection, device, &meanwhile, cells);
+    let conditions = Conditions { file_bytes, others_pct: others.percent() };
+    let result = result(&args.dir, selection, device, &conditions, cells);
     if let Some(out) = &args.out {
         result.save(out)?;
     }
@@ -141,12 +141,12 @@ fn stream(selection: Selection) -> Result<Cell> {
 }
 
 /// The conditions of the measurement.
-struct Meanwhile {
+struct Conditions {
     file_bytes: u64,
     others_pct: f64,
 }
 
-fn result(dir: &Path, selection: Selection, device: Device, how: &Meanwhile, cells: Vec<Cell>) -> ProbeFile {
+fn result(dir: &Path, selection: Selection, device: Device, how: &Conditions, cells: Vec<Cell>) -> ProbeFile {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let conclusions = conclude::conclude(&cells, &device, how.others_pct);
     ProbeFile {

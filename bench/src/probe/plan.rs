@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn selections_take_the_time_they_say_and_hold_what_conclusions_need() {
+    fn selections_keep_their_durations_and_cover_the_conclusions() {
         for (selection, most) in [(Selection::Quick, 9.0), (Selection::Default, 45.0), (Selection::Full, 600.0)] {
             let cells = selection.cells();
             let took = selection.cell_time().as_secs_f64() * f64::from(u32::try_from(cells.len()).unwrap_or(u32::MAX));

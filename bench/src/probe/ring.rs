@@ -16,9 +16,9 @@ use io_uring::{IoUring, opcode, squeue};
 use super::buffer::AlignedBuffer;
 
 /// A device that takes longer counts as dead.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout of each wait for the device, so that ^C is noticed.
-const LOOK_UP: Duration = Duration::from_millis(200);
+const WAIT_TIMEOUT: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Operation {
@@ -42,11 +42,11 @@ pub(super) struct Ring {
 struct Slot {
     buffer: AlignedBuffer,
     /// The slot's outstanding completions.
-    owed: u32,
+    outstanding: u32,
 }
 
 /// Marks a sync in the user data. Its completion has no length.
-const OF_SYNC: u64 = 1 << 32;
+const SYNC_FLAG: u64 = 1 << 32;
 
 impl Ring {
     /// Creates `depth` slots of `size` bytes. The file must be opened with the flags that the operations need.
@@ -57,18 +57,18 @@ impl Ring {
             bail!("this kernel's io_uring is too old; 5.11 is needed");
         }
         let buffer = |slot| AlignedBuffer::incompressible(size as usize, u64::from(slot) + 1);
-        let slots = (0..depth).map(|slot| Slot { buffer: buffer(slot), owed: 0 }).collect();
+        let slots = (0..depth).map(|slot| Slot { buffer: buffer(slot), outstanding: 0 }).collect();
         Ok(Self { uring, file: file.try_clone()?, slots, size, answered: Instant::now() })
     }
 
     /// Submits an operation, whose completion `wait` reports. The slot must be free.
     pub(super) fn start(&mut self, slot: usize, operation: Operation, position: u64) -> Result<()> {
-        let Some(Slot { buffer, owed }) = self.slots.get_mut(slot) else { bail!("there is no slot {slot}") };
-        assert_eq!(*owed, 0, "slot {slot} has an operation in flight");
+        let Some(Slot { buffer, outstanding }) = self.slots.get_mut(slot) else { bail!("there is no slot {slot}") };
+        assert_eq!(*outstanding, 0, "slot {slot} has an operation in flight");
         let (file, key) = (Fd(self.file.as_raw_fd()), slot as u64);
         let memory = buffer.bytes_mut().as_mut_ptr();
         let write = || opcode::Write::new(file, memory, self.size).offset(position);
-        let sync = || opcode::Fsync::new(file).flags(FsyncFlags::DATASYNC).build().user_data(key | OF_SYNC);
+        let sync = || opcode::Fsync::new(file).flags(FsyncFlags::DATASYNC).build().user_data(key | SYNC_FLAG);
         let entries: &[squeue::Entry] = &match operation {
             Operation::Read => vec![opcode::Read::new(file, memory, self.size).offset(position).build().user_data(key)],
             Operation::Write => vec![write().build().user_data(key)],
@@ -79,16 +79,16 @@ impl Ring {
             Operation::Fdatasync => vec![sync()],
         };
         // SAFETY: the pointer is to `size` bytes of the slot's buffer, and the descriptor is `self.file`'s. Both live until
-        // `owed` is zero again (see `drop`), and nothing else touches the buffer while it is not.
+        // `outstanding` is zero again (see `drop`), and nothing else touches the buffer while it is not.
         let pushed = unsafe { self.uring.submission().push_multiple(entries) };
         pushed.map_err(|_| anyhow!("the submission queue is full"))?;
-        *owed = u32::try_from(entries.len())?;
+        *outstanding = u32::try_from(entries.len())?;
         Ok(())
     }
 
     /// Waits for at least one slot, and appends the completed ones to `done`. Appends none after a timeout.
     pub(super) fn wait(&mut self, done: &mut Vec<usize>) -> Result<()> {
-        let limit = Timespec::from(LOOK_UP);
+        let limit = Timespec::from(WAIT_TIMEOUT);
         match self.uring.submitter().submit_with_args(1, &SubmitArgs::new().timespec(&limit)) {
             Ok(_) => {}
             Err(error)
@@ -99,25 +99,25 @@ impl Ring {
         let mut failure = None;
         for answer in self.uring.completion() {
             self.answered = Instant::now();
-            let (key, is_sync) = (answer.user_data() & !OF_SYNC, answer.user_data() & OF_SYNC != 0);
+            let (key, is_sync) = (answer.user_data() & !SYNC_FLAG, answer.user_data() & SYNC_FLAG != 0);
             let Some(slot) = self.slots.get_mut(key as usize) else { continue };
-            slot.owed -= 1;
+            slot.outstanding -= 1;
             failure = failure.or(check(answer.result(), is_sync, size).err());
-            if slot.owed == 0 {
+            if slot.outstanding == 0 {
                 done.push(key as usize);
             }
         }
         if let Some(error) = failure {
             return Err(error);
         }
-        if self.answered.elapsed() > ANSWER_TIME_MAX && self.is_busy() {
-            bail!("the device has not responded for {} s", ANSWER_TIME_MAX.as_secs());
+        if self.answered.elapsed() > COMPLETION_TIMEOUT && self.is_busy() {
+            bail!("the device has not responded for {} s", COMPLETION_TIMEOUT.as_secs());
         }
         Ok(())
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.slots.iter().any(|slot| slot.owed > 0)
+        self.slots.iter().any(|slot| slot.outstanding > 0)
     }
 }
 
@@ -132,7 +132,7 @@ fn check(result: i32, is_sync: bool, size: u32) -> Result<()> {
 impl Drop for Ring {
     fn drop(&mut self) {
         let began = Instant::now();
-        while self.is_busy() && began.elapsed() < ANSWER_TIME_MAX {
+        while self.is_busy() && began.elapsed() < COMPLETION_TIMEOUT {
             // Errors were already reported. This only waits for the completions.
             let _ = self.wait(&mut Vec::new());
         }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_is_answered_once_and_reads_give_what_was_written() {
+    fn every_operation_completes_once_and_reads_return_the_written_bytes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();

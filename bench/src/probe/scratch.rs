@@ -97,11 +97,11 @@ fn remove(path: &Path) {
 pub(super) fn room_for(dir: &Path, wanted: u64, fresh: u64) -> Result<u64> {
     let found = statvfs(dir).with_context(|| format!("cannot inspect {}", dir.display()))?;
     let free = found.f_bavail.saturating_mul(found.f_frsize);
-    affordable(free, wanted, fresh)
+    length_that_fits(free, wanted, fresh)
         .with_context(|| format!("{} MiB are free in {}; choose another directory", free >> 20, dir.display()))
 }
 
-fn affordable(free: u64, wanted: u64, fresh: u64) -> Result<u64> {
+fn length_that_fits(free: u64, wanted: u64, fresh: u64) -> Result<u64> {
     let len = free.saturating_sub(SPARE_BYTES + fresh).min(wanted) / PIECE as u64 * PIECE as u64;
     if len < LEN_MIN {
         bail!("too little space: at least {} MiB must be free", (SPARE_BYTES + fresh + LEN_MIN) >> 20);
@@ -117,10 +117,10 @@ mod tests {
 
     #[test]
     fn a_full_disk_shortens_the_file_and_then_refuses() {
-        assert_eq!(affordable(10 << 30, 1 << 30, 64 << 20).unwrap(), 1 << 30);
-        assert_eq!(affordable(1 << 30, 1 << 30, 64 << 20).unwrap(), (1024 - 256 - 64) << 20);
-        assert!(affordable(335 << 20, 1 << 30, 64 << 20).unwrap_err().to_string().contains("336 MiB"));
-        assert_eq!(affordable(336 << 20, 1 << 30, 64 << 20).unwrap(), 16 << 20);
+        assert_eq!(length_that_fits(10 << 30, 1 << 30, 64 << 20).unwrap(), 1 << 30);
+        assert_eq!(length_that_fits(1 << 30, 1 << 30, 64 << 20).unwrap(), (1024 - 256 - 64) << 20);
+        assert!(length_that_fits(335 << 20, 1 << 30, 64 << 20).unwrap_err().to_string().contains("336 MiB"));
+        assert_eq!(length_that_fits(336 << 20, 1 << 30, 64 << 20).unwrap(), 16 << 20);
     }
 
     #[test]

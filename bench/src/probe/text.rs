@@ -11,7 +11,11 @@ pub(super) fn render(file: &ProbeFile) -> String {
     for extent in [Extent::Prezeroed, Extent::Growing, Extent::Fallocated] {
         for durable in [Durable::ODsync, Durable::RwfDsync, Durable::Fdatasync, Durable::Linked, Durable::No] {
             let is_it = |cell: &&Cell| cell.extent == Some(extent) && cell.durable == Some(durable);
-            table(&mut out, &format!("writes, {}, {}", extent.says(), durable.says()), file.cells.iter().filter(is_it));
+            table(
+                &mut out,
+                &format!("writes, {}, {}", extent.description(), durable.description()),
+                file.cells.iter().filter(is_it),
+            );
         }
     }
     for (measure, title) in [(Measure::ReadRandom, "reads at random"), (Measure::ReadSequential, "reads in sequence")] {
@@ -131,7 +135,7 @@ fn bytes(size: u64) -> f64 {
 }
 
 impl Extent {
-    fn says(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::Growing => "growing file",
             Self::Fallocated => "fallocated file",
@@ -141,7 +145,7 @@ impl Extent {
 }
 
 impl Durable {
-    fn says(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::No => "not durable",
             Self::ODsync => "O_DSYNC",

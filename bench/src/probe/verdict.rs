@@ -56,7 +56,7 @@ pub(super) enum Pace {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     pub(super) cache: Cache,
     pub(super) medium: Medium,
     pub(super) flush: Flush,
@@ -86,20 +86,22 @@ pub(crate) struct Drive {
 }
 
 /// The decision table. The first matching row applies.
-pub(super) fn judge(seen: Seen) -> Verdict {
+pub(super) fn judge(seen: Observations) -> Verdict {
     match seen {
         // The kernel's settings decide these, whatever was measured.
-        Seen { cache: Cache::SwitchedOff, .. } => Verdict::FlushSwitchedOff,
-        Seen { cache: Cache::Unknown, .. } => Verdict::Unknown,
-        Seen { pace: Pace::Unmeasured, .. } | Seen { flush: Flush::Unmeasured, .. } => Verdict::Unknown,
+        Observations { cache: Cache::SwitchedOff, .. } => Verdict::FlushSwitchedOff,
+        Observations { cache: Cache::Unknown, .. } => Verdict::Unknown,
+        Observations { pace: Pace::Unmeasured, .. } | Observations { flush: Flush::Unmeasured, .. } => Verdict::Unknown,
         // A write faster than the disk's rotation was acknowledged by a cache.
-        Seen { medium: Medium::Platters, pace: Pace::Fast | Pace::Middling, .. } => Verdict::TooFastForPlatters,
-        Seen { cache: Cache::Through, medium: Medium::Flash, pace: Pace::Fast, .. } => Verdict::WriteThroughFast,
-        Seen { cache: Cache::Through, .. } => Verdict::WriteThrough,
+        Observations { medium: Medium::Platters, pace: Pace::Fast | Pace::Middling, .. } => Verdict::TooFastForPlatters,
+        Observations { cache: Cache::Through, medium: Medium::Flash, pace: Pace::Fast, .. } => {
+            Verdict::WriteThroughFast
+        }
+        Observations { cache: Cache::Through, .. } => Verdict::WriteThrough,
         // The remaining drives report a volatile cache.
-        Seen { flush: Flush::Free, .. } => Verdict::FlushIgnoredOrCacheProtected,
-        Seen { medium: Medium::Flash, flush: Flush::Slow, .. } => Verdict::NoPowerLossProtection,
-        Seen { flush: Flush::Cheap | Flush::Slow, .. } => Verdict::FlushWorks,
+        Observations { flush: Flush::Free, .. } => Verdict::FlushIgnoredOrCacheProtected,
+        Observations { medium: Medium::Flash, flush: Flush::Slow, .. } => Verdict::NoPowerLossProtection,
+        Observations { flush: Flush::Cheap | Flush::Slow, .. } => Verdict::FlushWorks,
     }
 }
 

@@ -50,7 +50,7 @@ fn word(verdict: Verdict) -> &'static str {
 }
 
 /// The verdicts of the matching row, if there is one.
-fn row(seen: Seen) -> Option<Vec<&'static str>> {
+fn row(seen: Observations) -> Option<Vec<&'static str>> {
     let key = format!("{:?} {:?} {:?}", seen.cache, seen.medium, seen.flush).to_lowercase();
     let (_, words) = TABLE
         .lines()
@@ -59,7 +59,7 @@ fn row(seen: Seen) -> Option<Vec<&'static str>> {
     Some(words.split_whitespace().collect())
 }
 
-fn expected(seen: Seen) -> &'static str {
+fn expected(seen: Observations) -> &'static str {
     match seen.cache {
         Cache::SwitchedOff => return "switched_off",
         Cache::Unknown => return "unknown",
@@ -77,12 +77,12 @@ fn expected(seen: Seen) -> &'static str {
     row(seen).and_then(|words| words.get(column).copied()).expect("the table has every row")
 }
 
-fn every_combination() -> Vec<Seen> {
+fn every_combination() -> Vec<Observations> {
     let mut all = Vec::new();
     for cache in CACHES {
         for medium in MEDIA {
             for flush in FLUSHES {
-                all.extend(PACES.map(|pace| Seen { cache, medium, flush, pace }));
+                all.extend(PACES.map(|pace| Observations { cache, medium, flush, pace }));
             }
         }
     }
@@ -101,7 +101,7 @@ fn every_combination_has_the_verdict_of_the_table() {
 /// Rules for any table: speed never clears a drive with an unprotected cache, a drive with nothing to flush is never
 /// suspected, and only the host's settings give certainty.
 #[test]
-fn verdicts_are_no_bolder_than_what_was_seen() {
+fn verdicts_claim_no_more_than_the_observations() {
     for seen in every_combination() {
         let verdict = judge(seen);
         if seen.cache == Cache::Back && seen.flush == Flush::Free {
@@ -133,7 +133,7 @@ fn device(write_cache: &str, drive_cache: &str, options: &str) -> Device {
 }
 
 #[test]
-fn the_cache_is_what_the_host_makes_of_it() {
+fn the_cache_mode_follows_the_host_settings() {
     let cases = [
         (device("write back", "", "rw,relatime"), Cache::Back),
         (device("write back", "write back", ""), Cache::Back),
@@ -151,7 +151,7 @@ fn the_cache_is_what_the_host_makes_of_it() {
 }
 
 #[test]
-fn a_virtual_disk_is_told_by_its_name_or_model_and_not_by_what_it_says_of_platters() {
+fn a_virtual_disk_is_detected_by_name_or_model_and_not_by_rotation() {
     let device = |name: &str, model: &str, rotational| Device {
         name: Some(name.to_owned()),
         model: Some(model.to_owned()),

@@ -94,7 +94,7 @@ mod tests {
     use crate::report::sample;
 
     #[test]
-    fn files_are_where_they_were_asked_for() {
+    fn files_are_written_to_the_given_paths() {
         let dir = tempfile::tempdir().unwrap();
         let result = dir.path().join("run.json");
         std::fs::write(&result, serde_json::to_string(&sample::steady("x")).unwrap()).unwrap();

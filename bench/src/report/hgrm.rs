@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_distribution_reads_back_as_what_was_recorded() {
+    fn a_distribution_round_trips() {
         let mut histogram = Latency::empty().unwrap();
         (1..=10_000).for_each(|us| histogram.record(us * 1000).unwrap());
         let text = distribution(&histogram);

@@ -88,22 +88,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_result_is_refused_by_what_is_wrong_with_it() {
+    fn an_invalid_result_is_refused_with_the_reason() {
         let flow = "/steps/0/flows/0";
-        let said = refused(|json| json["format"] = "thalweg-bench run 9".into());
-        assert!(said.contains("\"thalweg-bench run 9\"") && said.contains(FORMAT), "{said}");
-        let said = refused(|json| json.pointer_mut(flow).unwrap()["latencies"]["latency"]["histogram"] = "AAAA".into());
-        assert!(said.contains("step 1, produce, latency: a histogram cannot be read"), "{said}");
-        let said = refused(|json| json.pointer_mut(flow).unwrap()["latencies"]["latency"]["count"] = 3.into());
-        assert!(said.contains("count is 3, and the histogram holds 10000"), "{said}");
-        let said = refused(|json| json["steps"][0]["flows"][1]["role"] = "produce".into());
-        assert!(said.contains("step 1, produce appears twice"), "{said}");
-        let said = refused(|json| json["steps"][0]["measured_s"] = (-1).into());
-        assert!(said.contains("measured_s is -1"), "{said}");
-        let said = refused(|json| json["steps"][0]["flows"][0]["seconds"][0]["at_s"] = i64::MAX.into());
-        assert!(said.contains("at_s is 9223372036854775807"), "{said}");
-        let said = refused(|json| drop(json["hosts"].take()));
-        assert!(said.contains("null"), "{said}");
+        let message = refused(|json| json["format"] = "thalweg-bench run 9".into());
+        assert!(message.contains("\"thalweg-bench run 9\"") && message.contains(FORMAT), "{message}");
+        let message =
+            refused(|json| json.pointer_mut(flow).unwrap()["latencies"]["latency"]["histogram"] = "AAAA".into());
+        assert!(message.contains("step 1, produce, latency: a histogram cannot be read"), "{message}");
+        let message = refused(|json| json.pointer_mut(flow).unwrap()["latencies"]["latency"]["count"] = 3.into());
+        assert!(message.contains("count is 3, and the histogram holds 10000"), "{message}");
+        let message = refused(|json| json["steps"][0]["flows"][1]["role"] = "produce".into());
+        assert!(message.contains("step 1, produce appears twice"), "{message}");
+        let message = refused(|json| json["steps"][0]["measured_s"] = (-1).into());
+        assert!(message.contains("measured_s is -1"), "{message}");
+        let message = refused(|json| json["steps"][0]["flows"][0]["seconds"][0]["at_s"] = i64::MAX.into());
+        assert!(message.contains("at_s is 9223372036854775807"), "{message}");
+        let message = refused(|json| drop(json["hosts"].take()));
+        assert!(message.contains("null"), "{message}");
     }
 
     #[test]
@@ -113,8 +114,8 @@ mod tests {
         assert!(format!("{:#}", load(&path).unwrap_err()).contains("a.json"));
         for text in ["", "{", "[]", "{\"format\": 1}"] {
             std::fs::write(&path, text).unwrap();
-            let said = format!("{:#}", load(&path).unwrap_err());
-            assert!(said.contains("a.json is not a result of `run --out`"), "{said}");
+            let message = format!("{:#}", load(&path).unwrap_err());
+            assert!(message.contains("a.json is not a result of `run --out`"), "{message}");
         }
     }
 }

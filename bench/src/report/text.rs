@@ -72,7 +72,7 @@ mod tests {
     use crate::report::sample;
 
     #[test]
-    fn the_summary_says_what_was_offered_taken_and_refused_and_what_it_means() {
+    fn the_summary_has_rates_refusals_and_notes() {
         let mut run = sample::steady("steady");
         run.steps[0].flows[0].refused.insert("NOT_ENOUGH_REPLICAS".to_owned(), 12);
         run.failure = Some("127.0.0.1:9092: no answer came".to_owned());
@@ -80,11 +80,11 @@ mod tests {
     }
 
     #[test]
-    fn with_a_probe_each_flow_is_set_against_the_limit_that_fits_it() {
+    fn with_a_probe_each_flow_is_compared_with_its_limit() {
         let mut run = sample::steady("steady");
         run.steps[0].flows.push(sample::flow(Role::CatchUp, &["fetch"], 1000.0, 300));
-        let said = text(&run, Some(&sample::limits()));
-        let lines: Vec<_> = said.lines().filter(|line| line.starts_with("limit")).collect();
+        let message = text(&run, Some(&sample::limits()));
+        let lines: Vec<_> = message.lines().filter(|line| line.starts_with("limit")).collect();
         let expected = [
             "limit      p50 2.48× of the limit (100.0 µs), p99 1.48× of the limit (200.0 µs), \
              bandwidth 0.01× of the limit (10 MB/s)",

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_dates() {
+    fn unix_times_are_formatted_as_dates() {
         assert_eq!(moment(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(moment(951_782_400_000), "2000-02-29 00:00:00 UTC");
         assert_eq!(moment(1_795_552_835_999), "2026-11-24 20:40:35 UTC");

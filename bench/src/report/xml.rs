@@ -26,7 +26,7 @@ pub(crate) fn malformed(document: &str) -> Option<String> {
     let mut rest = document.strip_prefix("<!DOCTYPE html>").unwrap_or(document);
     while let Some(at) = rest.find('<') {
         let (text, tail) = rest.split_at(at);
-        if let Some(wrong) = bare(text) {
+        if let Some(wrong) = unescaped(text) {
             return Some(wrong);
         }
         let Some((tag, after)) = tail[1..].split_once('>') else { return Some(format!("unended {tail}")) };
@@ -40,18 +40,18 @@ pub(crate) fn malformed(document: &str) -> Option<String> {
         }
         let name = tag.split([' ', '/', '\n']).next().unwrap_or_default();
         let attributes = tag[name.len()..].trim_end_matches('/');
-        if let Some(wrong) = unquoted(attributes).or_else(|| bare(attributes)) {
+        if let Some(wrong) = unquoted(attributes).or_else(|| unescaped(attributes)) {
             return Some(format!("<{tag}>: {wrong}"));
         }
         if !tag.ends_with('/') {
             open.push(name);
         }
     }
-    bare(rest).or_else(|| (!open.is_empty()).then(|| format!("left open: {open:?}")))
+    unescaped(rest).or_else(|| (!open.is_empty()).then(|| format!("left open: {open:?}")))
 }
 
 #[cfg(test)]
-fn bare(text: &str) -> Option<String> {
+fn unescaped(text: &str) -> Option<String> {
     let entities = ["amp;", "lt;", "gt;", "quot;", "#39;"];
     let loose = text.split('&').skip(1).find(|after| !entities.iter().any(|entity| after.starts_with(entity)));
     let wrong = text.contains('>') || text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_check_sees_what_is_wrong() {
+    fn malformed_documents_are_detected() {
         assert_eq!(malformed("<a x=\"1\" y-z=\"&lt;\">t<b/><c>u&amp;</c></a>"), None);
         let wrong = [
             "<a>",

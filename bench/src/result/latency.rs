@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_histogram_comes_back_whole_and_adds_up() {
+    fn a_histogram_round_trips_and_can_be_added() {
         let mut one = Latency::empty().unwrap();
         (1..=1000).for_each(|micros| one.record(micros * 1000).unwrap());
         let kept = Latency::of(&one).unwrap();

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 
 use super::shared::Shared;
 
-const NAP: Duration = Duration::from_millis(20);
+const SLEEP_MAX: Duration = Duration::from_millis(20);
 /// A command that runs longer counts as hung. No broker's restart takes this long.
 const RUN_MAX: Duration = Duration::from_secs(300);
 
@@ -18,7 +18,7 @@ pub(crate) fn disturb(shared: &Shared, command: &str, every: Duration) -> Result
     let mut next = shared.now() + every;
     while !shared.is_stopping() {
         if shared.now() < next {
-            std::thread::sleep(NAP);
+            std::thread::sleep(SLEEP_MAX);
             continue;
         }
         run(command).with_context(|| format!("--disturb `{command}`"))?;
@@ -54,6 +54,6 @@ fn wait(child: &mut Child) -> Result<std::process::ExitStatus> {
             child.wait()?;
             bail!("had not ended after {} s", RUN_MAX.as_secs());
         }
-        std::thread::sleep(NAP);
+        std::thread::sleep(SLEEP_MAX);
     }
 }

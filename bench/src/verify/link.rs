@@ -8,11 +8,11 @@ use thalweg_client::Connection;
 use thalweg_client::frame::decode;
 use thalweg_protocol::messages::{ProduceRequest, ProduceResponse};
 
-use super::places::Places;
+use super::leaders::Leaders;
 use crate::client::{PRODUCE_VERSION, frame};
 
 /// After this time, the connection is dropped and the request is retried.
-pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) struct Link {
     connection: Connection,
@@ -30,11 +30,11 @@ pub(crate) struct Sent {
 }
 
 impl Link {
-    pub(crate) fn open(places: &Places, peer: &str) -> Result<Self> {
-        Ok(Self { connection: places.open(peer, ANSWER_WITHIN)?, correlation_id: 0, requests: VecDeque::new() })
+    pub(crate) fn open(leaders: &Leaders, peer: &str) -> Result<Self> {
+        Ok(Self { connection: leaders.open(peer, RESPONSE_TIMEOUT)?, correlation_id: 0, requests: VecDeque::new() })
     }
 
-    pub(crate) fn under_way(&self) -> usize {
+    pub(crate) fn in_flight(&self) -> usize {
         self.requests.len()
     }
 

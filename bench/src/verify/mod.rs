@@ -5,9 +5,9 @@
 mod args;
 mod check;
 mod disturb;
+mod leaders;
 mod link;
 mod outage;
-mod places;
 mod producer;
 mod queue;
 mod reader;
@@ -25,7 +25,7 @@ use anyhow::{Context, Result, bail};
 
 pub(crate) use args::Args;
 use check::{Checker, Rules};
-use places::Places;
+use leaders::Leaders;
 use producer::Producer;
 use reader::Reader;
 use shared::Shared;
@@ -35,13 +35,13 @@ use verdict::Verdict;
 
 /// The interval between progress lines.
 const PROGRESS: Duration = Duration::from_secs(5);
-const NAP: Duration = Duration::from_millis(20);
+const SLEEP_MAX: Duration = Duration::from_millis(20);
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let run = std::hash::RandomState::new().build_hasher().finish();
     let settings = args.settings(run)?;
-    let places = Places::prepare(&args.target, args.partitions, args.replication)?;
-    let starts = reader::starts(&places)?;
+    let leaders = Leaders::prepare(&args.target, args.partitions, args.replication)?;
+    let starts = reader::starts(&leaders)?;
     let rules = Rules {
         idempotent: settings.idempotent,
         ordered: settings.idempotent || settings.in_flight == 1,
@@ -49,9 +49,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     };
     let checker = Checker::new(rules, settings.producers, &starts);
     let shared = Arc::new(Shared::new(settings, checker));
-    produce_and_read(args, &shared, &places)?;
-    let errors = judge(&shared, &places);
-    let verdict = Verdict::new(&shared, places.topic(), errors);
+    produce_and_read(args, &shared, &leaders)?;
+    let errors = judge(&shared, &leaders);
+    let verdict = Verdict::new(&shared, leaders.topic(), errors);
     if args.json {
         println!("{}", serde_json::to_string_pretty(&verdict)?);
     } else {
@@ -64,23 +64,23 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 /// Runs all threads, from the first record to the last acknowledgement.
-fn produce_and_read(args: &Args, shared: &Arc<Shared>, places: &Places) -> Result<()> {
-    let asked = asked_to_end()?;
+fn produce_and_read(args: &Args, shared: &Arc<Shared>, leaders: &Leaders) -> Result<()> {
+    let asked = stop_flag()?;
     let producers: Vec<_> = (0..shared.settings.producers)
         .map(|index| {
-            let producer = Producer::new(Arc::clone(shared), index, places.clone());
+            let producer = Producer::new(Arc::clone(shared), index, leaders.clone());
             spawn(shared, move || producer.run())
         })
         .collect();
-    let follower = Reader::new(Arc::clone(shared), places.clone());
-    let again = Reader::new(Arc::clone(shared), places.clone());
+    let follower = Reader::new(Arc::clone(shared), leaders.clone());
+    let again = Reader::new(Arc::clone(shared), leaders.clone());
     let mut others = vec![
         spawn(shared, move || {
             follower.follow();
             Ok(())
         }),
         spawn(shared, move || {
-            again.read_again_and_again();
+            again.reread();
             Ok(())
         }),
     ];
@@ -110,7 +110,7 @@ fn spawn(shared: &Arc<Shared>, work: impl FnOnce() -> Result<()> + Send + 'stati
 
 /// A flag that SIGINT and SIGTERM set. Writing then ends, and the records so far are checked. A second signal ends the
 /// program.
-fn asked_to_end() -> Result<Arc<AtomicBool>> {
+fn stop_flag() -> Result<Arc<AtomicBool>> {
     let asked = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&asked))
@@ -125,7 +125,7 @@ fn asked_to_end() -> Result<Arc<AtomicBool>> {
 fn watch(shared: &Shared, producers: &[JoinHandle<()>], asked: &AtomicBool) {
     let mut next = PROGRESS;
     while producers.iter().any(|producer| !producer.is_finished()) {
-        std::thread::sleep(NAP);
+        std::thread::sleep(SLEEP_MAX);
         let now = shared.now();
         let is_over = shared.settings.duration.is_some_and(|duration| now >= duration);
         if is_over || asked.load(Ordering::Relaxed) || shared.taken() >= shared.settings.records {
@@ -148,17 +148,17 @@ fn watch(shared: &Shared, producers: &[JoinHandle<()>], asked: &AtomicBool) {
         if full && !shared.is_stopping() {
             shared.fail(format!(
                 "cannot track more than {} batches: use larger batches or fewer records",
-                check::REMEMBERED_MAX
+                check::HISTORY_ENTRIES_MAX
             ));
         }
     }
 }
 
 /// Reads everything once more, and checks the acknowledgements. Returns the errors that are not violations.
-fn judge(shared: &Arc<Shared>, places: &Places) -> Vec<String> {
+fn judge(shared: &Arc<Shared>, leaders: &Leaders) -> Vec<String> {
     let mut errors: Vec<String> = shared.failure().into_iter().collect();
-    let mut reader = Reader::new(Arc::clone(shared), places.clone());
-    for partition in 0..places.partitions() {
+    let mut reader = Reader::new(Arc::clone(shared), leaders.clone());
+    for partition in 0..leaders.partitions() {
         let read = reader.read_whole(partition, |_| true);
         let index = i32::try_from(partition).context("a partition");
         match read.and_then(|end| Ok((index?, end))) {

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_overlaps_is_one() {
+    fn overlapping_outages_are_merged() {
         let mut outages = Outages::default();
         for (from, to) in [(10, 12), (1, 2), (11, 15), (3, 4), (2, 3), (20, 21)] {
             outages.add(Duration::from_secs(from), Duration::from_secs(to));

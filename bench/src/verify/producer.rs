@@ -12,11 +12,11 @@ use thalweg_protocol::messages::produce_response::PartitionProduceResponse;
 use thalweg_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 use thalweg_protocol::{ErrorCode, ProducerEpoch, ProducerId};
 
-mod making;
+mod generate;
 
 use super::check;
+use super::leaders::Leaders;
 use super::link::{Link, Sent};
-use super::places::Places;
 use super::queue::{Queue, Waiting};
 use super::shared::{Backoff, Shared};
 
@@ -25,14 +25,14 @@ const INIT_PRODUCER_ID_VERSION: i16 = 2;
 /// A request takes batches until it has this size.
 const REQUEST_BYTES: usize = 512 << 10;
 /// The longest sleep between two checks for the run's end and for failures.
-const NAP: Duration = Duration::from_millis(10);
+const SLEEP_MAX: Duration = Duration::from_millis(10);
 /// The interval between lookups of unknown leaders.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Producer {
     shared: Arc<Shared>,
     index: u32,
-    places: Places,
+    leaders: Leaders,
     queues: Vec<Queue>,
     links: BTreeMap<String, Link>,
     /// The producer id and epoch; `None` without idempotence.
@@ -50,13 +50,13 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    pub(crate) fn new(shared: Arc<Shared>, index: u32, places: Places) -> Self {
-        let queues = (0..places.partitions()).map(|_| Queue::default()).collect();
+    pub(crate) fn new(shared: Arc<Shared>, index: u32, leaders: Leaders) -> Self {
+        let queues = (0..leaders.partitions()).map(|_| Queue::default()).collect();
         let random = (u64::from(index) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ shared.settings.format.run;
         Self {
             shared,
             index,
-            places,
+            leaders,
             queues,
             links: BTreeMap::new(),
             identity: None,
@@ -77,14 +77,14 @@ impl Producer {
         }
         while !self.shared.has_failed() {
             self.look_for_leaders();
-            let sent = self.send_what_can_be_sent()?;
+            let sent = self.send_ready()?;
             if self.shared.is_stopping() && self.queues.iter().all(Queue::is_empty) {
                 return Ok(());
             }
-            if self.links.values().any(|link| link.under_way() > 0) {
+            if self.links.values().any(|link| link.in_flight() > 0) {
                 self.receive()?;
             } else if !sent {
-                std::thread::sleep(NAP);
+                std::thread::sleep(SLEEP_MAX);
             }
             self.check_availability()?;
         }
@@ -97,7 +97,7 @@ impl Producer {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         loop {
             let asked = self
-                .places
+                .leaders
                 .any()
                 .and_then(|mut connection| Ok(connection.call_in(&request, INIT_PRODUCER_ID_VERSION)?));
             let refused = match asked {
@@ -133,7 +133,7 @@ impl Producer {
         let now = self.shared.now();
         let mut missing = None;
         for (partition, queue) in self.queues.iter_mut().enumerate() {
-            if self.places.leader(partition).is_none() {
+            if self.leaders.leader(partition).is_none() {
                 queue.is_down(now);
                 missing = Some(partition);
             } else if let Some(since) = queue.is_up() {
@@ -143,24 +143,24 @@ impl Producer {
         let Some(partition) = missing.filter(|_| now >= self.ask_at) else { return };
         self.last_error = format!("the leader of partition {partition} is unknown");
         // If no broker responds, the known leaders stay.
-        let _ = self.places.refresh();
-        self.ask_at = self.shared.now() + ASK_AGAIN;
+        let _ = self.leaders.refresh();
+        self.ask_at = self.shared.now() + LOOKUP_INTERVAL;
     }
 
     /// One round over all leaders. Returns whether anything was sent.
-    fn send_what_can_be_sent(&mut self) -> Result<bool> {
+    fn send_ready(&mut self) -> Result<bool> {
         let mut by_leader: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for step in 0..self.queues.len() {
             let partition = (self.turn + step) % self.queues.len();
             // A partition waits until its leader is known.
-            if let Some(leader) = self.places.leader(partition) {
+            if let Some(leader) = self.leaders.leader(partition) {
                 by_leader.entry(leader.to_owned()).or_default().push(partition);
             }
         }
         self.turn = (self.turn + 1) % self.queues.len().max(1);
         let mut sent = false;
         for (leader, partitions) in by_leader {
-            while self.links.get(&leader).map_or(0, Link::under_way) < self.shared.settings.in_flight {
+            while self.links.get(&leader).map_or(0, Link::in_flight) < self.shared.settings.in_flight {
                 let batches = self.gather(&partitions)?;
                 if batches.is_empty() {
                     break;
@@ -195,7 +195,7 @@ impl Producer {
 
     fn send(&mut self, leader: &str, batches: Vec<(usize, Waiting)>) -> Result<()> {
         if !self.links.contains_key(leader) {
-            self.links.insert(leader.to_owned(), Link::open(&self.places, leader)?);
+            self.links.insert(leader.to_owned(), Link::open(&self.leaders, leader)?);
         }
         let link = self.links.get_mut(leader).context("a connection")?;
         {
@@ -211,7 +211,7 @@ impl Producer {
             PartitionProduceData::default().with_index(index).with_records(Some(batch.bytes))
         });
         let topic =
-            TopicProduceData::default().with_name(topic_name(self.places.topic())).with_partition_data(data.collect());
+            TopicProduceData::default().with_name(topic_name(self.leaders.topic())).with_partition_data(data.collect());
         let request = ProduceRequest::default()
             .with_acks(self.shared.settings.acks)
             .with_timeout_ms(10_000)
@@ -245,7 +245,7 @@ impl Producer {
             self.shared.retries.fetch_add(1, Ordering::AcqRel);
             self.backoff.pause();
             // If no broker responds, the known leaders stay.
-            let _ = self.places.refresh();
+            let _ = self.leaders.refresh();
         } else {
             self.backoff.reset();
         }
@@ -290,7 +290,7 @@ impl Producer {
         let now = self.shared.now();
         self.last_error = format!("{error:#}");
         let link = self.links.remove(leader);
-        self.shared.retries.fetch_add(link.as_ref().map_or(0, Link::under_way) as u64, Ordering::AcqRel);
+        self.shared.retries.fetch_add(link.as_ref().map_or(0, Link::in_flight) as u64, Ordering::AcqRel);
         // Some of the partitions may have another leader by now.
         for (partition, first) in link.iter().flat_map(Link::batches) {
             if let Some(queue) = self.queues.get_mut(partition) {
@@ -298,12 +298,12 @@ impl Producer {
             }
         }
         for (partition, queue) in self.queues.iter_mut().enumerate() {
-            if self.places.leader(partition) == Some(leader) {
+            if self.leaders.leader(partition) == Some(leader) {
                 queue.fail_all(now);
             }
         }
         self.backoff.pause();
-        let _ = self.places.refresh();
+        let _ = self.leaders.refresh();
     }
 
     fn check_availability(&self) -> Result<()> {

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_waits_for_what_is_behind_it() {
+    fn a_failed_batch_waits_for_later_batches_in_flight() {
         let mut queue = queue();
         taken(&mut queue);
         queue.fail(0, Duration::from_secs(1));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn down_without_batches_ends_with_a_leader() {
+    fn an_outage_without_batches_ends_when_a_leader_is_found() {
         let mut queue = Queue::default();
         queue.is_down(Duration::from_secs(1));
         queue.is_down(Duration::from_secs(2));

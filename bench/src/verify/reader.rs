@@ -16,8 +16,8 @@ use thalweg_protocol::records::{BatchView, batches};
 use uuid::Uuid;
 
 use super::check::Pass;
-use super::places::Places;
-use super::record::{Format, Name, Unreadable};
+use super::leaders::Leaders;
+use super::record::{Format, RecordId, Unreadable};
 use super::shared::{Backoff, Shared};
 
 /// The last version with topics by name; every Kafka from 2.7 on serves it.
@@ -26,13 +26,13 @@ const PARTITION_BYTES: i32 = 1 << 20;
 const ANSWER_BYTES: i32 = 16 << 20;
 /// The limit on a batch's decompressed size.
 const BATCH_BYTES_MAX: usize = 256 << 20;
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The pause after a round without new records.
-const NAP: Duration = Duration::from_millis(10);
+const SLEEP_MAX: Duration = Duration::from_millis(10);
 
 pub(crate) struct Reader {
     shared: Arc<Shared>,
-    places: Places,
+    leaders: Leaders,
     connection: Option<(String, Connection)>,
     backoff: Backoff,
     scratch: Vec<u8>,
@@ -50,11 +50,11 @@ enum Step {
     OutOfRange,
 }
 
-type Found = Vec<(i64, Result<Name, Unreadable>)>;
+type Found = Vec<(i64, Result<RecordId, Unreadable>)>;
 
 impl Reader {
-    pub(crate) fn new(shared: Arc<Shared>, places: Places) -> Self {
-        Self { shared, places, connection: None, backoff: Backoff::default(), scratch: Vec::new() }
+    pub(crate) fn new(shared: Arc<Shared>, leaders: Leaders) -> Self {
+        Self { shared, leaders, connection: None, backoff: Backoff::default(), scratch: Vec::new() }
     }
 
     /// Tails all partitions until production has ended.
@@ -74,22 +74,22 @@ impl Reader {
                 }
             }
             if still {
-                std::thread::sleep(NAP);
+                std::thread::sleep(SLEEP_MAX);
             }
         }
     }
 
     /// Rereads all partitions until production has ended.
-    pub(crate) fn read_again_and_again(mut self) {
+    pub(crate) fn reread(mut self) {
         let mut next = self.shared.settings.read_every;
         while !self.shared.produced.load(Ordering::Acquire) {
             if self.shared.now() < next {
-                std::thread::sleep(NAP);
+                std::thread::sleep(SLEEP_MAX);
                 continue;
             }
-            let going_on = |shared: &Shared| !shared.produced.load(Ordering::Acquire);
-            let read =
-                (0..self.places.partitions()).try_for_each(|partition| self.read_whole(partition, going_on).map(drop));
+            let keep_trying = |shared: &Shared| !shared.produced.load(Ordering::Acquire);
+            let read = (0..self.leaders.partitions())
+                .try_for_each(|partition| self.read_whole(partition, keep_trying).map(drop));
             if read.is_ok() {
                 self.shared.readings.fetch_add(1, Ordering::AcqRel);
             }
@@ -98,13 +98,13 @@ impl Reader {
     }
 
     /// Reads a partition from its start to the first high watermark seen, and returns the end offset. Retries while
-    /// `going_on` is true, up to the limit on unavailability.
-    pub(crate) fn read_whole(&mut self, partition: usize, going_on: impl Fn(&Shared) -> bool) -> Result<i64> {
+    /// `keep_trying` is true, up to the limit on unavailability.
+    pub(crate) fn read_whole(&mut self, partition: usize, keep_trying: impl Fn(&Shared) -> bool) -> Result<i64> {
         let mut pass = self.beginning(partition);
         let limit = self.shared.settings.unavailable_max;
         let (mut moved, mut why) = (Instant::now(), String::new());
         let mut restarts = 0;
-        while going_on(&self.shared) {
+        while keep_trying(&self.shared) {
             match self.fetch(partition, &mut pass) {
                 Ok(Step::AtEnd(watermark)) => return Ok(watermark),
                 Ok(Step::Further) => moved = Instant::now(),
@@ -133,7 +133,7 @@ impl Reader {
     }
 
     fn passes(&self) -> Vec<Pass> {
-        (0..self.places.partitions()).map(|partition| self.beginning(partition)).collect()
+        (0..self.leaders.partitions()).map(|partition| self.beginning(partition)).collect()
     }
 
     fn beginning(&self, partition: usize) -> Pass {
@@ -145,7 +145,7 @@ impl Reader {
         self.connection = None;
         self.backoff.pause();
         // If no broker responds, the known leaders stay.
-        let _ = self.places.refresh();
+        let _ = self.leaders.refresh();
     }
 
     /// Fetches from one partition once, and checks the response.
@@ -162,7 +162,7 @@ impl Reader {
             }
             _ => bail!("partition {partition}: {}", error_name(data.error_code).unwrap_or_default()),
         }
-        if !floor.holds(data.high_watermark) && self.places.is_replaced(partition) {
+        if !floor.holds(data.high_watermark) && self.leaders.is_replaced(partition) {
             bail!("partition {partition}: the responding broker has lost leadership");
         }
         self.backoff.reset();
@@ -182,13 +182,13 @@ impl Reader {
     }
 
     fn ask(&mut self, partition: usize, index: i32, from: i64) -> Result<PartitionData> {
-        let leader = self.places.leader(partition).context("no leader is known")?.to_owned();
+        let leader = self.leaders.leader(partition).context("no leader is known")?.to_owned();
         let wanted = FetchPartition::default()
             .with_partition(index)
-            .with_current_leader_epoch(self.places.epoch(partition))
+            .with_current_leader_epoch(self.leaders.epoch(partition))
             .with_fetch_offset(from)
             .with_partition_max_bytes(PARTITION_BYTES);
-        let topic = FetchTopic::default().with_topic(topic_name(self.places.topic())).with_partitions(vec![wanted]);
+        let topic = FetchTopic::default().with_topic(topic_name(self.leaders.topic())).with_partitions(vec![wanted]);
         let request = FetchRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_max_wait_ms(0)
@@ -198,7 +198,7 @@ impl Reader {
             .with_topics(vec![topic]);
         let open = match self.connection.take().filter(|(peer, _)| *peer == leader) {
             Some((_, connection)) => connection,
-            None => self.places.open(&leader, ANSWER_WITHIN)?,
+            None => self.leaders.open(&leader, RESPONSE_TIMEOUT)?,
         };
         let (_, connection) = self.connection.insert((leader, open));
         let answer = connection.call_in(&request, FETCH_VERSION)?;
@@ -270,11 +270,11 @@ fn readable(
 
 /// Each partition's current end offset. Earlier records are not checked. Retries, because a new topic's leaders may not
 /// serve it yet.
-pub(crate) fn starts(places: &Places) -> Result<Vec<i64>> {
-    let mut starts = Vec::with_capacity(places.partitions());
+pub(crate) fn starts(leaders: &Leaders) -> Result<Vec<i64>> {
+    let mut starts = Vec::with_capacity(leaders.partitions());
     let (began, mut backoff) = (Instant::now(), Backoff::default());
-    while starts.len() < places.partitions() {
-        match end_of(places, starts.len()) {
+    while starts.len() < leaders.partitions() {
+        match end_of(leaders, starts.len()) {
             Ok(end) => starts.push(end),
             Err(error) if began.elapsed() > SERVED_WITHIN => return Err(error),
             Err(_) => backoff.pause(),
@@ -285,10 +285,10 @@ pub(crate) fn starts(places: &Places) -> Result<Vec<i64>> {
 
 const SERVED_WITHIN: Duration = Duration::from_secs(30);
 
-fn end_of(places: &Places, partition: usize) -> Result<i64> {
-    let leader = places.leader(partition).context("no leader is known")?;
-    let mut connection = places.open(leader, ANSWER_WITHIN)?;
-    let topic = FetchedTopic { name: topic_name(places.topic()), id: Uuid::nil() };
+fn end_of(leaders: &Leaders, partition: usize) -> Result<i64> {
+    let leader = leaders.leader(partition).context("no leader is known")?;
+    let mut connection = leaders.open(leader, RESPONSE_TIMEOUT)?;
+    let topic = FetchedTopic { name: topic_name(leaders.topic()), id: Uuid::nil() };
     let asked = [(0, i32::try_from(partition)?)];
     let ends = list_offsets(&mut connection, &[topic], &asked, Moment::Latest { read_committed: false })?;
     let (_, end) = ends.into_iter().next().context("the broker's response has no partition")?;

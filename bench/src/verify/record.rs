@@ -14,13 +14,13 @@ const CRC_AT: usize = 28;
 
 /// A record's identity. Sequences count from 0 for each producer and partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, serde::Serialize)]
-pub(crate) struct Name {
+pub(crate) struct RecordId {
     pub(crate) producer: u32,
     pub(crate) partition: i32,
     pub(crate) sequence: u64,
 }
 
-impl std::fmt::Display for Name {
+impl std::fmt::Display for RecordId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "record {} of producer {} for partition {}", self.sequence, self.producer, self.partition)
     }
@@ -54,7 +54,7 @@ pub(crate) struct Format {
 
 impl Format {
     /// The key of a record, if records have one.
-    pub(crate) fn key(&self, name: Name) -> Option<[u8; 12]> {
+    pub(crate) fn key(&self, name: RecordId) -> Option<[u8; 12]> {
         self.keys.then(|| {
             let mut key = [0; 12];
             let mut at = &mut key[..];
@@ -65,7 +65,7 @@ impl Format {
     }
 
     /// Replaces `value` with a record's value.
-    pub(crate) fn value(&self, name: Name, value: &mut Vec<u8>) {
+    pub(crate) fn value(&self, name: RecordId, value: &mut Vec<u8>) {
         value.clear();
         value.put_u32(MAGIC);
         value.put_u64(self.run);
@@ -86,7 +86,7 @@ impl Format {
         key: Option<&[u8]>,
         value: Option<&[u8]>,
         scratch: &mut Vec<u8>,
-    ) -> Result<Name, Unreadable> {
+    ) -> Result<RecordId, Unreadable> {
         let Some(value) = value else { return Err(Unreadable::Foreign("it has no value".to_owned())) };
         let (name, run) = self.head(value)?;
         if run != self.run {
@@ -103,13 +103,13 @@ impl Format {
         Ok(name)
     }
 
-    fn head(&self, value: &[u8]) -> Result<(Name, u64), Unreadable> {
+    fn head(&self, value: &[u8]) -> Result<(RecordId, u64), Unreadable> {
         let Some((mut head, _)) = value.split_at_checked(HEAD_BYTES) else {
             return Err(Unreadable::Foreign(format!("its value has {} bytes", value.len())));
         };
         let magic = head.get_u32();
         let run = head.get_u64();
-        let name = Name { producer: head.get_u32(), partition: head.get_i32(), sequence: head.get_u64() };
+        let name = RecordId { producer: head.get_u32(), partition: head.get_i32(), sequence: head.get_u64() };
         if head.get_u32() == checksum(value) && magic == MAGIC {
             return Ok((name, run));
         }
@@ -131,7 +131,7 @@ fn checksum(value: &[u8]) -> u32 {
 }
 
 /// Pads the value to `size` with pseudorandom bytes that depend on the record's identity.
-fn fill(run: u64, name: Name, size: usize, value: &mut Vec<u8>) {
+fn fill(run: u64, name: RecordId, size: usize, value: &mut Vec<u8>) {
     let mut state = run ^ name.sequence.wrapping_mul(0xD1B5_4A32_D192_ED03);
     state ^= u64::from(name.producer) << 32 | u64::from(name.partition.cast_unsigned());
     while value.len() < size {
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     const FORMAT: Format = Format { run: 7, size: 100, keys: true };
-    const NAME: Name = Name { producer: 3, partition: 5, sequence: 1_000_000 };
+    const NAME: RecordId = RecordId { producer: 3, partition: 5, sequence: 1_000_000 };
 
     fn written(format: Format) -> Vec<u8> {
         let mut value = Vec::new();
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_known_again() {
+    fn a_record_round_trips() {
         let value = written(FORMAT);
         assert_eq!(value.len(), FORMAT.size);
         let key = FORMAT.key(NAME).unwrap();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn no_byte_can_be_another() {
+    fn any_changed_byte_is_detected() {
         let key = FORMAT.key(NAME).unwrap();
         for at in 0..FORMAT.size {
             let mut value = written(FORMAT);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_wrote_is_foreign() {
+    fn records_of_other_runs_are_foreign() {
         let other = written(Format { run: 8, ..FORMAT });
         for value in [None, Some(&other[..]), Some(&b"hello"[..]), Some(&[9; 100][..])] {
             let read = FORMAT.read(None, value, &mut Vec::new());

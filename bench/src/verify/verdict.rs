@@ -104,13 +104,13 @@ impl Verdict {
             writeln!(out, "error: {error}")?;
         }
         for (kind, count) in &self.violations {
-            writeln!(out, "violation: {} × {}", count, kind.words())?;
+            writeln!(out, "violation: {} × {}", count, kind.description())?;
         }
         for violation in &self.evidence {
             let at = violation.offset.map_or(String::new(), |offset| format!(" offset {offset}"));
             let more =
                 if violation.count > 1 { format!(" (and {} behind it)", violation.count - 1) } else { String::new() };
-            writeln!(out, "  {} at partition {}{at}{more}", violation.kind.words(), violation.partition)?;
+            writeln!(out, "  {} at partition {}{at}{more}", violation.kind.description(), violation.partition)?;
             writeln!(out, "    expected: {}\n    found:    {}", violation.expected, violation.found)?;
         }
         Ok(())
@@ -120,9 +120,9 @@ impl Verdict {
         let lengths = self.outages.iter().map(|outage| outage.to_s - outage.from_s);
         let (total, longest) = lengths.fold((0.0, 0.0_f64), |(total, longest), s| (total + s, longest.max(s)));
         write!(out, "not writable: {} times, {total:.2} s in all, {longest:.2} s at most", self.outages.len())?;
-        let told: Vec<String> =
+        let listed: Vec<String> =
             self.outages.iter().take(20).map(|outage| format!("{:.2}–{:.2}", outage.from_s, outage.to_s)).collect();
-        let more = if self.outages.len() > told.len() { ", …" } else { "" };
-        if told.is_empty() { writeln!(out) } else { writeln!(out, " ({}{more})", told.join(", ")) }
+        let more = if self.outages.len() > listed.len() { ", …" } else { "" };
+        if listed.is_empty() { writeln!(out) } else { writeln!(out, " ({}{more})", listed.join(", ")) }
     }
 }

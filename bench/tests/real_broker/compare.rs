@@ -80,7 +80,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn phases_are_measured_kept_and_made_into_tables() {
+fn phases_are_measured_saved_and_tabulated() {
     let run = Run::new();
     let args = ["start", "idle", "throughput", "--warm-records", "1000"];
     let done = wait(run.start(Program::Broker.path(), &args));
@@ -118,7 +118,7 @@ fn goals_are_measured_on_one_broker_and_summarised() {
 }
 
 #[test]
-fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
+fn a_baseline_runs_its_own_program_and_gets_a_ratio() {
     let run = Run::new();
     let (old, started) = (run.path("old.sh"), run.path("started"));
     let script =
@@ -135,7 +135,7 @@ fn a_baseline_is_started_from_its_own_program_and_ours_is_set_against_it() {
 }
 
 #[test]
-fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
+fn a_dead_broker_is_reported_with_its_log_and_earlier_rows_are_kept() {
     let run = Run::new();
     let dies = run.path("dies.sh");
     // The script execs the broker, and kills it during `idle`.
@@ -153,7 +153,7 @@ fn a_broker_that_dies_is_told_with_the_end_of_its_log_and_the_rest_is_kept() {
 }
 
 #[test]
-fn asked_to_stop_it_leaves_nothing_behind() {
+fn sigterm_leaves_no_process_or_data() {
     let run = Run::new();
     let child = run.start(Program::Broker.path(), &["start", "idle", "--idle", "600"]);
     let deadline = Instant::now() + LIMIT;
@@ -171,11 +171,11 @@ fn asked_to_stop_it_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_cannot_be_meant_is_refused_before_anything_starts() {
-    let refused = |args: &[&str], said: &str| {
+fn invalid_arguments_are_refused_before_anything_starts() {
+    let refused = |args: &[&str], message: &str| {
         let done = Command::new(BENCH).arg("compare").args(args).output().unwrap();
         let err = text(&done.stderr);
-        assert!(!done.status.success() && err.contains(said), "{args:?}: {err}");
+        assert!(!done.status.success() && err.contains(message), "{args:?}: {err}");
     };
     refused(&["nonsense"], "nonsense");
     refused(&["tail", "--goals"], "cannot be used with");

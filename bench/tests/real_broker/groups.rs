@@ -41,7 +41,7 @@ fn groups_form_rebalance_and_commit() {
 
 /// With more members than one poll handles, some get assignments before the rest of their group has joined.
 #[test]
-fn a_group_that_forms_before_all_have_come_forms_again() {
+fn a_group_rebalances_for_late_members() {
     let broker = Broker::start(small_files().property("group.initial.rebalance.delay.ms", 0));
     let arguments = ["groups", "--groups", "150", "--members", "10", "--rounds", "1", "--commits", "0", "--json"];
     let outcome = start(&[&arguments[..], &["--bootstrap", broker.bootstrap(), "--patience", "120"]].concat()).wait();
@@ -52,7 +52,7 @@ fn a_group_that_forms_before_all_have_come_forms_again() {
 }
 
 #[test]
-fn a_broker_that_is_not_there_is_named() {
+fn an_unreachable_broker_is_named() {
     let outcome = start(&["groups", "--bootstrap", "127.0.0.1:1", "--groups", "1"]).wait();
     assert_eq!(outcome.code, Some(1), "{outcome}");
     assert!(outcome.stderr.contains("127.0.0.1:1"), "{outcome}");

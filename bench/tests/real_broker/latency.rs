@@ -20,17 +20,17 @@ fn records_and_the_floor_take_turns() {
     assert_eq!(outcome.code, Some(0), "{outcome}");
     let lines: Vec<Value> = outcome.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     // The first two of every twenty requests are not measured.
-    let told: Vec<_> = lines.iter().map(|line| (line["what"].as_str().unwrap(), line["count"].as_u64())).collect();
+    let counts: Vec<_> = lines.iter().map(|line| (line["what"].as_str().unwrap(), line["count"].as_u64())).collect();
     assert!(
-        matches!(told[..], [(record, Some(180)), (floor, Some(180))]
+        matches!(counts[..], [(record, Some(180)), (floor, Some(180))]
         if record.starts_with("produce") && floor.starts_with("floor")),
         "{outcome}"
     );
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the probe's file was left");
 
-    for (records, floor, said) in [("200", "/nonexistent", "/nonexistent"), ("5", path, "more records")] {
+    for (records, floor, message) in [("200", "/nonexistent", "/nonexistent"), ("5", path, "more records")] {
         let outcome = measured(records, floor);
         assert_eq!(outcome.code, Some(1), "{outcome}");
-        assert!(outcome.stderr.contains(said), "{outcome}");
+        assert!(outcome.stderr.contains(message), "{outcome}");
     }
 }

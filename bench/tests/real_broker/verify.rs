@@ -59,7 +59,7 @@ fn a_broker_that_is_killed_keeps_its_word_to_idempotent_producers() {
 }
 
 #[test]
-fn a_broker_that_is_killed_keeps_its_word_to_other_producers() {
+fn a_killed_broker_passes_with_plain_producers() {
     let verdict = killed(3, &["--compression", "lz4"]);
     let number = |name: &str| verdict[name].as_u64().unwrap();
     assert_eq!(number("records_found"), number("records_acknowledged") + number("repeated"));
@@ -93,7 +93,7 @@ fn found(fault: Fault, more: &[&str], kinds: &[&str]) {
 }
 
 #[test]
-fn a_broker_that_breaks_its_word_is_found() {
+fn each_broker_fault_is_found() {
     found(Fault::Nothing, &[], &[]);
     found(Fault::Drop, &[], &["lost"]);
     found(Fault::Drop, &["--idempotent"], &["lost", "sequence_refused"]);
@@ -104,7 +104,7 @@ fn a_broker_that_breaks_its_word_is_found() {
 }
 
 #[test]
-fn what_another_program_writes_is_foreign_and_what_was_there_before_is_not_judged() {
+fn concurrent_records_are_foreign_and_earlier_ones_are_ignored() {
     let broker = Broker::start(small_files());
     passed(&verify(broker.bootstrap(), &["--records", "2000"]).wait());
     let latency = ["latency", "--bootstrap", broker.bootstrap(), "--topic", "t", "--records", "5", "--warmup", "0"];
@@ -139,7 +139,7 @@ fn disturbances_are_run_and_their_failure_ends_the_run() {
 }
 
 #[test]
-fn a_broker_that_stays_away_ends_the_run_with_what_was_seen() {
+fn a_broker_that_stays_down_ends_the_run_with_partial_findings() {
     let mut broker = Broker::start(small_files());
     let run = verify(broker.bootstrap(), &["--rate", "500", "--duration", "60", "--unavailable-max-s", "3"]);
     thread::sleep(Duration::from_secs(2));
@@ -157,8 +157,8 @@ fn a_broker_that_stays_away_ends_the_run_with_what_was_seen() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
-    for (arguments, said) in [
+fn invalid_arguments_are_refused() {
+    for (arguments, message) in [
         (&["--idempotent", "--in-flight", "6"][..], "at most 5"),
         (&["--idempotent", "--acks", "1"], "--acks -1"),
         (&["--rate", "0"], "--rate"),
@@ -169,6 +169,6 @@ fn what_makes_no_sense_is_refused() {
         let outcome =
             start(&[&["verify", "--topic", "t", "--bootstrap", "127.0.0.1:1"][..], arguments].concat()).wait();
         assert!(matches!(outcome.code, Some(1 | 2)), "{outcome}");
-        assert!(outcome.stderr.contains(said), "{arguments:?}: {outcome}");
+        assert!(outcome.stderr.contains(message), "{arguments:?}: {outcome}");
     }
 }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::tail;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::result::Role;
 
@@ -12,7 +12,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let (mib, rate) = (session.bench.sizes.catch_up_mib, session.bench.sizes.tail_rate);
     session.fill("catch-up", mib * 1024, &plain(1024, None))?;
     let mut scenario = session.scenario("catch-up", "catch-up", plain(1024, Some(rate)));
-    (scenario.tail, scenario.catch_up) = (Some(one_reader()), Some(one_reader()));
+    (scenario.tail, scenario.catch_up) = (Some(one_consumer()), Some(one_consumer()));
     let done = session.load(&scenario)?;
     let mut metrics = done.throughput(Role::CatchUp, "read_");
     metrics.extend(tail::metrics(&done));

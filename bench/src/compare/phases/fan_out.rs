@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::tail;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::load::scenario::Consume;
 
@@ -12,7 +12,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let rate = 4 * session.bench.sizes.tail_rate;
     for groups in session.bench.sizes.fan_out_groups.clone() {
         let mut scenario = session.scenario(&format!("fan-out-{groups}"), "fan-out", plain(1024, Some(rate)));
-        scenario.tail = Some(Consume { groups, ..one_reader() });
+        scenario.tail = Some(Consume { groups, ..one_consumer() });
         let done = session.load(&scenario)?;
         let readers = if groups == 1 { "1 group".to_owned() } else { format!("{groups} groups") };
         let case = format!("{readers}, 1 KiB, 6 partitions, acks=all, {rate} records/s");

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::compare::load::{self, Measured};
 use crate::compare::results::Case;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::{Session, TRANSFER_LIMIT_S};
 use crate::load::scenario::{Consume, Produce, Scenario};
 use crate::result::Role;
@@ -32,7 +32,7 @@ pub(super) fn scenario(session: &Session<'_>, topic: &str) -> Scenario {
         warmup_s: 0,
         duration_s: TRANSFER_LIMIT_S,
         produce: None,
-        catch_up: Some(Consume { repeat: Some(false), ..one_reader() }),
+        catch_up: Some(Consume { repeat: Some(false), ..one_consumer() }),
         ..session.scenario(topic, topic, Produce::default())
     }
 }

@@ -58,7 +58,7 @@ fn produce(session: &mut Session<'_>, topic: &str, records: u64, size: u64, prop
     command.args(["--throughput", "-1", "--reporting-interval", "600000", "--command-property", "acks=all"]);
     command.args(properties.iter().flat_map(|property| ["--command-property", property]));
     session.settle()?;
-    let (text, samples) = session.beside(&mut command, "kafka-producer-perf-test", LIMIT)?.successful()?;
+    let (text, samples) = session.run_monitored(&mut command, "kafka-producer-perf-test", LIMIT)?.successful()?;
     let mut metrics = produced(&text).with_context(|| format!("kafka-producer-perf-test printed no result: {text}"))?;
     #[expect(clippy::cast_precision_loss, reason = "numbers of records and bytes")]
     metrics.extend(cost(&samples.whole(), records as f64, (records * size) as f64));
@@ -71,7 +71,7 @@ fn consume(session: &mut Session<'_>, topic: &str, records: u64) -> Result<Metri
     command.args(["--bootstrap-server", &session.deployment.broker.bootstrap, "--topic", &session.topic(topic)]);
     command.args(["--num-records", &records.to_string(), "--timeout", "60000"]);
     session.settle()?;
-    let (text, samples) = session.beside(&mut command, "kafka-consumer-perf-test", LIMIT)?.successful()?;
+    let (text, samples) = session.run_monitored(&mut command, "kafka-consumer-perf-test", LIMIT)?.successful()?;
     let mut metrics = consumed(&text).with_context(|| format!("kafka-consumer-perf-test printed no result: {text}"))?;
     #[expect(clippy::cast_precision_loss, reason = "a number of records")]
     metrics.extend(cost(&samples.whole(), records as f64, 0.0));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_tools_print_is_read() {
+    fn the_output_of_both_tools_is_parsed() {
         let text = "500000 records sent, 104341.2 records/sec (101.90 MB/sec), 240.10 ms avg latency, 400.00 ms max latency, \
                     244 ms 50th, 350 ms 95th, 386 ms 99th, 399 ms 99.9th.\n";
         assert_eq!(figures(produced(text).unwrap()), [104_341.2, 101.9, 244.0, 386.0]);

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::{tail, throughput};
-use crate::compare::scenario::{java_defaults, one_reader};
+use crate::compare::scenario::{java_defaults, one_consumer};
 use crate::compare::session::Session;
 
 const PHASE: &str = "java-defaults";
@@ -13,7 +13,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.create(PHASE, 6, &[])?;
     let rate = session.bench.sizes.tail_rate;
     let mut scenario = session.scenario("java-defaults-tail", PHASE, java_defaults(Some(rate)));
-    scenario.tail = Some(one_reader());
+    scenario.tail = Some(one_consumer());
     let done = session.load(&scenario)?;
     session.row(PHASE, &format!("{LOAD}, {rate} records/s"), tail::metrics(&done))?;
 

@@ -54,9 +54,9 @@ fn write_lines(path: &Path, records: u64) -> Result<()> {
 #[expect(clippy::cast_precision_loss, reason = "numbers of records and bytes")]
 fn measure(session: &mut Session<'_>, command: &mut Command, records: u64) -> Result<(String, Metrics)> {
     session.settle()?;
-    let watched = session.beside(command, "kcat", LIMIT)?;
-    let seconds = watched.elapsed.as_secs_f64();
-    let (printed, samples) = watched.successful()?;
+    let monitored = session.run_monitored(command, "kcat", LIMIT)?;
+    let seconds = monitored.elapsed.as_secs_f64();
+    let (printed, samples) = monitored.successful()?;
     let (records, bytes) = (records as f64, records as f64 * RECORD_BYTES as f64);
     let mut metrics = vec![("records_s".to_owned(), records / seconds), ("mb_s".to_owned(), bytes / 1e6 / seconds)];
     metrics.extend(cost(&samples.whole(), records, bytes));

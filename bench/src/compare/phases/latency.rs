@@ -47,7 +47,7 @@ pub(super) fn measure(
         command.arg("--floor").arg(dir);
     }
     session.settle()?;
-    let (text, samples) = session.beside(&mut command, "latency", LIMIT)?.successful()?;
+    let (text, samples) = session.run_monitored(&mut command, "latency", LIMIT)?.successful()?;
     let mut lines = text.lines().map(|line| {
         figures(line)
             .map(|(_, metrics)| metrics)
@@ -55,7 +55,7 @@ pub(super) fn measure(
     });
     let mut metrics = lines.next().context("`latency` printed nothing")??;
     if let Some(floor) = lines.next().transpose()? {
-        metrics.extend(beside_floor(&metrics, &floor).context("`latency` printed no median")?);
+        metrics.extend(floor_ratio(&metrics, &floor).context("`latency` printed no median")?);
     }
     #[expect(clippy::cast_precision_loss, reason = "a number of records")]
     metrics.extend(cost(&samples.whole(), (records + records / 5) as f64, 0.0));
@@ -63,7 +63,7 @@ pub(super) fn measure(
 }
 
 /// The floor's median, and the broker's median as a multiple of it.
-fn beside_floor(broker: &Metrics, floor: &Metrics) -> Option<Metrics> {
+fn floor_ratio(broker: &Metrics, floor: &Metrics) -> Option<Metrics> {
     let median = |metrics: &Metrics| metrics.iter().find(|(name, _)| name == "p50_us").map(|(_, value)| *value);
     let (broker, floor) = (median(broker)?, median(floor)?);
     Some(vec![("floor_p50_us".to_owned(), floor), ("p50_x_floor".to_owned(), broker / floor)])
@@ -74,11 +74,11 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     #[test]
-    fn the_broker_is_so_many_times_the_floor() {
+    fn the_median_is_divided_by_the_floor() {
         let metrics = |p50: f64| vec![("count".to_owned(), 7.0), ("p50_us".to_owned(), p50)];
-        let told = super::beside_floor(&metrics(300.0), &metrics(200.0)).unwrap();
-        assert_eq!(told, [("floor_p50_us".to_owned(), 200.0), ("p50_x_floor".to_owned(), 1.5)]);
-        assert_eq!(super::beside_floor(&metrics(300.0), &Vec::new()), None);
+        let ratio = super::floor_ratio(&metrics(300.0), &metrics(200.0)).unwrap();
+        assert_eq!(ratio, [("floor_p50_us".to_owned(), 200.0), ("p50_x_floor".to_owned(), 1.5)]);
+        assert_eq!(super::floor_ratio(&metrics(300.0), &Vec::new()), None);
     }
 
     #[test]

@@ -37,13 +37,13 @@ fn step(session: &mut Session<'_>, count: u64, is_base: bool) -> Result<()> {
     // The ratios divide each partition count's cost by the first count's.
     let side = if is_base { Side::Theirs } else { Side::Ours };
     session.row_of("cost by partitions", &flat, &partitions_of(count), side, metrics)?;
-    for (which, said) in [("0", "one of "), ("all", "over all ")] {
+    for (which, label) in [("0", "one of "), ("all", "over all ")] {
         if is_base && which == "all" {
             continue;
         }
         let metrics = latency::measure(session, &topic, which, None)?;
         let case = format!("{name}, 100 B, one at a time, acks=all");
-        session.row_of("latency by partitions", &case, &format!("{said}{count}"), side, metrics)?;
+        session.row_of("latency by partitions", &case, &format!("{label}{count}"), side, metrics)?;
     }
     Ok(())
 }
@@ -61,8 +61,8 @@ fn restarts(session: &mut Session<'_>, count: u64) -> Result<()> {
         session.restart()?;
         let rss = rss_mib(session.pid()?).context("the broker's memory cannot be read")?;
         let metrics = vec![("ready_ms".to_owned(), session.deployment.broker.ready_ms), ("rss_mib".to_owned(), rss)];
-        let how = if kill { "kill -9" } else { "SIGTERM" };
-        session.row("partitions restart", &format!("{count} partitions, after {how}"), metrics)?;
+        let shutdown = if kill { "kill -9" } else { "SIGTERM" };
+        session.row("partitions restart", &format!("{count} partitions, after {shutdown}"), metrics)?;
     }
     Ok(())
 }

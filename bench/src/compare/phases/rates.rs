@@ -66,7 +66,7 @@ pub(in crate::compare) fn share(maximum: f64, percent: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_share_is_in_whole_hundreds_and_never_nothing() {
+    fn a_rate_is_rounded_to_hundreds_and_never_zero() {
         assert_eq!(super::share(18_731.0, 70), 13_100);
         assert_eq!(super::share(10.0, 1), 100);
     }

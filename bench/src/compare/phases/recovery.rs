@@ -35,7 +35,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let mut load = Process::start(&mut command, "the load", &file.with_extension("log"))?;
     session.bench.interrupt.sleep(UNDER_LOAD)?;
     session.deployment.broker.check()?;
-    anyhow::ensure!(load.alive(), "{}", load.obituary());
+    anyhow::ensure!(load.alive(), "{}", load.exit_report());
     session.deployment.broker.kill()?;
     load.kill()?;
     session.deployment.broker.start_again(&session.bench.programs, &session.bench.interrupt)?;

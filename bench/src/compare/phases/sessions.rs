@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::compare::load::Measured;
 use crate::compare::results::Case;
-use crate::compare::scenario::{keyed, one_reader};
+use crate::compare::scenario::{keyed, one_consumer};
 use crate::compare::session::Session;
 use crate::load::scenario::Produce;
 use crate::result::Role;
@@ -39,6 +39,6 @@ pub(in crate::compare) fn measure(session: &mut Session<'_>) -> Result<Case> {
 fn consume(session: &mut Session<'_>, topic: &str) -> Result<Measured> {
     let single_key = Produce { producers: 1, key_count: 1, ..keyed(100, Some(RATE)) };
     let mut scenario = session.scenario(topic, topic, single_key);
-    scenario.tail = Some(one_reader());
+    scenario.tail = Some(one_consumer());
     session.load(&scenario)
 }

@@ -10,7 +10,7 @@ use super::retention::CHECK_INTERVAL;
 use super::{tail, writes};
 use crate::compare::launch::Setup;
 use crate::compare::memory_cap::MemoryCap;
-use crate::compare::scenario::{large, one_reader, plain};
+use crate::compare::scenario::{large, one_consumer, plain};
 use crate::compare::session::{Bench, Session};
 use crate::host::host;
 use crate::result::Role;
@@ -49,7 +49,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
     let rate = 12 * sizes.tail_rate;
     let mut scenario = session.scenario("sustained-tail", TOPIC, plain(1024, Some(rate)));
-    (scenario.duration_s, scenario.tail) = (sizes.sustained_s, Some(one_reader()));
+    (scenario.duration_s, scenario.tail) = (sizes.sustained_s, Some(one_consumer()));
     let done = session.load(&scenario)?;
     session.row("sustained", &format!("{load}, {rate} records/s to a consumer"), tail::metrics(&done))
 }

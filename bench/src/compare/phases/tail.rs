@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::compare::load::Measured;
 use crate::compare::results::Metrics;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::result::Role;
 
@@ -12,7 +12,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.create("tail", 6, &[])?;
     let rate = session.bench.sizes.tail_rate;
     let mut scenario = session.scenario("tail", "tail", plain(1024, Some(rate)));
-    scenario.tail = Some(one_reader());
+    scenario.tail = Some(one_consumer());
     let done = session.load(&scenario)?;
     session.row("tail", &format!("1 KiB, 6 partitions, acks=all, {rate} records/s"), metrics(&done))
 }

@@ -9,7 +9,7 @@ use crate::compare::session::Session;
 use crate::result::Role;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    largest_1k(session)?;
+    measure_maximum(session)?;
     let case = measure(session, 100)?;
     session.record("throughput", case)
 }
@@ -30,7 +30,7 @@ fn describe(session: &Session<'_>, size: u32) -> String {
 pub(super) fn maximum(session: &mut Session<'_>) -> Result<f64> {
     match known(session) {
         Some(maximum) => Ok(maximum),
-        None => largest_1k(session),
+        None => measure_maximum(session),
     }
 }
 
@@ -39,7 +39,7 @@ fn known(session: &Session<'_>) -> Option<f64> {
     session.bench.maxima.iter().find(|(system, _)| system == name).map(|(_, maximum)| *maximum)
 }
 
-fn largest_1k(session: &mut Session<'_>) -> Result<f64> {
+fn measure_maximum(session: &mut Session<'_>) -> Result<f64> {
     let done = closed_loop(session, 1024)?;
     let maximum = done.records_s(Role::Produce);
     if known(session).is_none() {

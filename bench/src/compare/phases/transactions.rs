@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::compare::results::Metrics;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::load::scenario::{Consume, Produce};
 use crate::result::Role;
@@ -23,7 +23,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ..plain(1024, Some(rate))
     };
     let mut scenario = session.scenario("transactions", "transactions", produce);
-    scenario.tail = Some(Consume { read_committed: true, ..one_reader() });
+    scenario.tail = Some(Consume { read_committed: true, ..one_consumer() });
     let done = session.load(&scenario)?;
     let mut metrics: Metrics = done.latency(Role::Produce, "commit", "commit_");
     metrics.extend(done.latency(Role::Produce, "latency", "produce_"));

@@ -10,10 +10,10 @@ use super::lane::Lane;
 use crate::result::Role;
 
 /// The pause after a fetch fails as a whole.
-const AGAIN: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// One partition of a fetch response, without its records.
-struct Said {
+struct PartitionStatus {
     slot: usize,
     partition: (usize, i32),
     error_code: i16,
@@ -31,11 +31,11 @@ impl Lane {
         self.session.answered(error_code, answer.session_id);
         if error_code != 0 {
             self.refused(error_code, "a fetch as a whole")?;
-            std::thread::sleep(AGAIN);
+            std::thread::sleep(RETRY_PAUSE);
             return Ok(());
         }
         // These are handled after the loop, which borrows the response.
-        let mut apart = Vec::new();
+        let mut deferred = Vec::new();
         for partition in answer.partitions() {
             let partition = partition.context("cannot decode a fetch response")?;
             let Some(slot) = self.session.find(partition.topic, partition.index) else { continue };
@@ -45,32 +45,32 @@ impl Lane {
             if !self.session.is_live(slot) {
                 continue;
             }
-            let said = self.said(slot, &partition)?;
-            if said.error_code != 0 {
-                apart.push(said);
+            let status = self.status(slot, &partition)?;
+            if status.error_code != 0 {
+                deferred.push(status);
                 continue;
             }
             let position = self.session.position(slot);
-            if let Some(next) = said.next.filter(|next| *next > position) {
+            if let Some(next) = status.next.filter(|next| *next > position) {
                 if let Some(wanted) = self.wanted_from.get_mut(slot) {
                     *wanted = Some(position);
                 }
                 self.session.seek(slot, next);
             }
-            if self.manner.role == Role::CatchUp && self.session.position(slot) >= said.end && said.end >= 0 {
-                apart.push(said);
+            if self.settings.role == Role::CatchUp && self.session.position(slot) >= status.end && status.end >= 0 {
+                deferred.push(status);
             }
         }
-        apart.into_iter().try_for_each(|said| self.apart(&said))
+        deferred.into_iter().try_for_each(|status| self.deferred(&status))
     }
 
-    fn said(&self, slot: usize, partition: &FetchedPartition<'_>) -> Result<Said> {
+    fn status(&self, slot: usize, partition: &FetchedPartition<'_>) -> Result<PartitionStatus> {
         let index = partition.index.0;
         let topic = self.session.topic(slot);
         let next = next_offset(partition.records);
         let KafkaOffset(end) =
-            if self.manner.limits.read_committed { partition.last_stable_offset } else { partition.high_watermark };
-        Ok(Said {
+            if self.settings.limits.read_committed { partition.last_stable_offset } else { partition.high_watermark };
+        Ok(PartitionStatus {
             slot,
             partition: (topic, index),
             error_code: partition.error_code,
@@ -81,22 +81,22 @@ impl Lane {
     }
 
     /// Handles a partition that has an error, or was read to its end.
-    fn apart(&mut self, said: &Said) -> Result<()> {
-        if said.error_code == 0 {
-            if !self.manner.repeat {
-                self.session.remove(said.slot);
+    fn deferred(&mut self, status: &PartitionStatus) -> Result<()> {
+        if status.error_code == 0 {
+            if !self.settings.repeat {
+                self.session.remove(status.slot);
                 self.shared.catch_up.finish_partition(self.shared.now_ns());
-            } else if (0..said.end).contains(&said.start) {
-                self.session.seek(said.slot, said.start);
+            } else if (0..status.end).contains(&status.start) {
+                self.session.seek(status.slot, status.start);
             }
             return Ok(());
         }
-        self.refused(said.error_code, &self.name(said.partition))?;
+        self.refused(status.error_code, &self.name(status.partition))?;
         // After retention or a truncation, reading resumes at the log start.
-        let lost = said.error_code == ErrorCode::OffsetOutOfRange.code();
-        let position = (!lost).then(|| self.session.position(said.slot));
-        self.session.remove(said.slot);
-        self.moved.add(said.partition, position);
+        let lost = status.error_code == ErrorCode::OffsetOutOfRange.code();
+        let position = (!lost).then(|| self.session.position(status.slot));
+        self.session.remove(status.slot);
+        self.moved.add(status.partition, position);
         Ok(())
     }
 }

@@ -23,7 +23,7 @@ impl Lane {
     /// byte.
     pub(super) fn count(&mut self, correlation_id: i32, sent_ns: u64, now_ns: u64) -> Result<()> {
         let answer = self.fetcher.view(correlation_id)?;
-        let (role, shared) = (self.manner.role, &self.shared);
+        let (role, shared) = (self.settings.role, &self.shared);
         let mut fetched = false;
         let mut arrived = 0;
         for partition in answer.partitions() {

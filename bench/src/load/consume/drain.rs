@@ -9,7 +9,7 @@ use thalweg_client::offsets::{Moment, list_offsets};
 use super::lane::Lane;
 
 /// Records that take longer count as never arrived.
-const WITHIN: Duration = Duration::from_secs(10);
+const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
 pub(super) struct Drain {
     deadline: Instant,
@@ -31,13 +31,13 @@ impl Lane {
     /// Looks up the partitions' end offsets. They include open transactions, whose end a `read_committed` consumer
     /// reaches once their markers are written.
     pub(super) fn begin_draining(&self) -> Result<Drain> {
-        let deadline = Instant::now() + WITHIN;
+        let deadline = Instant::now() + DRAIN_LIMIT;
         let fetched = self.fetched();
         let partitions: Vec<_> = fetched.keys().copied().collect();
-        let mut connection = self.shared.scenario.access.open(self.fetcher.peer(), WITHIN)?;
+        let mut connection = self.shared.scenario.access.open(self.fetcher.peer(), DRAIN_LIMIT)?;
         let end = Moment::Latest { read_committed: false };
-        let offsets =
-            list_offsets(&mut connection, &self.manner.topics, &partitions, end).context("fetching the end offsets")?;
+        let offsets = list_offsets(&mut connection, &self.settings.topics, &partitions, end)
+            .context("fetching the end offsets")?;
         let ends = offsets.into_iter().filter_map(|(partition, end)| Some((*fetched.get(&partition)?, end.ok()?)));
         Ok(Drain { deadline, ends: ends.collect() })
     }

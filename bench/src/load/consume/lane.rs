@@ -21,7 +21,7 @@ const IDLE: Duration = Duration::from_millis(10);
 
 /// The settings of all consumers of one role.
 #[derive(Clone)]
-pub(super) struct Manner {
+pub(super) struct ConsumerSettings {
     pub(super) role: Role,
     pub(super) limits: FetchLimits,
     /// A partition is reread from its start when its end is reached.
@@ -31,7 +31,7 @@ pub(super) struct Manner {
 
 pub(super) struct Lane {
     pub(super) shared: Arc<Shared>,
-    pub(super) manner: Manner,
+    pub(super) settings: ConsumerSettings,
     pub(super) peers: Arc<Peers>,
     pub(super) leader: i32,
     pub(super) meter: Arc<Meter>,
@@ -47,7 +47,7 @@ pub(super) struct Lane {
 }
 
 /// A request in flight.
-struct UnderWay {
+struct InFlight {
     correlation_id: i32,
     sent_ns: u64,
 }
@@ -55,24 +55,24 @@ struct UnderWay {
 impl Lane {
     pub(super) fn open(
         shared: Arc<Shared>,
-        manner: Manner,
+        settings: ConsumerSettings,
         peers: Arc<Peers>,
         leader: i32,
         peer: &str,
     ) -> Result<Self> {
-        let ids = manner.topics.iter().all(|topic| !topic.id.is_nil());
-        let fetcher = Fetcher::new(shared.scenario.access.open(peer, TIMEOUT)?, ids, &manner.limits)?;
+        let ids = settings.topics.iter().all(|topic| !topic.id.is_nil());
+        let fetcher = Fetcher::new(shared.scenario.access.open(peer, TIMEOUT)?, ids, &settings.limits)?;
         peers.join(leader);
         Ok(Self {
-            meter: shared.recorder.meter(manner.role),
-            session: Session::new(Arc::clone(&manner.topics)),
-            reading: Reading::new(manner.limits.read_committed),
+            meter: shared.recorder.meter(settings.role),
+            session: Session::new(Arc::clone(&settings.topics)),
+            reading: Reading::new(settings.limits.read_committed),
             wanted_from: Vec::new(),
             moved: Moved::default(),
             drain: None,
             children: Vec::new(),
             shared,
-            manner,
+            settings,
             peers,
             leader,
             fetcher,
@@ -88,9 +88,9 @@ impl Lane {
         std::thread::spawn(move || {
             let mut lane = self;
             if let Err(error) = lane.run() {
-                lane.shared.fail(error.context(lane.named()));
+                lane.shared.fail(error.context(lane.description()));
             }
-            if lane.manner.role == Role::Tail {
+            if lane.settings.role == Role::Tail {
                 lane.shared.arrivals.hide(lane.reading.hidden());
             }
             for child in lane.children {
@@ -99,60 +99,62 @@ impl Lane {
         })
     }
 
-    fn named(&self) -> String {
-        let who = if self.manner.role == Role::Tail { "a consumer at the tail" } else { "a consumer that catches up" };
-        format!("{who}, reading from {}", self.fetcher.peer())
+    fn description(&self) -> String {
+        let consumer =
+            if self.settings.role == Role::Tail { "a consumer at the tail" } else { "a consumer that catches up" };
+        format!("{consumer}, reading from {}", self.fetcher.peer())
     }
 
     fn run(&mut self) -> Result<()> {
-        if self.manner.role == Role::CatchUp {
+        if self.settings.role == Role::CatchUp {
             self.shared.await_beginning();
             while self.shared.is_producing() && self.shared.now_ns() < self.shared.plan.measured_ns() {
                 std::thread::sleep(IDLE);
             }
         }
-        let mut under_way = None;
+        let mut in_flight = None;
         while !self.is_over()? {
             self.take_over();
             self.find_leaders()?;
-            let Some(request) = under_way.take() else {
-                under_way = self.send()?;
-                if under_way.is_none() {
+            let Some(request) = in_flight.take() else {
+                in_flight = self.send()?;
+                if in_flight.is_none() {
                     std::thread::sleep(IDLE);
                 }
                 continue;
             };
             if !self.receive()? {
-                under_way = Some(request);
+                in_flight = Some(request);
                 continue;
             }
-            under_way = self.answered(&request)?;
+            in_flight = self.answered(&request)?;
         }
         Ok(())
     }
 
     fn receive(&mut self) -> Result<bool> {
-        let (shared, role, drain) = (&self.shared, self.manner.role, &self.drain);
-        Ok(self.fetcher.receive(|| wants_a_look(shared, role, drain.as_ref()))?)
+        let (shared, role, drain) = (&self.shared, self.settings.role, &self.drain);
+        Ok(self.fetcher.receive(|| must_stop_waiting(shared, role, drain.as_ref()))?)
     }
 
     /// Handles a response. The next fetch is sent first, so that the broker works on it while the records are counted.
-    fn answered(&mut self, request: &UnderWay) -> Result<Option<UnderWay>> {
+    fn answered(&mut self, request: &InFlight) -> Result<Option<InFlight>> {
         let now_ns = self.shared.now_ns();
         self.advance(request.correlation_id)?;
-        let next = if wants_a_look(&self.shared, self.manner.role, self.drain.as_ref()) { None } else { self.send()? };
+        let next =
+            if must_stop_waiting(&self.shared, self.settings.role, self.drain.as_ref()) { None } else { self.send()? };
         self.count(request.correlation_id, request.sent_ns, now_ns)?;
         self.fetcher.clear();
         Ok(next)
     }
 
-    fn send(&mut self) -> Result<Option<UnderWay>> {
+    fn send(&mut self) -> Result<Option<InFlight>> {
         if self.session.is_empty() {
             return Ok(None);
         }
-        let request = self.session.request(self.fetcher.version(), &self.manner.limits);
+        let request = self.session.request(self.fetcher.version(), &self.settings.limits);
         let sent_ns = self.shared.now_ns();
-        Ok(Some(UnderWay { correlation_id: self.fetcher.send(&request)?, sent_ns }))
+        Ok(Some(InFlight { correlation_id: self.fetcher.send(&request)?, sent_ns }))
     }
 
     /// Takes over the partitions that have moved to this lane's leader.
@@ -166,7 +168,7 @@ impl Lane {
         if self.shared.is_producing() || self.shared.has_failed() {
             return Ok(self.shared.has_failed());
         }
-        if self.manner.role != Role::Tail {
+        if self.settings.role != Role::Tail {
             return Ok(true);
         }
         if self.drain.is_none() {
@@ -193,7 +195,7 @@ impl Lane {
 
     /// A partition's name in messages.
     pub(super) fn name(&self, (topic, index): Partition) -> String {
-        let topic = self.manner.topics.get(topic).map_or("?", |topic| topic.name.as_str());
+        let topic = self.settings.topics.get(topic).map_or("?", |topic| topic.name.as_str());
         format!("{topic}-{index}")
     }
 
@@ -204,7 +206,7 @@ impl Lane {
 }
 
 /// Whether the lane must stop waiting for the response in flight.
-fn wants_a_look(shared: &Shared, role: Role, drain: Option<&Drain>) -> bool {
+fn must_stop_waiting(shared: &Shared, role: Role, drain: Option<&Drain>) -> bool {
     match (role, drain) {
         (Role::Tail, Some(drain)) => shared.has_failed() || drain.is_late(),
         _ => !shared.is_producing(),

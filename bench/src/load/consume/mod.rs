@@ -25,7 +25,7 @@ use thalweg_client::offsets::{Moment, list_offsets};
 use thalweg_client::{error_name, topic_name};
 
 pub(crate) use self::arrivals::Arrivals;
-use self::lane::{Lane, Manner};
+use self::lane::{ConsumerSettings, Lane};
 use self::peers::Peers;
 pub(crate) use self::progress::CatchUpProgress;
 use super::scenario::Consume;
@@ -60,7 +60,7 @@ pub(super) fn start(shared: &Arc<Shared>, cluster: &Arc<Cluster>) -> Result<Vec<
 
 /// Adds the acknowledged records that never arrived to the result. With an explicit run id, other processes' records
 /// arrive too, so the count is skipped.
-pub(super) fn tell_missing(shared: &Shared, steps: &mut [Step]) {
+pub(super) fn report_missing(shared: &Shared, steps: &mut [Step]) {
     if shared.scenario.run != 0 {
         return;
     }
@@ -75,7 +75,7 @@ pub(super) fn tell_missing(shared: &Shared, steps: &mut [Step]) {
 /// Connects the lanes of one role, with each partition at its start offset.
 fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consume) -> Result<Vec<Lane>> {
     let topic = |topic: &super::topics::Topic| FetchedTopic { name: topic_name(&topic.name), id: topic.id };
-    let manner = Manner {
+    let settings = ConsumerSettings {
         role,
         limits: limits(consume),
         repeat: consume.repeat.unwrap_or(false),
@@ -85,13 +85,13 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
         Role::Tail => Moment::Latest { read_committed: consume.read_committed },
         Role::Produce | Role::CatchUp => Moment::Earliest,
     };
-    let offsets = offsets(&shared.scenario.access, cluster, &manner.topics, begin)?;
+    let offsets = offsets(&shared.scenario.access, cluster, &settings.topics, begin)?;
     let mut lanes = Vec::new();
     for consumer in (0..consume.groups).flat_map(|_| 0..consume.consumers as usize) {
         let peers = Arc::new(Peers::default());
-        for (leader, partitions) in dealt(cluster, consumer, consume.consumers as usize) {
+        for (leader, partitions) in assignment(cluster, consumer, consume.consumers as usize) {
             let peer = address(cluster, leader)?;
-            let mut lane = Lane::open(Arc::clone(shared), manner.clone(), Arc::clone(&peers), leader, peer)?;
+            let mut lane = Lane::open(Arc::clone(shared), settings.clone(), Arc::clone(&peers), leader, peer)?;
             for partition in partitions {
                 let offset = *offsets.get(&partition).context("the broker left out a partition's offset")?;
                 lane.add(partition, offset);
@@ -116,16 +116,16 @@ fn limits(consume: &Consume) -> FetchLimits {
 }
 
 /// One consumer's partitions, by leader.
-fn dealt(cluster: &Cluster, consumer: usize, consumers: usize) -> BTreeMap<i32, Vec<Partition>> {
-    let mut dealt: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();
-    for (leader, partition) in led(cluster).skip(consumer).step_by(consumers) {
-        dealt.entry(leader).or_default().push(partition);
+fn assignment(cluster: &Cluster, consumer: usize, consumers: usize) -> BTreeMap<i32, Vec<Partition>> {
+    let mut assignment: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();
+    for (leader, partition) in leaders_and_partitions(cluster).skip(consumer).step_by(consumers) {
+        assignment.entry(leader).or_default().push(partition);
     }
-    dealt
+    assignment
 }
 
 /// Every partition, with its leader.
-fn led(cluster: &Cluster) -> impl Iterator<Item = (i32, Partition)> {
+fn leaders_and_partitions(cluster: &Cluster) -> impl Iterator<Item = (i32, Partition)> {
     cluster.topics.iter().enumerate().flat_map(|(topic, described)| {
         (0..).zip(&described.leaders).map(move |(index, leader)| (*leader, (topic, index)))
     })
@@ -145,7 +145,7 @@ fn offsets(
 ) -> Result<BTreeMap<Partition, i64>> {
     let deadline = Instant::now() + TIMEOUT;
     let mut known = BTreeMap::new();
-    for (leader, mut wanted) in dealt(cluster, 0, 1) {
+    for (leader, mut wanted) in assignment(cluster, 0, 1) {
         let peer = address(cluster, leader)?;
         let mut connection = access.open(peer, TIMEOUT)?;
         while !wanted.is_empty() {

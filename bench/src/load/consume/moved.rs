@@ -11,7 +11,7 @@ use super::{Partition, TIMEOUT, address};
 use crate::load::topics::Cluster;
 
 /// The pause before a metadata lookup, because an election takes a moment.
-const AGAIN: Duration = Duration::from_millis(100);
+const LOOKUP_PAUSE: Duration = Duration::from_millis(100);
 
 /// Partitions without a lane, and the offset of each; `None` is the start of the log.
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(super) struct Moved {
 impl Moved {
     pub(super) fn add(&mut self, partition: Partition, offset: Option<i64>) {
         self.partitions.push((partition, offset));
-        self.again = Some(Instant::now() + AGAIN);
+        self.again = Some(Instant::now() + LOOKUP_PAUSE);
     }
 
     fn take_due(&mut self) -> Vec<(Partition, Option<i64>)> {
@@ -73,7 +73,7 @@ impl Lane {
         }
         if !self.peers.has(leader) {
             let peers = Arc::clone(&self.peers);
-            let lane = Self::open(Arc::clone(&self.shared), self.manner.clone(), peers, leader, peer)?;
+            let lane = Self::open(Arc::clone(&self.shared), self.settings.clone(), peers, leader, peer)?;
             self.children.push(lane.spawn());
         }
         self.peers.give(leader, (partition, offset));
@@ -82,7 +82,7 @@ impl Lane {
 
     fn start_of(&self, peer: &str, partition: Partition) -> Result<Option<i64>> {
         let mut connection = self.shared.scenario.access.open(peer, TIMEOUT)?;
-        let offsets = list_offsets(&mut connection, &self.manner.topics, &[partition], Moment::Earliest)?;
+        let offsets = list_offsets(&mut connection, &self.settings.topics, &[partition], Moment::Earliest)?;
         Ok(offsets.into_iter().find_map(|(_, offset)| offset.ok()))
     }
 }

@@ -6,11 +6,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::Partition;
 
 /// A partition in transit to its leader's lane, and its fetch offset.
-pub(super) type Moving = (Partition, i64);
+pub(super) type Handover = (Partition, i64);
 
 /// By leader, the partitions that its lane must take over.
 #[derive(Default)]
-pub(super) struct Peers(Mutex<BTreeMap<i32, Vec<Moving>>>);
+pub(super) struct Peers(Mutex<BTreeMap<i32, Vec<Handover>>>);
 
 impl Peers {
     /// Registers a lane for this leader.
@@ -22,15 +22,15 @@ impl Peers {
         self.lock().contains_key(&leader)
     }
 
-    pub(super) fn give(&self, leader: i32, moving: Moving) {
-        self.lock().entry(leader).or_default().push(moving);
+    pub(super) fn give(&self, leader: i32, handover: Handover) {
+        self.lock().entry(leader).or_default().push(handover);
     }
 
-    pub(super) fn take(&self, leader: i32) -> Vec<Moving> {
+    pub(super) fn take(&self, leader: i32) -> Vec<Handover> {
         self.lock().get_mut(&leader).map(std::mem::take).unwrap_or_default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, Vec<Moving>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, Vec<Handover>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -94,7 +94,7 @@ impl Producer {
             Some(ErrorCode::None) => {}
             // An earlier attempt was written, but its response was lost.
             Some(ErrorCode::DuplicateSequenceNumber) if idempotent => {}
-            Some(error) if idempotent && self.may_pass(&batch, error) => {
+            Some(error) if idempotent && self.is_retriable(&batch, error) => {
                 if error == ErrorCode::NotLeaderOrFollower || error == ErrorCode::UnknownTopicOrPartition {
                     self.lost_ns.get_or_insert(now_ns);
                 }
@@ -119,7 +119,7 @@ impl Producer {
     }
 
     /// Whether a retry can help: the error is transient, or follows from an earlier batch's.
-    fn may_pass(&self, batch: &Batch, error: ErrorCode) -> bool {
+    fn is_retriable(&self, batch: &Batch, error: ErrorCode) -> bool {
         let follows = matches!(error, ErrorCode::OutOfOrderSequenceNumber) && self.backlog.has_failed(batch.partition);
         error.is_retriable() || follows
     }
@@ -134,10 +134,10 @@ impl Producer {
         self.shared.arrivals.acknowledge(batch.records.len() as u64);
         let open_loop = self.records.is_open_loop();
         self.meter.note(|tally| {
-            for noted in &batch.records {
-                tally.at(now_ns, if open_loop { noted.due_ns } else { now_ns })?;
-                tally.records(1, u64::from(noted.bytes));
-                tally.latency(0, now_ns.saturating_sub(noted.due_ns), 1);
+            for pending in &batch.records {
+                tally.at(now_ns, if open_loop { pending.due_ns } else { now_ns })?;
+                tally.records(1, u64::from(pending.bytes));
+                tally.latency(0, now_ns.saturating_sub(pending.due_ns), 1);
                 tally.latency(1, now_ns.saturating_sub(sent_ns), 1);
             }
             Ok(())
@@ -147,8 +147,8 @@ impl Producer {
     fn refused(&self, batch: &Batch, error: &str, now_ns: u64) -> Result<()> {
         let open_loop = self.records.is_open_loop();
         self.meter.note(|tally| {
-            for noted in &batch.records {
-                tally.at(now_ns, if open_loop { noted.due_ns } else { now_ns })?;
+            for pending in &batch.records {
+                tally.at(now_ns, if open_loop { pending.due_ns } else { now_ns })?;
                 tally.refused(error, 1);
             }
             Ok(())

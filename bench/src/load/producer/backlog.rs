@@ -14,7 +14,7 @@ use crate::load::records::Due;
 
 /// A record in a batch: its due time and its value's size.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Noted {
+pub(super) struct PendingRecord {
     pub(super) due_ns: u64,
     pub(super) bytes: u32,
 }
@@ -24,7 +24,7 @@ pub(super) struct Noted {
 pub(super) struct Batch {
     pub(super) partition: usize,
     pub(super) bytes: Bytes,
-    pub(super) records: Vec<Noted>,
+    pub(super) records: Vec<PendingRecord>,
     pub(super) value_bytes: usize,
     /// Increases with each batch of the producer. Retries follow this order.
     pub(super) number: u64,
@@ -32,7 +32,7 @@ pub(super) struct Batch {
 
 struct Open {
     builder: BatchBuilder,
-    records: Vec<Noted>,
+    records: Vec<PendingRecord>,
     value_bytes: usize,
     number: u64,
 }
@@ -114,7 +114,7 @@ impl Backlog {
             }
         });
         open.builder.push(at, due.key, Some(due.value), &[])?;
-        open.records.push(Noted { due_ns: due.due_ns, bytes: u32::try_from(due.value.len())? });
+        open.records.push(PendingRecord { due_ns: due.due_ns, bytes: u32::try_from(due.value.len())? });
         open.value_bytes += due.value.len();
         self.held_bytes += due.value.len();
         if open.builder.size_bytes() >= self.batch_bytes {
@@ -248,7 +248,7 @@ impl Backlog {
     /// Completes a batch, acknowledged or refused. Returns whether the partition's failed batches can now be retried.
     pub(super) fn done(&mut self, batch: &Batch) -> bool {
         self.held_bytes = self.held_bytes.saturating_sub(batch.value_bytes);
-        self.landed(batch.partition)
+        self.leave_flight(batch.partition)
     }
 
     /// Marks a batch for a retry. Returns whether it can be retried now, because its partition has nothing in flight.
@@ -257,7 +257,7 @@ impl Backlog {
         if let Some(partition) = self.partitions.get_mut(index) {
             partition.failed.push(batch);
         }
-        self.landed(index)
+        self.leave_flight(index)
     }
 
     /// Whether an earlier batch of the partition awaits a retry, which makes later ones fail.
@@ -265,7 +265,7 @@ impl Backlog {
         self.partitions.get(index).is_some_and(|partition| !partition.failed.is_empty())
     }
 
-    fn landed(&mut self, index: usize) -> bool {
+    fn leave_flight(&mut self, index: usize) -> bool {
         let Some(partition) = self.partitions.get_mut(index) else { return false };
         partition.in_flight = partition.in_flight.saturating_sub(1);
         partition.in_flight == 0 && !partition.failed.is_empty()
@@ -282,7 +282,7 @@ impl Backlog {
     }
 
     /// Discards the unsent batches, open or closed.
-    pub(super) fn abandon(&mut self) -> Vec<Noted> {
+    pub(super) fn abandon(&mut self) -> Vec<PendingRecord> {
         let mut left = Vec::new();
         for partition in &mut self.partitions {
             partition.due = false;
@@ -290,7 +290,7 @@ impl Backlog {
             let batches = partition.closed.drain(..).chain(partition.failed.drain(..));
             left.extend(batches.flat_map(|batch| batch.records));
         }
-        let bytes: u64 = left.iter().map(|noted| u64::from(noted.bytes)).sum();
+        let bytes: u64 = left.iter().map(|pending| u64::from(pending.bytes)).sum();
         self.held_bytes = self.held_bytes.saturating_sub(usize::try_from(bytes).unwrap_or(usize::MAX));
         left
     }
@@ -323,7 +323,7 @@ mod tests {
         }
         batches
             .iter()
-            .map(|batch| (batch.partition, batch.records.iter().map(|noted| noted.due_ns).collect()))
+            .map(|batch| (batch.partition, batch.records.iter().map(|pending| pending.due_ns).collect()))
             .collect()
     }
 
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_what_lingers_is_bounded_by_the_partitions() {
+    fn the_linger_queue_is_bounded_by_the_partition_count() {
         let mut backlog = backlog(2, 200, 1_000_000);
         push(&mut backlog, 0, 0);
         for now_ns in 0..20_000 {
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_is_sent_again_in_order_and_nothing_passes_it() {
+    fn failed_batches_are_retried_in_order_before_later_ones() {
         let mut backlog = backlog(1, 200, 0);
         backlog.identity = Some(Identity { id: 9, epoch: 1, transactional: false });
         (0..8).for_each(|now_ns| push(&mut backlog, 0, now_ns));
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_epoch_counts_from_nought() {
+    fn a_new_epoch_restarts_sequences_at_zero() {
         let mut backlog = backlog(1, 200, 0);
         let mut seen = Vec::new();
         for epoch in [1, 1, 2] {
@@ -409,11 +409,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_abandoned_is_all_that_was_not_sent() {
+    fn abandoning_returns_all_unsent_records() {
         let mut backlog = backlog(2, 200, 10);
         [0, 0, 0, 1].iter().for_each(|partition| push(&mut backlog, *partition, 7));
         let sent = backlog.gather(0, usize::MAX).unwrap();
-        assert_eq!(backlog.abandon(), [Noted { due_ns: 7, bytes: 100 }; 2]);
+        assert_eq!(backlog.abandon(), [PendingRecord { due_ns: 7, bytes: 100 }; 2]);
         assert!(!backlog.is_empty());
         backlog.done(&sent[0]);
         assert!(backlog.is_empty());

@@ -20,7 +20,7 @@ use crate::load::shared::Shared;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit for retries of transient errors.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_LIMIT: Duration = Duration::from_secs(30);
 /// The pause between attempts, as in Kafka's client (`retry.backoff.ms`). It is shorter while a transaction is ending.
 const BACKOFF: Duration = Duration::from_millis(100);
 const BACKOFF_CONCURRENT: Duration = Duration::from_millis(20);
@@ -56,11 +56,11 @@ impl Coordinator {
     }
 
     /// Needed only without [`is_v2`](Self::is_v2).
-    pub(super) fn add_partitions(&mut self, who: Identity, topics: Vec<AddPartitionsToTxnTopic>) -> Result<()> {
+    pub(super) fn add_partitions(&mut self, identity: Identity, topics: Vec<AddPartitionsToTxnTopic>) -> Result<()> {
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(self.transactional_id.clone().unwrap_or_default())
-            .with_v3_and_below_producer_id(ProducerId(who.id))
-            .with_v3_and_below_producer_epoch(who.epoch)
+            .with_v3_and_below_producer_id(ProducerId(identity.id))
+            .with_v3_and_below_producer_epoch(identity.epoch)
             .with_v3_and_below_topics(topics);
         self.call(&request, ApiKey::AddPartitionsToTxn, 0..=3, |answer| {
             let topics = answer.results_by_topic_v3_and_below.iter();
@@ -71,18 +71,18 @@ impl Coordinator {
     }
 
     /// Ends the transaction. Returns the producer's identity for the next one.
-    pub(super) fn end(&mut self, who: Identity, commit: bool) -> Result<Identity> {
+    pub(super) fn end(&mut self, identity: Identity, commit: bool) -> Result<Identity> {
         let request = EndTxnRequest::default()
             .with_transactional_id(self.transactional_id.clone().unwrap_or_default())
-            .with_producer_id(ProducerId(who.id))
-            .with_producer_epoch(who.epoch)
+            .with_producer_id(ProducerId(identity.id))
+            .with_producer_epoch(identity.epoch)
             .with_committed(commit);
         let versions = if self.v2 { 5..=5 } else { 0..=4 };
         let answer = self.call(&request, ApiKey::EndTxn, versions, |answer| answer.error_code)?;
         if self.v2 {
-            return Ok(Identity { id: answer.producer_id.0, epoch: answer.producer_epoch, ..who });
+            return Ok(Identity { id: answer.producer_id.0, epoch: answer.producer_epoch, ..identity });
         }
-        Ok(who)
+        Ok(identity)
     }
 
     /// Retries the request until its response is final.
@@ -100,14 +100,14 @@ impl Coordinator {
             let wait = match outcome {
                 Ok(answer) => match ErrorCode::from_code(code(&answer)) {
                     Some(error) if !error.is_error() => return Ok(answer),
-                    Some(ErrorCode::ConcurrentTransactions) if began.elapsed() < PATIENCE => BACKOFF_CONCURRENT,
-                    Some(error) if error.is_retriable() && began.elapsed() < PATIENCE => BACKOFF,
+                    Some(ErrorCode::ConcurrentTransactions) if began.elapsed() < RETRY_LIMIT => BACKOFF_CONCURRENT,
+                    Some(error) if error.is_retriable() && began.elapsed() < RETRY_LIMIT => BACKOFF,
                     _ => {
                         check(&format!("{api:?}"), code(&answer))?;
                         bail!("{api:?} failed");
                     }
                 },
-                Err(error) if error.is::<NotServed>() || began.elapsed() >= PATIENCE => return Err(error),
+                Err(error) if error.is::<NotServed>() || began.elapsed() >= RETRY_LIMIT => return Err(error),
                 Err(_) => BACKOFF,
             };
             if self.shared.has_failed() {

@@ -37,7 +37,7 @@ pub(super) struct Lane {
     /// The read buffer, kept so that it is not zeroed for each read.
     buffer: Box<[u8]>,
     came: BytesMut,
-    under_way: VecDeque<InFlight>,
+    in_flight: VecDeque<InFlight>,
 }
 
 impl Lane {
@@ -56,7 +56,7 @@ impl Lane {
             written: 0,
             buffer: vec![0; READ_BYTES].into(),
             came: BytesMut::new(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
         })
     }
 
@@ -64,8 +64,8 @@ impl Lane {
         self.stream.as_ref()
     }
 
-    pub(super) fn under_way(&self) -> usize {
-        self.under_way.len()
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.len()
     }
 
     /// The events to poll for.
@@ -76,7 +76,7 @@ impl Lane {
     /// Queues a request; [`flush`](Self::flush) sends it.
     pub(super) fn send(&mut self, frame: Bytes, correlation_id: i32, sent_ns: u64, batches: Vec<Batch>) {
         self.queued += frame.len() as u64;
-        self.under_way.push_back(InFlight { correlation_id, sent_ns, batches, ends_at: self.queued });
+        self.in_flight.push_back(InFlight { correlation_id, sent_ns, batches, ends_at: self.queued });
         self.out.push_back(frame);
     }
 
@@ -107,10 +107,10 @@ impl Lane {
 
     /// The next fully written request. With acks=0, that completes it.
     pub(super) fn next_written(&mut self) -> Option<InFlight> {
-        let written = self.under_way.front().is_some_and(|request| request.ends_at <= self.written);
+        let written = self.in_flight.front().is_some_and(|request| request.ends_at <= self.written);
         // The last request counts only once TLS has passed all of it to the socket.
-        let written = written && (self.under_way.len() > 1 || !self.has_buffered_output());
-        if written { self.under_way.pop_front() } else { None }
+        let written = written && (self.in_flight.len() > 1 || !self.has_buffered_output());
+        if written { self.in_flight.pop_front() } else { None }
     }
 
     /// Reads the available bytes.
@@ -139,7 +139,7 @@ impl Lane {
         let frame =
             thalweg_client::frame::split(&mut self.came).with_context(|| format!("the connection to {}", self.peer))?;
         let Some(frame) = frame else { return Ok(None) };
-        let request = self.under_way.pop_front();
+        let request = self.in_flight.pop_front();
         let request = request.with_context(|| format!("{} sent an unexpected response", self.peer))?;
         Ok(Some((request, frame)))
     }
@@ -153,6 +153,6 @@ impl Lane {
         self.stream = None;
         self.out.clear();
         self.came.clear();
-        self.under_way.drain(..).flat_map(|request| request.batches).collect()
+        self.in_flight.drain(..).flat_map(|request| request.batches).collect()
     }
 }

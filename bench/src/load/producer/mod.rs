@@ -30,7 +30,7 @@ use crate::result::Role;
 /// The most records generated between two polls. It bounds the delay of a response's timestamp.
 const TAKEN_AT_ONCE: usize = 250;
 /// The longest sleep between two checks for the run's end and for failures.
-const NAP_NS: u64 = 20_000_000;
+const SLEEP_MAX_NS: u64 = 20_000_000;
 /// The time to wait for outstanding responses after the end.
 const DRAIN_NS: u64 = 10_000_000_000;
 
@@ -133,7 +133,7 @@ impl Producer {
                     return Ok(());
                 }
             }
-            self.rest(now_ns, ending || over && !self.records.is_open_loop())?;
+            self.sleep_until_next_event(now_ns, ending || over && !self.records.is_open_loop())?;
         }
     }
 
@@ -153,7 +153,7 @@ impl Producer {
             let Some(due) = self.records.take(now_ns) else { return Ok(()) };
             self.backlog.push(now_ns, at, &due)?;
             if let Some(session) = &mut self.session {
-                session.took(now_ns, due.due_ns);
+                session.add_record(now_ns, due.due_ns);
             }
         }
         Ok(())
@@ -180,13 +180,13 @@ impl Producer {
     }
 
     /// Sleeps until the next record, linger deadline or response.
-    fn rest(&mut self, now_ns: u64, takes_none: bool) -> Result<()> {
+    fn sleep_until_next_event(&mut self, now_ns: u64, takes_none: bool) -> Result<()> {
         let next = if takes_none || self.is_full() { None } else { self.records.next_due_ns() };
         let retry = self.retries.front().map(|(at_ns, _)| *at_ns);
         let attempt = self.lost_ns.map(|_| self.next_attempt_ns);
         let ends = self.session.as_ref().and_then(Session::ends_ns).filter(|_| !takes_none);
         let wakes = [next, self.backlog.next_due_ns(), retry, attempt, ends];
-        let wake_ns = wakes.into_iter().flatten().min().unwrap_or(u64::MAX).min(now_ns + NAP_NS);
+        let wake_ns = wakes.into_iter().flatten().min().unwrap_or(u64::MAX).min(now_ns + SLEEP_MAX_NS);
         self.wait(Duration::from_nanos(wake_ns.saturating_sub(self.shared.now_ns())))?;
         for lane in 0..self.lanes.len() {
             self.settle_written(lane)?;
@@ -217,9 +217,9 @@ impl Producer {
 
     /// Ends an open loop. Records that are still unacknowledged count as refused.
     fn give_up(&mut self, now_ns: u64) -> Result<()> {
-        let under_way: Vec<_> = self.lanes.iter_mut().flat_map(Lane::give_up).collect();
-        let noted = under_way.into_iter().flat_map(|batch| batch.records);
-        let mut due: Vec<u64> = noted.chain(self.backlog.abandon()).map(|noted| noted.due_ns).collect();
+        let in_flight: Vec<_> = self.lanes.iter_mut().flat_map(Lane::give_up).collect();
+        let pending = in_flight.into_iter().flat_map(|batch| batch.records);
+        let mut due: Vec<u64> = pending.chain(self.backlog.abandon()).map(|pending| pending.due_ns).collect();
         self.meter.note(|tally| {
             for due_ns in due.drain(..).chain(std::iter::from_fn(|| self.records.skip())) {
                 tally.at(now_ns, due_ns)?;

@@ -7,7 +7,7 @@ use super::lane::Lane;
 use crate::load::topics::Cluster;
 
 /// An idempotent producer ends the run after this time without its leaders.
-const PATIENCE_NS: u64 = 30_000_000_000;
+const RETRY_LIMIT_NS: u64 = 30_000_000_000;
 const BETWEEN_ATTEMPTS_NS: u64 = 100_000_000;
 
 impl Producer {
@@ -42,7 +42,7 @@ impl Producer {
         {
             match self.find_leaders() {
                 Ok(()) => self.lost_ns = None,
-                Err(error) if now_ns >= lost_ns + PATIENCE_NS => {
+                Err(error) if now_ns >= lost_ns + RETRY_LIMIT_NS => {
                     let error = error.context("the leaders were not found again within 30 s");
                     return Err(match self.last_loss.take() {
                         Some(loss) => error.context(loss),

@@ -31,7 +31,7 @@ impl Producer {
     }
 
     fn may_send(&self, lane: usize) -> bool {
-        let free = |lane: &super::Lane| lane.stream().is_some() && lane.under_way() < self.produce.in_flight as usize;
+        let free = |lane: &super::Lane| lane.stream().is_some() && lane.in_flight() < self.produce.in_flight as usize;
         self.backlog.is_ready(lane) && self.lanes.get(lane).is_some_and(free)
     }
 

@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// Adds a record to the transaction, and begins one if none is open.
-    pub(super) fn took(&mut self, now_ns: u64, due_ns: u64) {
+    pub(super) fn add_record(&mut self, now_ns: u64, due_ns: u64) {
         if self.identity.transactional {
             let ends_ns = now_ns + self.length_ns;
             let new = || Transaction { ends_ns, due_ns, records: 0, added: HashSet::new() };

@@ -21,11 +21,11 @@ pub(crate) struct Tally {
     totals: Arc<Mutex<Totals>>,
     /// The period in which `held.place` applies.
     bounds: (u64, u64),
-    held: Held,
+    buffered: Buffered,
 }
 
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct Buffered {
     pub(super) second: u64,
     pub(super) place: Place,
     pub(super) records: u64,
@@ -37,7 +37,7 @@ pub(super) struct Held {
 
 impl Meter {
     pub(super) fn new(role: Role, plan: Arc<Plan>, totals: Arc<Mutex<Totals>>) -> Self {
-        Self(Mutex::new(Tally { role, plan, totals, bounds: (0, 0), held: Held::default() }))
+        Self(Mutex::new(Tally { role, plan, totals, bounds: (0, 0), buffered: Buffered::default() }))
     }
 
     /// Records measurements. Another thread takes the lock only once per second.
@@ -59,27 +59,27 @@ impl Tally {
     /// the due time in an open loop, and otherwise the arrival.
     pub(crate) fn at(&mut self, now_ns: u64, counts_ns: u64) -> Result<()> {
         let second = now_ns / SECOND_NS;
-        let same = (self.bounds.0..self.bounds.1).contains(&counts_ns) && second == self.held.second;
-        let full = self.held.samples.iter().any(|samples| samples.len() >= SAMPLES_MAX);
+        let same = (self.bounds.0..self.bounds.1).contains(&counts_ns) && second == self.buffered.second;
+        let full = self.buffered.samples.iter().any(|samples| samples.len() >= SAMPLES_MAX);
         if !same || full {
             self.empty()?;
         }
         if !same {
             self.bounds = self.plan.bounds(counts_ns);
-            (self.held.place, self.held.second) = (self.plan.place(counts_ns), second);
+            (self.buffered.place, self.buffered.second) = (self.plan.place(counts_ns), second);
         }
         Ok(())
     }
 
     /// `bytes` counts value bytes.
     pub(crate) fn records(&mut self, records: u64, bytes: u64) {
-        self.held.records += records;
-        self.held.bytes += bytes;
+        self.buffered.records += records;
+        self.buffered.bytes += bytes;
     }
 
     /// Records a latency `count` times. `index` refers to [`latencies`](super::latencies).
     pub(crate) fn latency(&mut self, index: usize, nanoseconds: u64, count: u64) {
-        let Some(samples) = self.held.samples.get_mut(index) else { return };
+        let Some(samples) = self.buffered.samples.get_mut(index) else { return };
         match samples.last_mut() {
             Some((same, so_far)) if *same == nanoseconds => *so_far += count,
             _ => samples.push((nanoseconds, count)),
@@ -88,21 +88,21 @@ impl Tally {
 
     /// Counts failed records by error; for consumers, failed requests.
     pub(crate) fn refused(&mut self, error: &str, records: u64) {
-        match self.held.refused.get_mut(error) {
+        match self.buffered.refused.get_mut(error) {
             Some(so_far) => *so_far += records,
-            None => drop(self.held.refused.insert(error.to_owned(), records)),
+            None => drop(self.buffered.refused.insert(error.to_owned(), records)),
         }
     }
 
     fn empty(&mut self) -> Result<()> {
-        let held = &mut self.held;
-        if held.records == 0 && held.refused.is_empty() && held.samples.iter().all(Vec::is_empty) {
+        let buffered = &mut self.buffered;
+        if buffered.records == 0 && buffered.refused.is_empty() && buffered.samples.iter().all(Vec::is_empty) {
             return Ok(());
         }
-        self.totals.lock().unwrap_or_else(PoisonError::into_inner).add(self.role, held)?;
-        (held.records, held.bytes) = (0, 0);
-        held.samples.iter_mut().for_each(Vec::clear);
-        held.refused.clear();
+        self.totals.lock().unwrap_or_else(PoisonError::into_inner).add(self.role, buffered)?;
+        (buffered.records, buffered.bytes) = (0, 0);
+        buffered.samples.iter_mut().for_each(Vec::clear);
+        buffered.refused.clear();
         Ok(())
     }
 }

@@ -63,7 +63,7 @@ impl Recorder {
     }
 
     /// Closes the elapsed seconds. Returns the figures of the last one.
-    pub(crate) fn turn_seconds(&self, now_ns: u64) -> Result<Vec<Progress>> {
+    pub(crate) fn close_seconds(&self, now_ns: u64) -> Result<Vec<Progress>> {
         self.empty_meters()?;
         self.lock_totals().fold(now_ns / SECOND_NS)
     }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_counts_is_where_it_was_due_and_shows_in_the_second_in_which_it_came() {
+    fn a_record_counts_for_its_due_step_and_its_arrival_second() {
         let recorder = recorder();
         let meter = recorder.meter(Role::Produce);
         let note = |due_ms: u64, came_ms: u64| {
@@ -152,11 +152,11 @@ mod tests {
                     .unwrap();
             }
             if ms % 700 == 0 {
-                recorder.turn_seconds(ms * MS).unwrap();
+                recorder.close_seconds(ms * MS).unwrap();
             }
         }
         // A delayed measurement whose second is closed shows in the next second.
-        recorder.turn_seconds(3000 * MS).unwrap();
+        recorder.close_seconds(3000 * MS).unwrap();
         meters[0].note(|tally| tally.at(2999 * MS, 2999 * MS).map(|()| tally.records(1, 1))).unwrap();
         let flow = recorder.finish(6000 * MS).unwrap().remove(0).flows.remove(0);
         assert_eq!((flow.records, flow.latencies["latency"].count), (40_001, 40_000));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use hdrhistogram::Histogram;
 
-use super::meter::Held;
+use super::meter::Buffered;
 use super::{Progress, latencies};
 use crate::load::plan::{Plan, SECOND_NS};
 use crate::report::hlog::{HlogFile, HlogWriter};
@@ -28,7 +28,7 @@ struct StepTally {
     bytes: u64,
     latencies: [Option<Histogram<u64>>; 3],
     refused: BTreeMap<String, u64>,
-    told: Vec<Second>,
+    closed: Vec<Second>,
     open: BTreeMap<u64, OpenSecond>,
 }
 
@@ -48,14 +48,14 @@ impl Totals {
     }
 
     pub(super) fn add_flow(&mut self, role: Role) {
-        let steps = self.plan.stretches().len();
+        let steps = self.plan.step_plans().len();
         self.flows.entry(role).or_insert_with(|| (0..steps).map(|_| StepTally::default()).collect());
     }
 
-    pub(super) fn add(&mut self, role: Role, held: &Held) -> Result<()> {
-        let second = held.second.max(self.open_second);
-        let step = self.flows.get_mut(&role).and_then(|steps| steps.get_mut(held.place.step));
-        step.map_or(Ok(()), |step| step.add(second, held))
+    pub(super) fn add(&mut self, role: Role, buffered: &Buffered) -> Result<()> {
+        let second = buffered.second.max(self.open_second);
+        let step = self.flows.get_mut(&role).and_then(|steps| steps.get_mut(buffered.place.step));
+        step.map_or(Ok(()), |step| step.add(second, buffered))
     }
 
     /// Closes the seconds before `before`. Returns the figures of the last one.
@@ -65,7 +65,7 @@ impl Totals {
         for (role, steps) in &mut self.flows {
             let mut last = None;
             for second in self.open_second..before {
-                last = tell(&self.plan, steps, second);
+                last = close_second(&self.plan, steps, second);
             }
             if let Some(last) = last {
                 let refused = steps.iter().flat_map(|step| step.refused.values()).sum();
@@ -102,14 +102,14 @@ impl Totals {
         let before = open.map_or(in_plan, |last| in_plan.max(last + 1));
         self.fold(before)?;
         let mut done = Vec::new();
-        for (step, stretch) in self.plan.stretches().iter().enumerate() {
-            if step > 0 && stretch.begins_ns >= ended_ns {
+        for (step, step_plan) in self.plan.step_plans().iter().enumerate() {
+            if step > 0 && step_plan.begins_ns >= ended_ns {
                 break;
             }
             let flows = self.flows.iter().filter_map(|(role, steps)| Some(steps.get(step)?.flow(*role)));
             done.push(Step {
                 #[expect(clippy::cast_precision_loss, reason = "rates are far below 2^53")]
-                offered_records_s: stretch.rate.map(|rate| rate as f64),
+                offered_records_s: step_plan.rate.map(|rate| rate as f64),
                 measured_s: self.plan.measured(step, ended_ns).as_secs_f64(),
                 caught_up_s: None,
                 flows: flows.collect::<Result<_>>()?,
@@ -120,24 +120,24 @@ impl Totals {
 }
 
 /// Closes one second in all steps. The step that contains it gets a row even without records.
-fn tell(plan: &Plan, steps: &mut [StepTally], second: u64) -> Option<Second> {
+fn close_second(plan: &Plan, steps: &mut [StepTally], second: u64) -> Option<Second> {
     let at_ns = second * SECOND_NS;
     let now = (at_ns < plan.ends_ns()).then(|| plan.place(at_ns).step);
     let mut last = None;
-    for (step, (tally, stretch)) in steps.iter_mut().zip(plan.stretches()).enumerate() {
+    for (step, (tally, step_plan)) in steps.iter_mut().zip(plan.step_plans()).enumerate() {
         let open = tally.open.remove(&second);
         if open.is_none() && now != Some(step) {
             continue;
         }
-        let at_s = second.cast_signed() - (stretch.measured_ns / SECOND_NS).cast_signed();
-        let told = told(at_s, open.as_ref());
-        tally.told.push(told);
-        last = Some(told);
+        let at_s = second.cast_signed() - (step_plan.measured_ns / SECOND_NS).cast_signed();
+        let closed = closed(at_s, open.as_ref());
+        tally.closed.push(closed);
+        last = Some(closed);
     }
     last
 }
 
-fn told(at_s: i64, of: Option<&OpenSecond>) -> Second {
+fn closed(at_s: i64, of: Option<&OpenSecond>) -> Second {
     let at = |quantile| of.map_or(0.0, |of| micros(of.latency.value_at_quantile(quantile)));
     Second {
         at_s,
@@ -150,27 +150,27 @@ fn told(at_s: i64, of: Option<&OpenSecond>) -> Second {
 }
 
 impl StepTally {
-    fn add(&mut self, second: u64, held: &Held) -> Result<()> {
+    fn add(&mut self, second: u64, buffered: &Buffered) -> Result<()> {
         let open = match self.open.entry(second) {
             std::collections::btree_map::Entry::Occupied(open) => open.into_mut(),
             std::collections::btree_map::Entry::Vacant(none) => {
                 none.insert(OpenSecond { records: 0, bytes: 0, latency: Latency::empty()? })
             }
         };
-        open.records += held.records;
-        open.bytes += held.bytes;
-        for (nanoseconds, count) in held.samples.first().into_iter().flatten() {
+        open.records += buffered.records;
+        open.bytes += buffered.bytes;
+        for (nanoseconds, count) in buffered.samples.first().into_iter().flatten() {
             open.latency.saturating_record_n((*nanoseconds).max(1), *count);
         }
-        if !held.place.counted {
+        if !buffered.place.counted {
             return Ok(());
         }
-        self.records += held.records;
-        self.bytes += held.bytes;
-        for (error, records) in &held.refused {
+        self.records += buffered.records;
+        self.bytes += buffered.bytes;
+        for (error, records) in &buffered.refused {
             *self.refused.entry(error.clone()).or_default() += records;
         }
-        for (histogram, samples) in self.latencies.iter_mut().zip(&held.samples) {
+        for (histogram, samples) in self.latencies.iter_mut().zip(&buffered.samples) {
             if samples.is_empty() {
                 continue;
             }
@@ -201,7 +201,7 @@ impl StepTally {
             bytes: self.bytes,
             latencies: named,
             refused: self.refused.clone(),
-            seconds: self.told.clone(),
+            seconds: self.closed.clone(),
         })
     }
 }
@@ -218,7 +218,7 @@ mod tests {
     use crate::report::hlog::create;
 
     #[test]
-    fn seconds_are_logged_in_the_order_of_time_each_once() {
+    fn each_second_is_logged_once_in_time_order() {
         let scenario =
             Scenario { warmup_s: 1, duration_s: 2, produce: Some(Produce::default()), ..Scenario::default() };
         let recorder = Recorder::new(Arc::new(Plan::new(&scenario)));
@@ -230,7 +230,7 @@ mod tests {
             let at = ms * 1_000_000;
             meters.get(meter).unwrap().note(|tally| tally.at(at, at).map(|()| tally.latency(0, at, 1))).unwrap();
             if ms == 600 {
-                recorder.turn_seconds(SECOND_NS).unwrap();
+                recorder.close_seconds(SECOND_NS).unwrap();
             }
         }
         recorder.finish(3 * SECOND_NS).unwrap();

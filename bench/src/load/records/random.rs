@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_even_over_their_range() {
+    fn numbers_are_uniform_over_their_range() {
         let mut random = Random::new(7);
         let mut seen = [0_u32; 10];
         for _ in 0..100_000 {

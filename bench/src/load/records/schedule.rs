@@ -36,11 +36,11 @@ impl Schedule {
     pub(crate) fn new(plan: &Plan, ramp_ns: u64) -> Option<Self> {
         let mut pieces = Vec::new();
         let mut first = 0;
-        for (step, stretch) in plan.stretches().iter().enumerate() {
-            let records_per_ns = stretch.rate? as f64 / 1e9;
+        for (step, step_plan) in plan.step_plans().iter().enumerate() {
+            let records_per_ns = step_plan.rate? as f64 / 1e9;
             let ramp_ns = if step == 0 { ramp_ns as f64 } else { 0.0 };
-            let length_ns = (stretch.ends_ns - stretch.begins_ns) as f64;
-            pieces.push(Piece { first, begins_ns: stretch.begins_ns, records_per_ns, ramp_ns });
+            let length_ns = (step_plan.ends_ns - step_plan.begins_ns) as f64;
+            pieces.push(Piece { first, begins_ns: step_plan.begins_ns, records_per_ns, ramp_ns });
             // The ramp sends half as many records as the full rate. A record rounded onto the end belongs to the next
             // step.
             first += (((length_ns - ramp_ns / 2.0) * records_per_ns) - 1e-6).ceil() as u64;
@@ -98,14 +98,14 @@ mod tests {
     }
 
     #[test]
-    fn a_held_rate_is_evenly_spaced() {
+    fn a_constant_rate_is_evenly_spaced() {
         let mut schedule = schedule(&[1000], 0);
         let due: Vec<_> = [0, 1, 5000, 29_999, 30_000].map(|number| schedule.due_ns(number)).into();
         assert_eq!(due, [Some(0), Some(MS), Some(5000 * MS), Some(29_999 * MS), None]);
     }
 
     #[test]
-    fn a_ramp_sends_half_and_goes_over_without_a_jump() {
+    fn a_ramp_sends_half_the_records_and_ends_smoothly() {
         let mut schedule = schedule(&[1000], 10);
         let mut due = |number| schedule.due_ns(number).unwrap();
         assert!(due(1250).abs_diff(5000 * MS) < 1000, "a quarter of the records in half of the time");

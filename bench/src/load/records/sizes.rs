@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_come_as_often_as_they_weigh() {
+    fn sizes_follow_their_weights() {
         let sizes =
             Sizes::new(&[Size { bytes: 10, weight: 7 }, Size { bytes: 500, weight: 1 }, Size { bytes: 3, weight: 2 }]);
         assert_eq!(sizes.largest(), 500);

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kth_comes_a_kth_as_often() {
+    fn frequency_is_inversely_proportional_to_rank() {
         const DRAWN: usize = 1_000_000;
         for count in [1_usize, 2, 10, 1000] {
             let zipf = Zipf::new(count as u64);

@@ -52,7 +52,7 @@ fn flags_win_over_the_file_and_imply_producers() {
 }
 
 #[test]
-fn without_a_file_producing_is_what_is_asked_for_unless_it_is_reading() {
+fn a_run_without_a_file_produces_unless_it_has_only_consumers() {
     assert_eq!(flags(&[]).unwrap().produce.unwrap().sizes, [Size { bytes: 1024, weight: 1 }]);
     assert_eq!(flags(&["--catch-up", "2"]).unwrap().produce, None);
     let both = flags(&["--tail", "1", "--steps", "10,20", "--sizes", "100:9,10000"]).unwrap();
@@ -62,7 +62,7 @@ fn without_a_file_producing_is_what_is_asked_for_unless_it_is_reading() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_the_key_and_what_it_may_be() {
+fn invalid_values_are_refused_with_their_key_and_range() {
     let refused = [
         ("durationn_s = 1", "unknown field `durationn_s`, expected one of"),
         ("[produce]\nratee = 1", "`ratee`"),
@@ -85,9 +85,9 @@ fn what_cannot_be_is_refused_with_the_key_and_what_it_may_be() {
         ("[produce]\nrecords = 5\nrate = 5", "closed loop"),
         ("[topics]\ncount = 10000\npartitions = 10000\n[produce]", "topics.count × topics.partitions"),
     ];
-    for (text, said) in refused {
+    for (text, message) in refused {
         let refusal = refusal(text);
-        assert!(refusal.contains(said), "{text}: {refusal}");
+        assert!(refusal.contains(message), "{text}: {refusal}");
     }
 }
 
@@ -118,7 +118,7 @@ fn the_readme_names_every_key() {
 }
 
 #[test]
-fn a_run_begins_when_it_is_told_to() {
+fn a_run_waits_for_its_start_time() {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis();
     let start_at_ms = u64::try_from(now).unwrap() + 300;
     let shared = crate::load::Shared::new(Scenario { start_at_ms, ..Scenario::default() });

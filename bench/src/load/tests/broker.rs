@@ -20,16 +20,16 @@ use thalweg_protocol::messages::*;
 use thalweg_protocol::records::{BatchHeader, batches, increment_sequence};
 use thalweg_protocol::{ErrorCode, StrBytes, decode_request, encode_response, parse_head};
 
-use super::speech::{api_versions, broker, read, talk_garbage};
+use super::responses::{api_versions, broker, read, send_garbage};
 use crate::load::{Args, measure};
 use crate::result::RunResult;
 
 pub(super) const PARTITIONS: i32 = 3;
 
 /// Chooses the reaction to a Produce request, from the time since the connection's first one.
-type Behaviour = Arc<dyn Fn(Duration) -> Deed + Send + Sync>;
+type Behaviour = Arc<dyn Fn(Duration) -> Reaction + Send + Sync>;
 
-pub(super) enum Deed {
+pub(super) enum Reaction {
     Acknowledge,
     Refuse(ErrorCode),
     Hang(Duration),
@@ -69,13 +69,13 @@ pub(super) struct State {
 }
 
 impl FakeBroker {
-    pub(super) fn start(behaviour: impl Fn(Duration) -> Deed + Send + Sync + 'static) -> Self {
+    pub(super) fn start(behaviour: impl Fn(Duration) -> Reaction + Send + Sync + 'static) -> Self {
         Self::with(Transactions::Absent, behaviour)
     }
 
     pub(super) fn with(
         transactions: Transactions,
-        behaviour: impl Fn(Duration) -> Deed + Send + Sync + 'static,
+        behaviour: impl Fn(Duration) -> Reaction + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -174,18 +174,18 @@ impl Serving {
         began: &mut Option<Instant>,
     ) -> Option<ProduceResponse> {
         let code = match (self.behaviour)(began.get_or_insert_with(Instant::now).elapsed()) {
-            Deed::Acknowledge => ErrorCode::None,
-            Deed::Refuse(code) => code,
-            Deed::Hang(time) => {
+            Reaction::Acknowledge => ErrorCode::None,
+            Reaction::Refuse(code) => code,
+            Reaction::Hang(time) => {
                 std::thread::sleep(time);
                 ErrorCode::None
             }
-            Deed::Garbage => {
-                talk_garbage(stream);
+            Reaction::Garbage => {
+                send_garbage(stream);
                 return None;
             }
-            Deed::Close => return None,
-            Deed::TakeAndClose => {
+            Reaction::Close => return None,
+            Reaction::TakeAndClose => {
                 self.take(request, ErrorCode::None);
                 return None;
             }

@@ -14,12 +14,12 @@ fn records(broker: &FakeBroker) -> i32 {
 }
 
 #[test]
-fn a_lost_connection_loses_and_doubles_nothing() {
+fn a_lost_connection_causes_no_loss_or_duplicate() {
     let requests = AtomicUsize::new(0);
     let broker = FakeBroker::with(Transactions::V1, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
-        5 | 40 => Deed::TakeAndClose,
-        20 | 41 => Deed::Close,
-        _ => Deed::Acknowledge,
+        5 | 40 => Reaction::TakeAndClose,
+        20 | 41 => Reaction::Close,
+        _ => Reaction::Acknowledge,
     });
     let (result, failure) = broker.run(&[&RATE[..], &["--idempotent", "--spread", "record"]].concat());
     assert_eq!((failure, flow(&result).records, records(&broker)), (None, 4000, 4000));
@@ -28,14 +28,14 @@ fn a_lost_connection_loses_and_doubles_nothing() {
 }
 
 #[test]
-fn what_passes_is_sent_again_in_order() {
+fn transient_errors_are_retried_in_order() {
     let requests = AtomicUsize::new(0);
     let broker = FakeBroker::with(Transactions::V1, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
         // More requests queue up during the hang, so that the next refusal has batches after it.
-        n if n % 40 == 4 => Deed::Hang(Duration::from_millis(30)),
-        n if n % 40 == 5 => Deed::Refuse(ErrorCode::NotEnoughReplicas),
-        n if n % 40 == 25 => Deed::Refuse(ErrorCode::NotLeaderOrFollower),
-        _ => Deed::Acknowledge,
+        n if n % 40 == 4 => Reaction::Hang(Duration::from_millis(30)),
+        n if n % 40 == 5 => Reaction::Refuse(ErrorCode::NotEnoughReplicas),
+        n if n % 40 == 25 => Reaction::Refuse(ErrorCode::NotLeaderOrFollower),
+        _ => Reaction::Acknowledge,
     });
     let (result, failure) = broker.run(&[&RATE[..], &["--idempotent", "--linger-ms", "5"]].concat());
     assert_eq!((failure, flow(&result).records, records(&broker)), (None, 4000, 4000));
@@ -45,8 +45,8 @@ fn what_passes_is_sent_again_in_order() {
 }
 
 #[test]
-fn what_does_not_pass_ends_an_idempotent_run() {
-    let broker = FakeBroker::with(Transactions::V1, |_| Deed::Refuse(ErrorCode::InvalidProducerEpoch));
+fn a_permanent_error_ends_an_idempotent_run() {
+    let broker = FakeBroker::with(Transactions::V1, |_| Reaction::Refuse(ErrorCode::InvalidProducerEpoch));
     let (_, failure) = broker.run(&[&RATE[..], &["--idempotent"]].concat());
     assert!(failure.unwrap().contains("INVALID_PRODUCER_EPOCH"));
 }
@@ -56,10 +56,10 @@ fn transactions_end_by_count_and_by_time_and_some_are_aborted() {
     for transactions in [Transactions::V1, Transactions::V2] {
         // The last commits are requested after the end, and still count.
         let held_up = Duration::from_millis(1900)..Duration::from_millis(2100);
-        let deed = move |since| {
-            if held_up.contains(&since) { Deed::Hang(Duration::from_millis(200)) } else { Deed::Acknowledge }
+        let reaction = move |since| {
+            if held_up.contains(&since) { Reaction::Hang(Duration::from_millis(200)) } else { Reaction::Acknowledge }
         };
-        let broker = FakeBroker::with(transactions, deed);
+        let broker = FakeBroker::with(transactions, reaction);
         let flags =
             ["--transactional", "--transaction-records", "50", "--transaction-ms", "5000", "--abort-percent", "20"];
         let (result, failure) = broker.run(&[&RATE[..], &flags].concat());
@@ -72,7 +72,7 @@ fn transactions_end_by_count_and_by_time_and_some_are_aborted() {
         let version = if transactions == Transactions::V2 { 12 } else { 11 };
         assert_eq!(state.produce_versions.iter().collect::<Vec<_>>(), [&version]);
     }
-    let broker = FakeBroker::with(Transactions::V2, |_| Deed::Acknowledge);
+    let broker = FakeBroker::with(Transactions::V2, |_| Reaction::Acknowledge);
     let flags = ["--transactional", "--transaction-records", "50000", "--transaction-ms", "100"];
     let (result, failure) = broker.run(&[&RATE[..], &flags].concat());
     assert_eq!((failure, flow(&result).records), (None, 4000));
@@ -84,8 +84,8 @@ fn transactions_end_by_count_and_by_time_and_some_are_aborted() {
 fn a_transaction_outlives_a_lost_connection() {
     let requests = AtomicUsize::new(0);
     let broker = FakeBroker::with(Transactions::V2, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
-        10 => Deed::TakeAndClose,
-        _ => Deed::Acknowledge,
+        10 => Reaction::TakeAndClose,
+        _ => Reaction::Acknowledge,
     });
     let (result, failure) = broker.run(&[&RATE[..], &["--transactional"]].concat());
     assert_eq!((failure, flow(&result).records, records(&broker)), (None, 4000, 4000));
@@ -94,7 +94,7 @@ fn a_transaction_outlives_a_lost_connection() {
 #[test]
 fn a_broker_without_transactions_is_one_clear_error() {
     for flag in ["--transactional", "--idempotent"] {
-        let broker = FakeBroker::start(|_| Deed::Acknowledge);
+        let broker = FakeBroker::start(|_| Reaction::Acknowledge);
         let (result, failure) = broker.run(&[&RATE[..], &[flag]].concat());
         let failure = failure.unwrap();
         assert!(failure.contains("does not serve") && failure.contains(&broker.address), "{failure}");
@@ -103,9 +103,9 @@ fn a_broker_without_transactions_is_one_clear_error() {
 }
 
 #[test]
-fn a_target_that_stays_away_ends_the_run() {
+fn a_broker_that_stays_down_ends_the_run() {
     let broker = FakeBroker::with(Transactions::V1, |since| {
-        if since < Duration::from_millis(300) { Deed::Acknowledge } else { Deed::Garbage }
+        if since < Duration::from_millis(300) { Reaction::Acknowledge } else { Reaction::Garbage }
     });
     let (result, failure) = broker.run(&["--rate", "1000", "--warmup", "0", "--duration", "30", "--idempotent"]);
     assert!(failure.unwrap().contains("Kafka's protocol"));

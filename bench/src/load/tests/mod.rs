@@ -4,14 +4,14 @@
 
 mod broker;
 mod idempotence;
-pub(super) mod speech;
+pub(super) mod responses;
 mod traffic;
 
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::ErrorCode;
 
-use self::broker::{Deed, FakeBroker};
+use self::broker::{FakeBroker, Reaction};
 use crate::result::{Flow, RunResult};
 
 fn flow(result: &RunResult) -> &Flow {
@@ -19,15 +19,15 @@ fn flow(result: &RunResult) -> &Flow {
 }
 
 #[test]
-fn a_stall_shows_in_the_percentiles_of_all_who_should_have_been_sent_meanwhile() {
+fn a_stall_delays_every_record_that_was_due_during_it() {
     // A stall of 0.2 s in 2 s delays a tenth of the records by up to that time.
     let stall = Duration::from_millis(200);
     let stalled = std::sync::atomic::AtomicBool::new(false);
     let broker = FakeBroker::start(move |since| {
         if since > Duration::from_millis(800) && !stalled.swap(true, std::sync::atomic::Ordering::Relaxed) {
-            Deed::Hang(stall)
+            Reaction::Hang(stall)
         } else {
-            Deed::Acknowledge
+            Reaction::Acknowledge
         }
     });
     let (report, failure) = broker.run(&["--rate", "2000", "--warmup", "0", "--duration", "2", "--in-flight", "1"]);
@@ -46,7 +46,7 @@ fn a_stall_shows_in_the_percentiles_of_all_who_should_have_been_sent_meanwhile()
 
 #[test]
 fn an_offered_rate_is_met() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     for flags in
         [&["--producers", "1"][..], &["--producers", "3", "--spread", "record", "--linger-ms", "2", "--keys", "unique"]]
     {
@@ -58,8 +58,8 @@ fn an_offered_rate_is_met() {
 }
 
 #[test]
-fn without_a_rate_it_sends_as_fast_as_it_is_answered_and_stops_in_time() {
-    let broker = FakeBroker::start(|_| Deed::Hang(Duration::from_millis(10)));
+fn a_closed_loop_follows_the_responses_and_stops_on_time() {
+    let broker = FakeBroker::start(|_| Reaction::Hang(Duration::from_millis(10)));
     let began = Instant::now();
     let flags = ["--warmup", "0", "--duration", "1", "--in-flight", "1", "--batch-bytes", "1000", "--buffer-mib", "1"];
     let (report, failure) = broker.run(&flags);
@@ -71,7 +71,7 @@ fn without_a_rate_it_sends_as_fast_as_it_is_answered_and_stops_in_time() {
 
 #[test]
 fn refused_records_are_counted_by_error_and_have_no_latency() {
-    let broker = FakeBroker::start(|_| Deed::Refuse(ErrorCode::NotEnoughReplicas));
+    let broker = FakeBroker::start(|_| Reaction::Refuse(ErrorCode::NotEnoughReplicas));
     let (report, failure) = broker.run(&["--rate", "1000", "--warmup", "0", "--duration", "1"]);
     assert_eq!((failure, flow(&report).records), (None, 0));
     let refused: Vec<_> = flow(&report).refused.iter().map(|(error, records)| (error.as_str(), *records)).collect();
@@ -79,16 +79,18 @@ fn refused_records_are_counted_by_error_and_have_no_latency() {
 }
 
 #[test]
-fn a_target_that_dies_or_answers_garbage_ends_the_run_with_what_was_measured() {
-    for (dies, said) in [(true, "no answer came"), (false, "Kafka's protocol")] {
-        let deed = move || if dies { Deed::Close } else { Deed::Garbage };
+fn a_dead_or_garbled_broker_ends_the_run_with_partial_results() {
+    for (dies, message) in [(true, "no answer came"), (false, "Kafka's protocol")] {
+        let reaction = move || if dies { Reaction::Close } else { Reaction::Garbage };
         let broker =
-            FakeBroker::start(move |since| if since < Duration::from_millis(500) { Deed::Acknowledge } else { deed() });
+            FakeBroker::start(
+                move |since| if since < Duration::from_millis(500) { Reaction::Acknowledge } else { reaction() },
+            );
         let began = Instant::now();
         let (report, failure) = broker.run(&["--rate", "1000", "--warmup", "0", "--duration", "30"]);
         assert!(began.elapsed() < Duration::from_secs(10), "it does not go on to the end");
         let failure = failure.unwrap();
-        assert!(failure.contains(said) && failure.contains(&broker.address), "{failure}");
+        assert!(failure.contains(message) && failure.contains(&broker.address), "{failure}");
         assert!((300..=700).contains(&flow(&report).records), "{}", flow(&report).records);
         assert!(report.steps[0].measured_s < 5.0, "{}", report.steps[0].measured_s);
     }

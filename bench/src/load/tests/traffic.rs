@@ -3,8 +3,8 @@
 use super::*;
 
 #[test]
-fn topics_that_are_missing_are_created_and_each_takes_its_share() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+fn missing_topics_are_created_and_share_the_load() {
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let flags = ["--topic", "u", "--topics", "4", "--config", "retention.ms=-1", "--spread", "record"];
     let (result, failure) = broker.run(&[&flags[..], &["--rate", "1200", "--warmup", "0", "--duration", "1"]].concat());
     assert_eq!((failure, flow(&result).records), (None, 1200));
@@ -16,8 +16,8 @@ fn topics_that_are_missing_are_created_and_each_takes_its_share() {
 }
 
 #[test]
-fn a_topic_that_is_missing_and_not_to_be_created_is_an_error() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+fn a_missing_topic_is_an_error_without_create() {
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let scenario = crate::load::Scenario {
         bootstrap: broker.address.clone(),
         topics: crate::load::scenario::Topics { create: false, ..Default::default() },
@@ -30,7 +30,7 @@ fn a_topic_that_is_missing_and_not_to_be_created_is_an_error() {
 
 #[test]
 fn each_step_has_its_rate_and_its_own_figures() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let (result, failure) =
         broker.run(&["--steps", "1000,3000", "--warmup", "1", "--settle", "1", "--duration", "1", "--producers", "2"]);
     assert_eq!(failure, None);
@@ -43,8 +43,8 @@ fn each_step_has_its_rate_and_its_own_figures() {
 }
 
 #[test]
-fn sizes_are_mixed_as_they_weigh() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+fn record_sizes_follow_their_weights() {
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let flags = ["run", "--bootstrap", &broker.address, "--topic", "t", "--sizes", "10:3,100:1", "--rate", "4000"];
     #[derive(clap::Parser)]
     struct Line {
@@ -60,7 +60,7 @@ fn sizes_are_mixed_as_they_weigh() {
 
 #[test]
 fn keys_go_to_their_partitions_in_small_batches() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let keyed = ["--topic", "k", "--partitions", "2000", "--keys=zipf", "--key-count", "100000", "--linger-ms", "2"];
     let (result, failure) =
         broker.run(&[&keyed[..], &["--rate", "20000", "--warmup", "0", "--duration", "1"]].concat());
@@ -75,8 +75,8 @@ fn keys_go_to_their_partitions_in_small_batches() {
 }
 
 #[test]
-fn without_acknowledgement_a_record_is_done_with_when_it_is_written() {
-    let broker = FakeBroker::start(|_| Deed::Acknowledge);
+fn with_acks_0_a_written_record_is_complete() {
+    let broker = FakeBroker::start(|_| Reaction::Acknowledge);
     let (result, failure) = broker.run(&["--acks", "0", "--rate", "5000", "--warmup", "0", "--duration", "1"]);
     assert_eq!((failure, flow(&result).records), (None, 5000));
     let arrived = || {
@@ -91,8 +91,8 @@ fn without_acknowledgement_a_record_is_done_with_when_it_is_written() {
 }
 
 #[test]
-fn what_is_not_acknowledged_in_the_end_counts_as_refused() {
-    let broker = FakeBroker::start(|_| Deed::Hang(Duration::from_secs(60)));
+fn records_unacknowledged_at_the_end_count_as_refused() {
+    let broker = FakeBroker::start(|_| Reaction::Hang(Duration::from_secs(60)));
     let (result, failure) = broker.run(&["--rate", "1000", "--warmup", "0", "--duration", "1"]);
     assert_eq!((failure, flow(&result).records), (None, 0));
     assert_eq!(flow(&result).refused.values().sum::<u64>(), 1000);

@@ -65,14 +65,14 @@ pub(crate) fn page(runs: &[Named<'_>], limits: Option<&Limits>) -> Result<String
 
 /// Writes each note once. A note names its runs unless it applies to all.
 fn put_notes(out: &mut String, runs: &[Named<'_>]) {
-    let mut said: Vec<(&str, Vec<&str>)> = Vec::new();
+    let mut message: Vec<(&str, Vec<&str>)> = Vec::new();
     for (run, note) in runs.iter().flat_map(|run| notes(run.result).into_iter().map(move |note| (run, note))) {
-        match said.iter_mut().find(|(other, _)| *other == note) {
+        match message.iter_mut().find(|(other, _)| *other == note) {
             Some((_, names)) => names.push(&run.name),
-            None => said.push((note, vec![&run.name])),
+            None => message.push((note, vec![&run.name])),
         }
     }
-    for (note, names) in said {
+    for (note, names) in message {
         let whose = if names.len() < runs.len() { format!("{}: ", names.join(", ")) } else { String::new() };
         let _ = writeln!(out, "<p class=\"note\">{}{}</p>", escape(&whose), escape(note));
     }
@@ -128,7 +128,7 @@ mod tests {
     use crate::report::xml::malformed;
 
     #[test]
-    fn a_page_is_well_formed_and_needs_nothing_else() {
+    fn a_page_is_well_formed_and_self_contained() {
         let runs = [sample::steps("ours", &[1e3, 2e3]), sample::steady("theirs")];
         let page = page(&named(&runs), None).unwrap();
         assert_eq!(malformed(&page), None);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_says_whose_it_is_unless_it_is_everyones() {
+    fn a_note_names_its_runs_unless_it_applies_to_all() {
         let (both, mut closed) = (sample::steady("open"), sample::steady("<closed>"));
         closed.steps[0].offered_records_s = None;
         let page = page(&named(&[both, closed]), None).unwrap();
@@ -169,14 +169,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_to_be_seen_before_any_figure() {
+    fn a_failure_comes_before_the_figures() {
         let page = page(&named(&[sample::empty("broken")]), None).unwrap();
-        let said = page.find("refuses &lt;connections&gt;").unwrap();
-        assert!(page.find("<table").is_none_or(|table| said < table));
+        let message = page.find("refuses &lt;connections&gt;").unwrap();
+        assert!(page.find("<table").is_none_or(|table| message < table));
     }
 
     #[test]
-    fn with_a_probe_tables_say_how_far_from_the_limit() {
+    fn with_a_probe_tables_show_the_ratio_to_the_limit() {
         let page = page(&named(&[sample::steady("x")]), Some(&sample::limits())).unwrap();
         // The floor's p50 and p90 are 100 and 150 µs, and the run's are 248 and 288.
         let row = "<tr class=\"limit\"><td class=\"l\"></td><td class=\"l\">× of the limit</td><td></td><td></td>\

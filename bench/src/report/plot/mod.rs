@@ -54,7 +54,7 @@ impl Line {
 
 impl Plot {
     /// `None` if the plot is empty.
-    fn worthwhile(self) -> Option<Self> {
+    fn non_empty(self) -> Option<Self> {
         self.lines.iter().any(|line| line.points.iter().any(Option::is_some)).then_some(self)
     }
 

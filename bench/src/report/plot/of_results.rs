@@ -41,7 +41,7 @@ fn by_percentile(runs: &[Named<'_>], role: Role, name: Option<&str>) -> Result<O
                 continue;
             }
             title = latency_title(name);
-            let (colour, stroke) = look(runs, at_run, at_step);
+            let (colour, stroke) = line_style(runs, at_run, at_step);
             let points = percentiles(&latency.histogram()?);
             lines.push(Line { stroke, ..Line::solid(line_label(runs, run, step), colour, points) });
         }
@@ -55,12 +55,12 @@ fn by_percentile(runs: &[Named<'_>], role: Role, name: Option<&str>) -> Result<O
         lines,
         shaded: Vec::new(),
     };
-    Ok(plot.worthwhile())
+    Ok(plot.non_empty())
 }
 
 /// With several runs, each has one colour in all plots, and its steps differ in stroke. With a single run, the steps
 /// differ in colour. The stroke also changes when the palette repeats.
-fn look(runs: &[Named<'_>], at_run: usize, at_step: usize) -> (usize, Stroke) {
+fn line_style(runs: &[Named<'_>], at_run: usize, at_step: usize) -> (usize, Stroke) {
     let (colour, step) = if runs.len() > 1 { (at_run, at_step) } else { (at_step, 0) };
     let stroke = match (step + colour / svg::COLOURS) % 4 {
         0 => Stroke::Solid,
@@ -151,7 +151,7 @@ fn over_time(runs: &[Named<'_>], role: Role, what: &str, (y, unit): (String, Uni
         lines,
         shaded,
     };
-    plot.worthwhile()
+    plot.non_empty()
 }
 
 /// Drawn only for runs with steps. The x axis has the achieved rate, so the line turns upwards at the broker's limit.
@@ -178,7 +178,7 @@ fn throughput_against_latency(runs: &[Named<'_>], role: Role) -> Option<Plot> {
         lines,
         shaded: Vec::new(),
     };
-    plot.worthwhile()
+    plot.non_empty()
 }
 
 fn point(step: &Step, role: Role, us: fn(&crate::result::Percentiles) -> f64) -> Option<(f64, f64)> {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn one_run_without_steps_has_everything_but_the_climb() {
+    fn a_run_without_steps_has_no_latency_by_throughput_plot() {
         let runs = [sample::steady("steady")];
         let plots = plots(&named(&runs)).unwrap();
         let expected = [
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn several_runs_have_one_line_each_and_steps_make_a_climb() {
+    fn several_runs_have_one_line_each_and_steps_add_a_throughput_plot() {
         let runs = [sample::steps("ours", &[1e3, 2e3, 4e3]), sample::steps("theirs", &[1e3, 2e3, 4e3])];
         let plots = plots(&named(&runs)).unwrap();
         assert_eq!(plots[0].stem, "produce-throughput-against-latency");
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_measured_nothing_has_no_plots() {
+    fn an_empty_run_has_no_plots() {
         assert_eq!(plots(&named(&[sample::empty("none")])).unwrap(), []);
     }
 }

@@ -133,7 +133,7 @@ mod tests {
     use crate::result::Latency;
 
     #[test]
-    fn percentiles_go_as_far_as_there_are_records() {
+    fn the_record_count_limits_the_highest_percentile() {
         let mut histogram = Latency::empty().unwrap();
         (1..=1000).for_each(|us| histogram.record(us * 1000).unwrap());
         let points: Vec<_> = percentiles(&histogram).into_iter().flatten().collect();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_stand_one_behind_the_other_with_their_warm_ups_between() {
+    fn steps_are_consecutive_with_their_warm_ups_between() {
         let run = sample::steps("x", &[1000.0, 2000.0]);
         let clock = Clock::of(&run);
         // Each step has 2 s of warm-up and 10 s of measurement.
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_late_shows_in_the_next_steps_seconds() {
+    fn late_records_show_in_the_seconds_of_the_next_step() {
         let mut run = sample::steps("x", &[1000.0, 2000.0]);
         let late = Second { at_s: 10, records: 7, p99_us: 1e6, ..run.steps[0].flows[0].seconds[0] };
         run.steps[0].flows[0].seconds.push(late);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::record::Name;
+use super::super::record::RecordId;
 
 /// The content of an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,9 +26,9 @@ impl Content {
         }
     }
 
-    pub(crate) fn words(self, partition: i32) -> String {
+    pub(crate) fn description(self, partition: i32) -> String {
         match self {
-            Self::Record { producer, sequence } => Name { producer, partition, sequence }.to_string(),
+            Self::Record { producer, sequence } => RecordId { producer, partition, sequence }.to_string(),
             Self::Bad => "a record that is none of the run's".to_owned(),
             Self::Nothing => "nothing".to_owned(),
         }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_follow_each_other_are_one_run() {
+    fn consecutive_records_form_one_run() {
         let mut history = History::new(10);
         (0..5).for_each(|sequence| history.append(record(1, sequence)));
         history.append(record(2, 5));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_matches_is_counted_to_the_first_that_does_not() {
+    fn matching_stops_at_the_first_difference() {
         let mut history = History::new(0);
         (0..5).for_each(|sequence| history.append(record(1, sequence)));
         (7..9).for_each(|sequence| history.append(record(1, sequence)));

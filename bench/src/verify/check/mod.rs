@@ -14,14 +14,14 @@ mod tests;
 mod violation;
 
 use history::{Content, History};
-use ledger::{Ledger, Promise};
+use ledger::{AckedRange, Ledger};
 use stream::{Seen, Stream};
 pub(crate) use violation::{Kind, Violation, Violations};
 
-use super::record::{Name, Unreadable};
+use super::record::{RecordId, Unreadable};
 
 /// The most batches and runs kept, over all partitions. They take about 700 MiB.
-pub(crate) const REMEMBERED_MAX: usize = 10_000_000;
+pub(crate) const HISTORY_ENTRIES_MAX: usize = 10_000_000;
 
 /// The guarantees to check.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +131,7 @@ impl Checker {
     /// Whether the history is at its limit, so that production must end.
     pub(crate) fn is_full(&self) -> bool {
         let entries = |partition: &Partition| partition.ledger.entries() + partition.history.runs();
-        self.partitions.iter().map(entries).sum::<usize>() >= REMEMBERED_MAX
+        self.partitions.iter().map(entries).sum::<usize>() >= HISTORY_ENTRIES_MAX
     }
 
     /// Records a send or a retry, before it happens.
@@ -145,9 +145,9 @@ impl Checker {
     pub(crate) fn acknowledge(&mut self, batch: Batch, base_offset: Option<i64>) {
         self.tally.acknowledged += batch.count;
         let Some(partition) = self.partition(batch.partition) else { return };
-        let promise = Promise { producer: batch.producer, first: batch.first, count: batch.count };
-        let Some(base) = base_offset else { return partition.ledger.enter_floating(promise) };
-        let before = partition.ledger.enter(base, promise);
+        let acked = AckedRange { producer: batch.producer, first: batch.first, count: batch.count };
+        let Some(base) = base_offset else { return partition.ledger.enter_floating(acked) };
+        let before = partition.ledger.enter(base, acked);
         partition.committed = partition.committed.max(partition.ledger.end());
         let index = batch.partition;
         if let Some((at, made)) = before {
@@ -156,7 +156,7 @@ impl Checker {
                 partition: index,
                 offset: Some(base),
                 count: 1,
-                expected: format!("offsets of its own for {}", records(index, promise)),
+                expected: format!("offsets of its own for {}", records(index, acked)),
                 found: format!("{} were acknowledged from offset {at} on", records(index, made)),
             });
         }
@@ -164,13 +164,13 @@ impl Checker {
 
     /// Reports an idempotent producer's batch that was refused although all earlier ones were acknowledged.
     pub(crate) fn refuse(&mut self, batch: Batch, error: &str) {
-        let promise = Promise { producer: batch.producer, first: batch.first, count: batch.count };
+        let acked = AckedRange { producer: batch.producer, first: batch.first, count: batch.count };
         self.violations.add(Violation {
             kind: Kind::SequenceRefused,
             partition: batch.partition,
             offset: None,
             count: 1,
-            expected: format!("{} to be taken: all before them were acknowledged", records(batch.partition, promise)),
+            expected: format!("{} to be taken: all before them were acknowledged", records(batch.partition, acked)),
             found: error.to_owned(),
         });
     }
@@ -217,7 +217,7 @@ impl Checker {
     }
 
     /// Checks the next record of a pass.
-    pub(crate) fn read(&mut self, index: i32, pass: &mut Pass, offset: i64, record: Result<Name, Unreadable>) {
+    pub(crate) fn read(&mut self, index: i32, pass: &mut Pass, offset: i64, record: Result<RecordId, Unreadable>) {
         if offset < pass.asked {
             return;
         }
@@ -250,12 +250,12 @@ impl Checker {
         self.violate(Kind::Unreadable, index, Some(offset), "records up to the high watermark".to_owned(), why);
     }
 
-    fn first_seen(&mut self, index: i32, offset: i64, record: Result<Name, Unreadable>) {
+    fn first_seen(&mut self, index: i32, offset: i64, record: Result<RecordId, Unreadable>) {
         self.tally.seen += 1;
         let content = match record {
             Ok(name) if name.partition == index => Content::Record { producer: name.producer, sequence: name.sequence },
             other => {
-                self.not_ours(index, offset, other);
+                self.damaged_or_foreign(index, offset, other);
                 Content::Bad
             }
         };
@@ -267,13 +267,13 @@ impl Checker {
     }
 
     /// Handles a damaged or foreign record.
-    fn not_ours(&mut self, index: i32, offset: i64, record: Result<Name, Unreadable>) {
+    fn damaged_or_foreign(&mut self, index: i32, offset: i64, record: Result<RecordId, Unreadable>) {
         let (kind, found) = match record {
             Ok(name) => (Kind::Foreign, name.to_string()),
             Err(Unreadable::Foreign(found)) => (Kind::Foreign, found),
             Err(Unreadable::Damaged(found)) => (Kind::Damaged, found),
         };
-        let expected = match self.promised(index, offset) {
+        let expected = match self.acknowledged_at(index, offset) {
             Some(name) => format!("{name}, as acknowledged"),
             None => format!("a record that was sent to partition {index}"),
         };
@@ -282,7 +282,7 @@ impl Checker {
 
     fn judge_order(&mut self, index: i32, offset: i64, producer: u32, sequence: u64) {
         let rules = self.rules;
-        let name = Name { producer, partition: index, sequence };
+        let name = RecordId { producer, partition: index, sequence };
         let Some(partition) = self.partition(index) else { return };
         let Some(stream) = partition.stream(producer) else {
             return self.violate(
@@ -317,7 +317,7 @@ impl Checker {
         }
     }
 
-    fn seen_again(&mut self, index: i32, offset: i64, before: Content, record: Result<Name, Unreadable>) {
+    fn seen_again(&mut self, index: i32, offset: i64, before: Content, record: Result<RecordId, Unreadable>) {
         self.tally.seen_again += 1;
         let content = match &record {
             Ok(name) if name.partition == index => Content::Record { producer: name.producer, sequence: name.sequence },
@@ -339,7 +339,7 @@ impl Checker {
             Ok(name) => name.to_string(),
             Err(unreadable) => unreadable.to_string(),
         };
-        let expected = format!("{}, as read before", before.words(index));
+        let expected = format!("{}, as read before", before.description(index));
         self.violate(Kind::Changed, index, Some(offset), expected, found);
     }
 
@@ -368,17 +368,17 @@ impl Checker {
             });
         }
         for (offset, before) in gone {
-            let expected = format!("{}, as read before", before.words(index));
+            let expected = format!("{}, as read before", before.description(index));
             self.violate(Kind::Gone, index, Some(offset), expected, format!("offset {to} next"));
         }
     }
 
     /// The record acknowledged at an offset.
-    fn promised(&self, index: i32, offset: i64) -> Option<Name> {
+    fn acknowledged_at(&self, index: i32, offset: i64) -> Option<RecordId> {
         let partition = usize::try_from(index).ok().and_then(|index| self.partitions.get(index))?;
-        let (base, promise) = partition.ledger.below(offset)?;
-        let by = u64::try_from(offset - base).ok().filter(|by| *by < promise.count)?;
-        Some(Name { producer: promise.producer, partition: index, sequence: promise.first + by })
+        let (base, acked) = partition.ledger.below(offset)?;
+        let by = u64::try_from(offset - base).ok().filter(|by| *by < acked.count)?;
+        Some(RecordId { producer: acked.producer, partition: index, sequence: acked.first + by })
     }
 
     fn violate(&mut self, kind: Kind, partition: i32, offset: Option<i64>, expected: String, found: String) {
@@ -399,7 +399,7 @@ impl Partition {
     }
 }
 
-fn records(partition: i32, promise: Promise) -> String {
-    let last = promise.first + promise.count.saturating_sub(1);
-    format!("records {} to {last} of producer {} in partition {partition}", promise.first, promise.producer)
+fn records(partition: i32, acked: AckedRange) -> String {
+    let last = acked.first + acked.count.saturating_sub(1);
+    format!("records {} to {last} of producer {} in partition {partition}", acked.first, acked.producer)
 }

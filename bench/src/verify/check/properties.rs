@@ -126,19 +126,19 @@ fn fault_is_found(rules: Rules, steps: &[Step], fault: Fault, place: usize) -> T
 
 proptest! {
     #[test]
-    fn right_histories_are_not_blamed(steps in prop::collection::vec(step(0), 0..60)) {
+    fn correct_histories_pass(steps in prop::collection::vec(step(0), 0..60)) {
         let (mut world, _) = play(IDEMPOTENT, &steps);
         prop_assert_eq!(world.end(), vec![], "{:?}", world.checker.violations);
     }
 
     #[test]
-    fn repeated_sends_are_not_blamed_without_idempotence(steps in prop::collection::vec(step(2), 0..60)) {
+    fn duplicates_from_retries_pass_without_idempotence(steps in prop::collection::vec(step(2), 0..60)) {
         let (mut world, _) = play(PLAIN, &steps);
         prop_assert_eq!(world.end(), vec![], "{:?}", world.checker.violations);
     }
 
     #[test]
-    fn a_planted_fault_is_found(
+    fn an_injected_fault_is_found(
         steps in prop::collection::vec(step(0), 1..60),
         fault in prop::sample::select(&FAULTS[..]),
         place in any::<usize>(),

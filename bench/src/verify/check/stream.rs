@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_way_to_come_is_told_apart() {
+    fn next_late_duplicate_and_unsent_records_are_distinguished() {
         let mut stream = Stream::default();
         stream.send(0, 10);
         assert_eq!(stream.see(0), Seen::Next);

@@ -5,14 +5,14 @@
 use super::*;
 
 /// The content of one offset; `None` is a gap.
-pub(super) type Slot = Option<Result<Name, Unreadable>>;
+pub(super) type Slot = Option<Result<RecordId, Unreadable>>;
 
 pub(super) const IDEMPOTENT: Rules = Rules { idempotent: true, ordered: true, committed: true };
 pub(super) const PLAIN: Rules = Rules { idempotent: false, ordered: true, committed: true };
 pub(super) const UNORDERED: Rules = Rules { ordered: false, ..PLAIN };
 
-const fn name(producer: u32, sequence: u64) -> Name {
-    Name { producer, partition: 0, sequence }
+const fn name(producer: u32, sequence: u64) -> RecordId {
+    RecordId { producer, partition: 0, sequence }
 }
 
 pub(super) fn slot(producer: u32, sequence: u64) -> Slot {
@@ -92,7 +92,7 @@ fn written(rules: Rules) -> World {
 }
 
 #[test]
-fn a_broker_that_keeps_its_word_is_not_blamed() {
+fn a_correct_broker_passes() {
     for rules in [IDEMPOTENT, PLAIN, UNORDERED] {
         let mut world = written(rules);
         world.read();
@@ -102,7 +102,7 @@ fn a_broker_that_keeps_its_word_is_not_blamed() {
 }
 
 #[test]
-fn what_was_acknowledged_and_is_not_there_is_lost() {
+fn a_missing_acknowledged_record_is_lost() {
     // The end of the partition is lost.
     let mut world = written(IDEMPOTENT);
     let floor = world.checker.asked(0);
@@ -123,7 +123,7 @@ fn what_was_acknowledged_and_is_not_there_is_lost() {
 }
 
 #[test]
-fn an_acknowledgement_that_nothing_follows_is_found() {
+fn an_acknowledgement_without_a_write_is_found() {
     let mut world = World::new(IDEMPOTENT);
     world.checker.send(batch(0, 0, 10));
     world.checker.acknowledge(batch(0, 0, 10), Some(0));
@@ -132,7 +132,7 @@ fn an_acknowledgement_that_nothing_follows_is_found() {
 }
 
 #[test]
-fn a_record_may_stand_once_with_idempotence() {
+fn a_record_may_appear_once_with_idempotence() {
     let mut world = written(IDEMPOTENT);
     world.append(batch(0, 10, 5));
     assert_eq!(world.end(), [Kind::Duplicate]);
@@ -148,7 +148,7 @@ fn a_record_may_stand_once_with_idempotence() {
 }
 
 #[test]
-fn without_idempotence_a_record_may_stand_as_often_as_it_was_sent() {
+fn without_idempotence_a_record_may_appear_once_per_send() {
     let mut world = written(PLAIN);
     world.append(batch(0, 10, 5));
     assert_eq!(world.end(), []);
@@ -164,7 +164,7 @@ fn without_idempotence_a_record_may_stand_as_often_as_it_was_sent() {
 }
 
 #[test]
-fn records_stand_in_the_order_of_sending() {
+fn records_must_keep_their_send_order() {
     let mut world = World::new(IDEMPOTENT);
     [batch(0, 0, 5), batch(0, 5, 5)].into_iter().for_each(|batch| {
         world.append(batch);
@@ -183,7 +183,7 @@ fn records_stand_in_the_order_of_sending() {
 }
 
 #[test]
-fn a_record_stands_where_it_was_acknowledged() {
+fn a_record_must_be_at_its_acknowledged_offset() {
     let mut world = World::new(IDEMPOTENT);
     world.write(batch(0, 0, 5));
     world.append(batch(1, 0, 5));
@@ -196,7 +196,7 @@ fn a_record_stands_where_it_was_acknowledged() {
 }
 
 #[test]
-fn other_bytes_are_found() {
+fn damaged_records_are_found() {
     let mut world = written(IDEMPOTENT);
     world.log[7] = Some(Err(Unreadable::Damaged("byte 9".to_owned())));
     assert_eq!(world.end(), [Kind::Damaged]);
@@ -223,7 +223,7 @@ fn every_offset_holds_a_record() {
 }
 
 #[test]
-fn the_batch_that_holds_the_offset_asked_for_may_begin_before_it() {
+fn a_batch_may_begin_before_the_requested_offset() {
     let mut world = written(IDEMPOTENT);
     let mut pass = world.checker.pass(0);
     world.checker.read(0, &mut pass, 0, Ok(name(0, 0)));
@@ -234,8 +234,8 @@ fn the_batch_that_holds_the_offset_asked_for_may_begin_before_it() {
 }
 
 #[test]
-fn what_nobody_wrote_is_foreign() {
-    let other = Name { partition: 1, ..name(0, 15) };
+fn a_record_that_was_never_sent_is_foreign() {
+    let other = RecordId { partition: 1, ..name(0, 15) };
     let planted = [
         Some(Err(Unreadable::Foreign("hello".to_owned()))),
         Some(Ok(other)),
@@ -251,7 +251,7 @@ fn what_nobody_wrote_is_foreign() {
 }
 
 #[test]
-fn what_was_read_once_stays() {
+fn an_offset_must_not_change_after_a_read() {
     // The offset has another record.
     let mut world = written(IDEMPOTENT);
     world.read();
@@ -311,7 +311,7 @@ fn an_offset_is_acknowledged_once() {
 }
 
 #[test]
-fn an_acknowledgement_without_an_offset_promises_that_the_records_are_there() {
+fn records_acknowledged_without_an_offset_must_exist() {
     let mut world = written(IDEMPOTENT);
     world.append(batch(0, 15, 5));
     world.checker.acknowledge(batch(0, 15, 5), None);
@@ -324,7 +324,7 @@ fn an_acknowledgement_without_an_offset_promises_that_the_records_are_there() {
 }
 
 #[test]
-fn refused_sequences_and_unreadable_offsets_are_told_with_their_evidence() {
+fn refused_sequences_and_unreadable_offsets_are_reported_with_evidence() {
     let mut world = written(IDEMPOTENT);
     world.checker.refuse(batch(0, 15, 5), "OUT_OF_ORDER_SEQUENCE_NUMBER");
     world.checker.unreadable(0, 12, "nothing came".to_owned());

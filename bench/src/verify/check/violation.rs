@@ -38,7 +38,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// The kind's name in the verdict's text.
-    pub(crate) const fn words(self) -> &'static str {
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::Lost => "lost",
             Self::Moved => "moved",

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use self::stops::How;
+use self::stops::Shutdown;
 use super::{rates, tail, throughput};
 use crate::compare::launch::Setup;
 use crate::compare::meter::{cpu_s, rss_mib, sum};
 use crate::compare::results::Metrics;
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::result::Role;
 
@@ -30,15 +30,15 @@ pub(super) fn setup() -> Setup {
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    largest(session)?;
+    maximum_throughput(session)?;
     at_rates(session)?;
-    at_the_tail(session)?;
-    stops::run(session, How::Kill)?;
-    stops::run(session, How::Stop)?;
+    end_to_end(session)?;
+    stops::run(session, Shutdown::Kill)?;
+    stops::run(session, Shutdown::Stop)?;
     idle(session)
 }
 
-fn largest(session: &mut Session<'_>) -> Result<()> {
+fn maximum_throughput(session: &mut Session<'_>) -> Result<()> {
     let done = throughput::closed_loop(session, 1024)?;
     let name = session.deployment.system.name.clone();
     if session.bench.cluster_maxima.iter().all(|(known, _)| *known != name) {
@@ -65,11 +65,11 @@ fn at_rates(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-fn at_the_tail(session: &mut Session<'_>) -> Result<()> {
+fn end_to_end(session: &mut Session<'_>) -> Result<()> {
     session.create("tail", 6, &[])?;
     let rate = session.bench.sizes.tail_rate;
     let mut scenario = session.scenario("cluster-tail", "tail", plain(1024, Some(rate)));
-    scenario.tail = Some(one_reader());
+    scenario.tail = Some(one_consumer());
     let done = session.load(&scenario)?;
     session.row("three brokers: tail", &format!("{WHAT}, {rate} records/s"), tail::metrics(&done))
 }

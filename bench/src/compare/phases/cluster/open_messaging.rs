@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::compare::load;
 use crate::compare::phases::{tail, throughput};
-use crate::compare::scenario::{one_reader, plain};
+use crate::compare::scenario::{one_consumer, plain};
 use crate::compare::session::Session;
 use crate::load::scenario::{Consume, Produce};
 use crate::result::Role;
@@ -54,5 +54,5 @@ fn producers(rate: Option<u64>) -> Produce {
 }
 
 fn consumers() -> Consume {
-    Consume { consumers: 4, ..one_reader() }
+    Consume { consumers: 4, ..one_consumer() }
 }

@@ -16,7 +16,7 @@ use crate::compare::interrupt::Interrupt;
 
 const PAUSE: Duration = Duration::from_millis(2);
 /// The response timeout, longer than any live broker takes.
-const ANSWER: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Probes {
     shared: Arc<Shared>,
@@ -122,7 +122,7 @@ fn probe(shared: &Shared, mut brokers: Vec<String>, topic: &str, partition: u16)
 
 fn write(leader: &mut Option<Connection>, brokers: &[String], topic: &str, partition: i32) -> Result<()> {
     if leader.is_none() {
-        *leader = Some(Access::default().open(&replicas::leader(brokers, topic, partition)?, ANSWER)?);
+        *leader = Some(Access::default().open(&replicas::leader(brokers, topic, partition)?, RESPONSE_TIMEOUT)?);
     }
     match leader {
         Some(connection) => write_to(connection, topic, partition),

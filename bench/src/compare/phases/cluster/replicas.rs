@@ -11,14 +11,17 @@ use crate::client::{Access, metadata};
 use crate::compare::interrupt::Interrupt;
 
 /// The response timeout. It is short, so that a hung broker does not delay the lookup.
-const ANSWER: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(10);
 
 /// A topic's metadata from the first broker that responds.
-pub(super) fn ask(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
+pub(super) fn fetch_metadata(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
     let mut last = None;
     for broker in brokers {
-        match Access::default().open(broker, ANSWER).and_then(|mut connection| metadata(&mut connection, Some(topic))) {
+        match Access::default()
+            .open(broker, RESPONSE_TIMEOUT)
+            .and_then(|mut connection| metadata(&mut connection, Some(topic)))
+        {
             Ok(answer) => return Ok(answer),
             Err(error) => last = Some(error),
         }
@@ -28,7 +31,7 @@ pub(super) fn ask(brokers: &[String], topic: &str) -> Result<MetadataResponse> {
 
 /// `host:port` of a partition's leader.
 pub(super) fn leader(brokers: &[String], topic: &str, partition: i32) -> Result<String> {
-    let answer = ask(brokers, topic)?;
+    let answer = fetch_metadata(brokers, topic)?;
     let topic = answer.topics.first().context("the broker's response omits the topic")?;
     check("the topic", topic.error_code)?;
     let found =
@@ -48,7 +51,7 @@ pub(super) fn await_in_sync(
     let deadline = Instant::now() + limit;
     loop {
         interrupt.check()?;
-        let answer = ask(std::slice::from_ref(&broker.to_owned()), topic);
+        let answer = fetch_metadata(std::slice::from_ref(&broker.to_owned()), topic);
         let partitions = answer.ok().and_then(|answer| answer.topics.into_iter().next()).map(|topic| topic.partitions);
         let in_sync = |partitions: &Vec<_>| partitions.iter().all(|partition| in_sync(partition) >= replicas);
         if partitions.as_ref().is_some_and(|partitions| !partitions.is_empty() && in_sync(partitions)) {

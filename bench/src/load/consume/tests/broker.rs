@@ -23,7 +23,7 @@ use thalweg_protocol::{
 };
 use uuid::Uuid;
 
-use crate::load::tests::speech::{api_versions, broker, read, talk_garbage};
+use crate::load::tests::responses::{api_versions, broker, read, send_garbage};
 
 pub(super) const PARTITIONS: i32 = 3;
 const TOPIC: Uuid = Uuid::from_u128(7);
@@ -36,7 +36,7 @@ const SERVED: [(ApiKey, i16, i16); 5] = [
 ];
 
 /// A broker's reaction to a Fetch.
-pub(super) enum Deed {
+pub(super) enum Reaction {
     Serve,
     Hang(Duration),
     Garbage,
@@ -78,7 +78,7 @@ pub(super) struct State {
     pub(super) fetches: Vec<(i32, usize)>,
     sessions: i32,
     /// The log start offset that ListOffsets reports until a Fetch corrects it.
-    pub(super) said_start: i64,
+    pub(super) reported_start: i64,
 }
 
 pub(super) struct Brokers {
@@ -86,11 +86,11 @@ pub(super) struct Brokers {
     pub(super) bootstrap: String,
 }
 
-type Behaviour = Arc<dyn Fn(Duration) -> Deed + Send + Sync>;
+type Behaviour = Arc<dyn Fn(Duration) -> Reaction + Send + Sync>;
 
 impl Brokers {
     /// `behaviour` is given the time since the first Fetch of its connection.
-    pub(super) fn start(count: i32, behaviour: impl Fn(Duration) -> Deed + Send + Sync + 'static) -> Self {
+    pub(super) fn start(count: i32, behaviour: impl Fn(Duration) -> Reaction + Send + Sync + 'static) -> Self {
         let state: Arc<(Mutex<State>, Condvar)> = Arc::default();
         state.0.lock().unwrap().logs = (0..PARTITIONS).map(|index| (index, Log::default())).collect();
         let behaviour: Behaviour = Arc::new(behaviour);
@@ -153,13 +153,13 @@ impl Serving {
                 ApiKey::Fetch => {
                     let request = decode_request(&mut frame, version).unwrap();
                     match behaviour(self.began.get_or_insert_with(Instant::now).elapsed()) {
-                        Deed::Serve => {}
-                        Deed::Hang(time) => std::thread::sleep(time),
-                        Deed::Garbage => {
-                            talk_garbage(&mut stream);
+                        Reaction::Serve => {}
+                        Reaction::Hang(time) => std::thread::sleep(time),
+                        Reaction::Garbage => {
+                            send_garbage(&mut stream);
                             return;
                         }
-                        Deed::Close => return,
+                        Reaction::Close => return,
                     }
                     FetchLayout::new(id, version, &self.fetch(&request)).unwrap().into_pieces().concat().into()
                 }
@@ -213,7 +213,7 @@ impl Serving {
         let topics = request.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|partition| {
                 let offset = if partition.timestamp == -2 {
-                    state.said_start
+                    state.reported_start
                 } else {
                     state.logs[&partition.partition_index].end
                 };
@@ -278,7 +278,7 @@ fn answer(state: &mut State, broker: i32, index: i32, from: i64) -> Option<Fetch
         return refused(ErrorCode::NotLeaderOrFollower);
     }
     if from < log.start || from > log.end {
-        state.said_start = log.start;
+        state.reported_start = log.start;
         return refused(ErrorCode::OffsetOutOfRange);
     }
     let data = data.with_high_watermark(log.end).with_last_stable_offset(log.end).with_log_start_offset(log.start);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchBuilder;
 
-use self::broker::{Brokers, Deed, PARTITIONS};
+use self::broker::{Brokers, PARTITIONS, Reaction};
 use super::NEVER_ARRIVED;
 use crate::load::measure;
 use crate::load::scenario::{Consume, Produce, Scenario, Size, Topics};
@@ -51,8 +51,8 @@ fn fill(brokers: &Brokers, batches: usize) -> u64 {
 }
 
 #[test]
-fn every_record_arrives_once_and_those_of_others_do_not_count() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+fn every_record_arrives_once_and_foreign_records_do_not_count() {
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     fill(&brokers, 3);
     let (result, failure) = run(Scenario { produce: produce(2000), tail: consume(2), ..scenario(&brokers, 1) });
     assert_eq!(failure, None);
@@ -71,8 +71,8 @@ fn every_record_arrives_once_and_those_of_others_do_not_count() {
 }
 
 #[test]
-fn a_consumer_counts_what_other_processes_write_under_its_runs_number() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+fn a_consumer_counts_records_of_other_processes_with_its_run_id() {
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     let shared = &brokers;
     let writing = |run: u32| Scenario { run, produce: produce(1000), ..scenario(shared, 1) };
     let (result, failure) = std::thread::scope(|scope| {
@@ -91,8 +91,8 @@ fn a_consumer_counts_what_other_processes_write_under_its_runs_number() {
 }
 
 #[test]
-fn who_catches_up_reads_everything_and_begins_again_if_he_is_to() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+fn catch_up_consumers_read_everything_once_or_repeatedly() {
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     let there = fill(&brokers, 50);
     let once = consume(2).map(|consume| Consume { repeat: Some(false), ..consume });
     let (result, failure) = run(Scenario { catch_up: once, ..scenario(&brokers, 1) });
@@ -107,7 +107,7 @@ fn who_catches_up_reads_everything_and_begins_again_if_he_is_to() {
 
 #[test]
 fn each_group_reads_every_record() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     brokers.state().lose = 1;
     let tail = consume(2).map(|consume| Consume { groups: 3, ..consume });
     let (result, failure) = run(Scenario { produce: produce(1000), tail, ..scenario(&brokers, 1) });
@@ -119,7 +119,7 @@ fn each_group_reads_every_record() {
 
 #[test]
 fn a_record_limit_and_a_single_read_end_their_runs_early() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     let began = Instant::now();
     let limited =
         Produce { producers: 3, records: Some(1000), size: Some(100), linger_ms: 60_000, ..Produce::default() };
@@ -138,7 +138,7 @@ fn a_stall_of_fetches_alone_shows_at_the_tail() {
     let stalled = std::sync::atomic::AtomicBool::new(false);
     let brokers = Brokers::start(1, move |since| {
         let now = since > Duration::from_millis(800) && !stalled.swap(true, std::sync::atomic::Ordering::Relaxed);
-        if now { Deed::Hang(Duration::from_millis(400)) } else { Deed::Serve }
+        if now { Reaction::Hang(Duration::from_millis(400)) } else { Reaction::Serve }
     });
     let (result, failure) = run(Scenario { produce: produce(1000), tail: consume(1), ..scenario(&brokers, 2) });
     assert_eq!(failure, None);
@@ -151,8 +151,8 @@ fn a_stall_of_fetches_alone_shows_at_the_tail() {
 }
 
 #[test]
-fn what_was_acknowledged_and_never_came_is_told() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+fn acknowledged_records_that_never_arrive_are_reported() {
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     brokers.state().lose = 5;
     let (result, failure) = run(Scenario { produce: produce(1000), tail: consume(1), ..scenario(&brokers, 1) });
     assert_eq!(failure, None);
@@ -164,8 +164,8 @@ fn what_was_acknowledged_and_never_came_is_told() {
 }
 
 #[test]
-fn a_log_that_was_cut_meanwhile_is_read_from_its_start() {
-    let brokers = Brokers::start(1, |_| Deed::Serve);
+fn a_trimmed_log_is_read_from_its_new_start() {
+    let brokers = Brokers::start(1, |_| Reaction::Serve);
     let there = fill(&brokers, 10);
     brokers.state().logs.values_mut().for_each(|log| log.start = 30);
     let once = consume(1).map(|consume| Consume { repeat: Some(false), ..consume });
@@ -178,7 +178,7 @@ fn a_log_that_was_cut_meanwhile_is_read_from_its_start() {
 
 #[test]
 fn a_partition_is_followed_to_its_new_leader() {
-    let brokers = Brokers::start(2, |_| Deed::Serve);
+    let brokers = Brokers::start(2, |_| Reaction::Serve);
     let shared = &brokers;
     let (result, failure) = std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -197,17 +197,19 @@ fn a_partition_is_followed_to_its_new_leader() {
 }
 
 #[test]
-fn a_broker_that_dies_or_answers_garbage_ends_the_run_with_what_was_measured() {
-    for (dies, said) in [(true, "no answer came"), (false, "Kafka's protocol")] {
-        let deed = move || if dies { Deed::Close } else { Deed::Garbage };
-        let brokers =
-            Brokers::start(1, move |since| if since < Duration::from_millis(500) { Deed::Serve } else { deed() });
+fn a_dead_or_garbled_broker_ends_the_run_with_partial_results() {
+    for (dies, message) in [(true, "no answer came"), (false, "Kafka's protocol")] {
+        let reaction = move || if dies { Reaction::Close } else { Reaction::Garbage };
+        let brokers = Brokers::start(
+            1,
+            move |since| if since < Duration::from_millis(500) { Reaction::Serve } else { reaction() },
+        );
         let began = Instant::now();
         let (result, failure) = run(Scenario { produce: produce(1000), tail: consume(1), ..scenario(&brokers, 30) });
         assert!(began.elapsed() < Duration::from_secs(20), "it does not go on to the end");
         let failure = failure.unwrap();
         let named = failure.contains(&brokers.bootstrap) && failure.contains("at the tail");
-        assert!(named && failure.contains(said), "{failure}");
+        assert!(named && failure.contains(message), "{failure}");
         assert_eq!(result.failure.as_deref(), Some(failure.as_str()));
         assert!(flow(&result, Role::Tail).records > 50, "{result:?}");
     }

@@ -8,7 +8,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchBuilder;
 
 use super::super::queue::Queue;
-use super::super::record::Name;
+use super::super::record::RecordId;
 use super::Producer;
 
 impl Producer {
@@ -51,7 +51,7 @@ impl Producer {
         }
         let partition = i32::try_from(partition)?;
         for sequence in first..first + count {
-            let name = Name { producer: self.index, partition, sequence };
+            let name = RecordId { producer: self.index, partition, sequence };
             settings.format.value(name, &mut self.scratch);
             let key = settings.format.key(name);
             batch.push(now, key.as_ref().map(<[u8; 12]>::as_slice), Some(&self.scratch), &[])?;

@@ -19,7 +19,7 @@ pub(in crate::load) fn read(stream: &mut TcpStream) -> Option<Bytes> {
 }
 
 /// Responds like a server of another protocol.
-pub(in crate::load) fn talk_garbage(stream: &mut TcpStream) {
+pub(in crate::load) fn send_garbage(stream: &mut TcpStream) {
     let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
 }
 

@@ -15,13 +15,13 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CREATED_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Places {
+pub(crate) struct Leaders {
     topic: String,
     access: Access,
     /// The bootstrap brokers as `host:port`, then every broker learned from metadata.
     brokers: Vec<String>,
     /// Each partition's leader, if it is known.
-    leaders: Vec<Option<Leader>>,
+    by_partition: Vec<Option<Leader>>,
 }
 
 #[derive(Clone, Debug)]
@@ -32,32 +32,36 @@ struct Leader {
     epoch: i32,
 }
 
-impl Places {
+impl Leaders {
     /// Finds the topic, or creates it, and waits until each partition has a leader.
     pub(crate) fn prepare(target: &Target, partitions: Option<u16>, replication: i16) -> Result<Self> {
         let brokers = target.bootstrap.split(',').map(|broker| broker.trim().to_owned()).collect();
-        let mut places =
-            Self { topic: target.topic.clone(), access: target.access.clone(), brokers, leaders: Vec::new() };
-        let answer = places.ask()?;
+        let mut leaders =
+            Self { topic: target.topic.clone(), access: target.access.clone(), brokers, by_partition: Vec::new() };
+        let answer = leaders.ask()?;
         if answer.topics.first().is_some_and(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
-            places.create(partitions.unwrap_or(1), replication)?;
+            leaders.create(partitions.unwrap_or(1), replication)?;
         }
         let began = Instant::now();
-        while let Err(error) = places.refresh() {
+        while let Err(error) = leaders.refresh() {
             if began.elapsed() > CREATED_WITHIN {
                 return Err(error);
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        if let Some(wanted) = partitions.filter(|wanted| usize::from(*wanted) != places.leaders.len()) {
-            bail!("topic {} has {} partitions, not {wanted}: omit --partitions", places.topic, places.leaders.len());
+        if let Some(wanted) = partitions.filter(|wanted| usize::from(*wanted) != leaders.by_partition.len()) {
+            bail!(
+                "topic {} has {} partitions, not {wanted}: omit --partitions",
+                leaders.topic,
+                leaders.by_partition.len()
+            );
         }
-        Ok(places)
+        Ok(leaders)
     }
 
     /// The topic's partition count.
     pub(crate) fn partitions(&self) -> usize {
-        self.leaders.len()
+        self.by_partition.len()
     }
 
     pub(crate) fn topic(&self) -> &str {
@@ -75,7 +79,7 @@ impl Places {
     }
 
     fn led(&self, partition: usize) -> Option<&Leader> {
-        self.leaders.get(partition).and_then(Option::as_ref)
+        self.by_partition.get(partition).and_then(Option::as_ref)
     }
 
     /// Whether any broker knows a newer leader. A partitioned or paused leader may not know that it was replaced, and
@@ -111,12 +115,12 @@ impl Places {
         let answer = self.ask()?;
         let topic = answer.topics.first().context("the broker's response omits the topic")?;
         check(&format!("topic {}", self.topic), topic.error_code)?;
-        if topic.partitions.is_empty() || (topic.partitions.len() < self.leaders.len()) {
-            bail!("topic {} has {} partitions of {}", self.topic, topic.partitions.len(), self.leaders.len());
+        if topic.partitions.is_empty() || (topic.partitions.len() < self.by_partition.len()) {
+            bail!("topic {} has {} partitions of {}", self.topic, topic.partitions.len(), self.by_partition.len());
         }
         let led_at = |leader| answer.brokers.iter().find(|broker| broker.node_id == leader).map(address);
-        let mut leaders = self.leaders.clone();
-        leaders.resize(self.leaders.len().max(topic.partitions.len()), None);
+        let mut leaders = self.by_partition.clone();
+        leaders.resize(self.by_partition.len().max(topic.partitions.len()), None);
         for partition in &topic.partitions {
             let index = usize::try_from(partition.partition_index).context("a partition with a negative index")?;
             let place = leaders.get_mut(index).context("the broker's response omits a partition")?;
@@ -125,8 +129,8 @@ impl Places {
                 *place = led_at(partition.leader_id).map(|address| Leader { address, epoch });
             }
         }
-        self.leaders = leaders;
-        let without = self.leaders.iter().position(Option::is_none);
+        self.by_partition = leaders;
+        let without = self.by_partition.iter().position(Option::is_none);
         without.map_or(Ok(()), |partition| bail!("partition {partition} has no leader"))
     }
 
