@@ -1,6 +1,8 @@
 //! Kafka's performance tools as independent clients. The client mostly limits their throughput, so the useful figure is
 //! the broker's CPU time per record.
 
+use std::io::ErrorKind;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -36,18 +38,30 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 /// The restarted broker first serves another topic, so that the JVM is warm.
 fn from_device(session: &mut Session<'_>, records: u64) -> Result<()> {
-    if session.deployment.system.kind().is_none() || !rustix::process::geteuid().is_root() {
-        return session
-            .skip("java", "reading from the device: only root can drop caches, and only of brokers started here");
-    }
+    let Some(dir) = session.deployment.broker.dir().map(Path::to_owned) else {
+        return session.skip("java", "reading from the device needs a broker that the benchmark started");
+    };
     session.create("java-warm", 6, &[])?;
     session.fill("java-warm", 3 * records, &plain(1024, None))?;
     session.restart()?;
     consume(session, "java-warm", 3 * records)?;
     rustix::fs::sync();
-    std::fs::write("/proc/sys/vm/drop_caches", "3").context("cannot drop caches")?;
+    evict(&dir).context("cannot evict the broker's files from the page cache")?;
     let metrics = consume(session, "java-1k", records)?;
     session.row("java consume", "1 KiB, 6 partitions, after a restart, caches dropped", metrics)
+}
+
+/// Evicts the synced files below `path` from the page cache. The rest of the host keeps its cache.
+fn evict(path: &Path) -> std::io::Result<()> {
+    let evicted = if path.is_dir() {
+        std::fs::read_dir(path).and_then(|mut entries| entries.try_for_each(|entry| evict(&entry?.path())))
+    } else if path.is_file() {
+        std::fs::File::open(path).and_then(|file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?))
+    } else {
+        Ok(())
+    };
+    // The running broker may delete a file at any time.
+    evicted.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 fn produce(session: &mut Session<'_>, topic: &str, records: u64, size: u64, properties: &[&str]) -> Result<Metrics> {
