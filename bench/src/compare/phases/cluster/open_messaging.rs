@@ -24,9 +24,7 @@ pub(in crate::compare::phases) fn run(session: &mut Session<'_>) -> Result<()> {
     let mut scenario = session.scenario("openmessaging-maximum", PHASE, producers(None));
     scenario.tail = Some(consumers());
     let done = session.load(&scenario)?;
-    let mut metrics = done.throughput(Role::Tail, "tail_");
-    metrics.extend(throughput::metrics(&done));
-    session.row(PHASE, &format!("{LOAD}, closed loop"), metrics)?;
+    session.row(PHASE, &format!("{LOAD}, closed loop"), throughput::metrics(&done))?;
     session.delete_topics()?;
     backlog(session, rate)
 }
