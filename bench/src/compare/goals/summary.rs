@@ -44,27 +44,27 @@ const FIGURES: [Figure; 14] = [
     absolute("device bytes per produced byte", Goal::DeviceBytes, "device_bytes_per_byte", ["≤ 1.3", "≤ 1.15"]),
 ];
 
-/// The table in markdown, or nothing if the results have no goal.
+/// The table in markdown, or nothing if the results have none of its figures.
 pub(in crate::compare) fn summary(lines: &[Line]) -> String {
     let systems = systems(lines);
-    if systems.is_empty() {
-        return String::new();
-    }
-    let mut out = format!(
-        "\n### Goals\n\n| | {} | goal: durable | goal: write caching |\n|---|---|---|{}\n",
-        systems.join(" | "),
-        "---|".repeat(systems.len())
-    );
+    let mut rows = String::new();
     for figure in &FIGURES {
         let cells: Vec<Option<String>> = systems.iter().map(|system| figure.cell(lines, system)).collect();
         if cells.iter().any(Option::is_some) {
             let cells: Vec<&str> = cells.iter().map(|cell| cell.as_deref().unwrap_or("–")).collect();
             let divisor = if figure.is_ratio { " ÷ kafka" } else { "" };
             let [durable, cached] = figure.targets;
-            let _ = writeln!(out, "| {}{divisor} | {} | {durable} | {cached} |", figure.label, cells.join(" | "));
+            let _ = writeln!(rows, "| {}{divisor} | {} | {durable} | {cached} |", figure.label, cells.join(" | "));
         }
     }
-    out
+    if rows.is_empty() {
+        return rows;
+    }
+    format!(
+        "\n### Goals\n\n| | {} | goal: durable | goal: write caching |\n|---|---|---|{}\n{rows}",
+        systems.join(" | "),
+        "---|".repeat(systems.len())
+    )
 }
 
 /// The systems with a goal's row or failure, except Kafka, which is the divisor.
