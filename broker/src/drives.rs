@@ -2,6 +2,7 @@
 //! whose segments or write-ahead log were on that drive are rebuilt on the others.
 
 mod mounts;
+pub mod wal_dir;
 
 use std::ffi::OsString;
 use std::fs;
@@ -40,7 +41,8 @@ pub fn refuse_misspelt_dirs(config: &Config) -> Result<(), String> {
     // A directory on an unmounted drive is not created either.
     let data_dirs = config.log_dirs.iter().filter(|dir| mounts.missing(dir).is_none()).map(|dir| ("log.dirs", dir));
     let audit_dir = config.audit.file_dir.iter().filter(|_| config.audit.file_enable);
-    for (key, dir) in data_dirs.chain(audit_dir.map(|dir| ("thalweg.audit.file.dir", dir))) {
+    let wal_dir = config.wal_dir.iter().map(|dir| ("thalweg.wal.dir", dir));
+    for (key, dir) in data_dirs.chain(wal_dir).chain(audit_dir.map(|dir| ("thalweg.audit.file.dir", dir))) {
         let Some(syntax) = ShellSyntax::find(&dir.to_string_lossy()) else { continue };
         let existing = dir.ancestors().find(|above| above.try_exists().unwrap_or(true));
         let to_create = existing.and_then(|above| dir.strip_prefix(above).ok()).unwrap_or(dir);

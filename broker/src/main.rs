@@ -106,7 +106,9 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
+    let linked = drives::wal_dir::find(&shared.config)?;
     cores::rehome(&shared)?;
+    drives::wal_dir::place(&shared.config, &linked)?;
     drives::note_mounts(&shared.config);
     let node = cores::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
     let ended = node.join();

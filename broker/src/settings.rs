@@ -18,6 +18,8 @@ const HEARTBEAT_TICKS: usize = 2;
 /// The tail cache, which keeps written records for readers, gets the memory budget divided by this.
 const TAIL_CACHE_SHARE: usize = 4;
 
+/// The pause after every few logs of a checkpoint, in which the drive serves the write-ahead log alone.
+const CHECKPOINT_PAUSE: Duration = Duration::from_millis(3);
 /// Bounds on the limit of open segment files per core.
 const SEGMENT_FILES_LEAST: usize = 16;
 const SEGMENT_FILES_MOST: usize = 4096;
@@ -44,6 +46,8 @@ pub fn store_config(config: &Config, core: usize, cores: usize) -> StoreConfig {
         open_files_max: (config.segment_files_max() / cores.max(1)).clamp(SEGMENT_FILES_LEAST, SEGMENT_FILES_MOST),
         log_config: log_config_unattached(config),
         flush_bytes: config.segment_flush_bytes,
+        unflushed_bytes: config.unwritten_bytes_max_per_core(),
+        checkpoint_pause: CHECKPOINT_PAUSE,
         direct_min_bytes: config.segment_direct_min_bytes,
         read_ahead_bytes: config.read_ahead_bytes,
         producer_id_expiration_ms: config.producer_id_expiration_ms(),
@@ -126,5 +130,7 @@ pub fn log_config(topic: &TopicConfig) -> LogConfig {
         min_compaction_lag_ms: topic.min_compaction_lag_ms,
         max_compaction_lag_ms: topic.max_compaction_lag_ms,
         delete_retention_ms: topic.delete_retention_ms,
+        // The other half is for the write itself.
+        write_delay_ms: topic.flush_ms / 2,
     }
 }

@@ -1,5 +1,6 @@
 //! Several real processes: forming a cluster, replicating, and going on when one is killed.
 
+mod caching;
 pub(crate) mod client;
 mod closest;
 mod controller;

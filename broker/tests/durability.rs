@@ -9,6 +9,7 @@ mod movers;
 mod no_room;
 mod recreated;
 mod rotten;
+mod wal_dir;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -18,6 +18,8 @@ pub(crate) enum Admission {
     RequestProgressReset,
     /// The follower asks for a reset of its progress, because it lacks entries that its node acknowledged.
     ResetProgress,
+    /// A receipt for this leader's entries.
+    Receipt,
 }
 
 impl Group {
@@ -52,11 +54,16 @@ impl Group {
         }
         let current = message.term.0 >= raft.term;
         match message.kind {
-            K::Heartbeat if current && message.commit.0 > raft.raft_log.last_index() => match self.may_lack_entries() {
-                true => Ok(Admission::RequestProgressReset),
-                false => Err("it commits what this node acknowledged but no longer has"),
-            },
+            K::Heartbeat if current && message.commit.0 > raft.raft_log.last_index() => {
+                match self.may_lack_entries() || message.commit <= self.torn_up_to {
+                    true => Ok(Admission::RequestProgressReset),
+                    false => Err("it commits what this node acknowledged but no longer has"),
+                }
+            }
             K::AppendResponse => self.admit_append_response(message),
+            K::Receipt if !self.is_leader() || message.term.0 != raft.term => Ok(Admission::Drop),
+            K::Receipt if message.index.0 > raft.raft_log.last_index() => Err("it has entries that were never sent"),
+            K::Receipt => Ok(Admission::Receipt),
             // This node requests votes only once its log is durable. Campaigning earlier is unsafe.
             K::VoteResponse | K::PreVoteResponse | K::TimeoutNow if !self.log_is_persisted() => Ok(Admission::Drop),
             K::Snapshot => match &message.snapshot {

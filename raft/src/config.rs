@@ -91,6 +91,8 @@ pub struct GroupRestore {
     /// The last entry whose data this replica has lost. The replica does not campaign until that entry is committed or
     /// replaced, because as leader it could not replicate it.
     pub unreadable: Option<(RaftIndex, Term)>,
+    /// The last entry that recovery dropped as torn. Corruption can look the same, so a leader may count on it.
+    pub torn_up_to: RaftIndex,
     /// The membership at `applied`, without the effect of `changes`.
     pub voters: Vec<u64>,
     pub learners: Vec<u64>,

@@ -147,6 +147,8 @@ pub(crate) fn peer_message(mut message: eraftpb::Message) -> Option<PeerMessage>
         reject_hint: RaftIndex(message.reject_hint),
         incarnation: Incarnation::ZERO,
         damaged: false,
+        wants_receipt: false,
+        may_defer: false,
         transfer: message.context == raft::CAMPAIGN_TRANSFER,
         entries: message.take_entries().into_iter().map(log_entry).collect(),
         snapshot,
@@ -169,6 +171,7 @@ pub(crate) fn library_message(message: PeerMessage) -> eraftpb::Message {
         PeerMessageKind::Snapshot => M::MsgSnapshot,
         PeerMessageKind::TransferLeader => M::MsgTransferLeader,
         PeerMessageKind::TimeoutNow => M::MsgTimeoutNow,
+        PeerMessageKind::Receipt => unreachable!("the library knows no receipts"),
     });
     made.from = message.from;
     made.to = message.to;

@@ -3,6 +3,7 @@
 //! - `flow.rs`: taking, persisting and applying readies;
 //! - `quiesce.rs`: stopping the ticks and heartbeats of an idle group;
 //! - `failover.rs`: staggered elections after the leader's node fails;
+//! - `receipts.rs`: what followers have in memory, for write caching;
 //! - `replacement.rs`: resetting the progress of a replica that replaced another;
 //! - `sole_voter.rs`: forced recovery from a lost majority.
 
@@ -10,6 +11,7 @@ mod failover;
 mod flow;
 mod open;
 pub(crate) mod quiesce;
+mod receipts;
 pub(crate) mod replacement;
 mod sole_voter;
 
@@ -33,6 +35,8 @@ pub(crate) struct Group {
     /// Readies that were taken and await a write, oldest first. The first always has `must_persist`, because a ready
     /// with nothing to wait for completes at once.
     unpersisted: VecDeque<Unpersisted>,
+    /// The number of those that change the term or the vote.
+    unpersisted_terms: usize,
     /// Committed entries that were handed out, but that the library does not count as applied yet. Oldest first.
     applying: VecDeque<Applying>,
     /// The highest commit index known to be durable.
@@ -55,8 +59,15 @@ pub(crate) struct Group {
     lost_log_term: u64,
     /// See [`crate::GroupRestore::unreadable`].
     unreadable: Option<(RaftIndex, Term)>,
+    /// See [`crate::GroupRestore::torn_up_to`].
+    pub(crate) torn_up_to: RaftIndex,
     quiescence: quiesce::Quiescence,
     failover: failover::Failover,
+    receipts: receipts::Receipts,
+    /// See [`crate::MultiRaft::delay_commit_notices`].
+    pub(crate) delays_commit_notices: bool,
+    /// The last entry that is not a batch.
+    last_raft_only: u64,
     pub(crate) is_dirty: bool,
 }
 
@@ -151,6 +162,7 @@ impl Group {
             || !self.released.is_empty()
             || !self.membership_changes.is_empty()
             || self.node.store().has_requests()
+            || self.unreported_receipt().is_some()
     }
 
     pub(crate) fn tick(&mut self) {
@@ -182,6 +194,7 @@ impl Group {
         self.apply_failover_delay();
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader {
+            raft.skip_bcast_commit(self.delays_commit_notices && self.last_raft_only <= raft.raft_log.committed);
             // tikv/raft-rs#557: 0.7.0 may leave `next_idx` at or below `matched`.
             for (_, progress) in raft.mut_prs().iter_mut() {
                 progress.next_idx = progress.next_idx.max(progress.matched + 1);

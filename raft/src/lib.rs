@@ -10,7 +10,7 @@
 //! 2. Call [`take_ready`](MultiRaft::take_ready) until it returns nothing. For each [`GroupReady`]:
 //!    1. Add `snapshot`, `entries` and `hard_state` to the write-ahead log, in this order. A snapshot replaces the
 //!       group's whole log. An entry at an existing index replaces that entry and all later ones. With `commit_only`,
-//!       `hard_state` needs no write of its own, and nothing waits for it.
+//!       `hard_state` needs no write of its own, and nothing waits for it. With `may_defer`, the write may wait.
 //!    2. Act on `role` at once. A new leader serves only after it has applied an entry of its own term.
 //!    3. Send `messages`, even before the write: this crate holds back those that depend on it.
 //!    4. Apply `committed` in order, before the next turn. `membership` reports each membership change, later than its
@@ -18,8 +18,8 @@
 //!    5. Start background work for `read_entries` and `snapshot_wanted`, and finish it with `entries_read` and
 //!       `set_snapshot`. Report the success or failure of a snapshot's transfer with
 //!       [`snapshot_sent`](MultiRaft::snapshot_sent): replication to that follower is paused until then.
-//! 3. Start the write. Once it is durable, call `persisted(group, number)` for each ready with `must_persist`, in the
-//!    order they were taken. The call does nothing for other readies. Then take readies again.
+//! 3. Start the write. Once it is durable, call `persisted(group, number)` for the last ready with `must_persist` that
+//!    it covers. The call does nothing for other readies. Then take readies again.
 //!
 //! Several readies of one group may be in flight. After a restart, the log must hold everything up to the last durable
 //! write, and nothing after a gap.

@@ -17,6 +17,9 @@ const FLAG_TRANSFER: u8 = 2;
 const FLAG_ENTRIES: u8 = 4;
 const FLAG_SNAPSHOT: u8 = 8;
 const FLAG_DAMAGED: u8 = 16;
+const FLAG_RECEIPT: u8 = 32;
+const FLAG_DEFER: u8 = 64;
+const FLAGS_UNKNOWN: u8 = 128;
 
 /// The Raft message types that are sent between nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -35,6 +38,8 @@ pub enum PeerMessageKind {
     TransferLeader = 10,
     /// The leader tells the target of a leadership transfer to campaign at once.
     TimeoutNow = 11,
+    /// A follower has the leader's log up to `index` in memory.
+    Receipt = 12,
 }
 
 impl PeerMessageKind {
@@ -51,6 +56,7 @@ impl PeerMessageKind {
             9 => Self::Snapshot,
             10 => Self::TransferLeader,
             11 => Self::TimeoutNow,
+            12 => Self::Receipt,
             value => return Err(MessageError::Unknown { what: "message kind", value }),
         })
     }
@@ -77,6 +83,10 @@ pub struct PeerMessage {
     pub transfer: bool,
     /// In a follower's response: its files lack records that it acknowledged. The application sets and reads this flag.
     pub damaged: bool,
+    /// In an append: the leader asks for a [`PeerMessageKind::Receipt`].
+    pub wants_receipt: bool,
+    /// In an append: the follower may defer the write of its entries.
+    pub may_defer: bool,
     /// Consecutive, the first at `index + 1`.
     pub entries: Vec<LogEntry>,
     pub snapshot: Option<PeerSnapshot>,
@@ -188,7 +198,7 @@ fn decode(
     }
     let kind = PeerMessageKind::from_wire(reader.u8()?)?;
     let flags = reader.u8()?;
-    if flags & !(FLAG_REJECT | FLAG_TRANSFER | FLAG_ENTRIES | FLAG_SNAPSHOT | FLAG_DAMAGED) != 0 {
+    if flags & FLAGS_UNKNOWN != 0 {
         return Err(MessageError::Unknown { what: "flags", value: flags });
     }
     let present = reader.u8()?;
@@ -210,6 +220,8 @@ fn decode(
         reject_hint: RaftIndex(number(5)?),
         incarnation: Incarnation(number(6)?),
         damaged: flags & FLAG_DAMAGED != 0,
+        wants_receipt: flags & FLAG_RECEIPT != 0,
+        may_defer: flags & FLAG_DEFER != 0,
         reject: flags & FLAG_REJECT != 0,
         transfer: flags & FLAG_TRANSFER != 0,
         entries: Vec::new(),
@@ -275,6 +287,8 @@ impl PeerMessage {
             reject_hint: RaftIndex::ZERO,
             transfer: false,
             damaged: false,
+            wants_receipt: false,
+            may_defer: false,
             entries: Vec::new(),
             snapshot: None,
         }
@@ -298,6 +312,8 @@ impl PeerMessage {
         bit(self.reject, FLAG_REJECT)
             | bit(self.transfer, FLAG_TRANSFER)
             | bit(self.damaged, FLAG_DAMAGED)
+            | bit(self.wants_receipt, FLAG_RECEIPT)
+            | bit(self.may_defer, FLAG_DEFER)
             | bit(!self.entries.is_empty(), FLAG_ENTRIES)
             | bit(self.snapshot.is_some(), FLAG_SNAPSHOT)
     }

@@ -108,6 +108,19 @@ impl MultiRaft {
         self.propose_entry(group, entry)
     }
 
+    /// Marks the batch that was just proposed at `index` as cached: the followers send receipts for it, and
+    /// [`GroupReady::received`] reports them. Returns whether this leader may defer its write.
+    pub fn cache(&mut self, group: GroupId, index: RaftIndex) -> bool {
+        // The proposal has made the group dirty.
+        self.groups.get_mut(&group).is_some_and(|it| it.note_cached(index))
+    }
+
+    /// Lets the commit of batches reach the followers with the next append or heartbeat. A message of its own, and its
+    /// response, would double the messages for a lone batch.
+    pub fn delay_commit_notices(&mut self, group: GroupId, delays: bool) {
+        let _closed_meanwhile = self.with(group, |it| it.delays_commit_notices = delays);
+    }
+
     /// Proposes to move the partition's log start to `offset`. Returns the entry's index and term.
     pub fn propose_log_start(
         &mut self,
@@ -175,10 +188,15 @@ impl MultiRaft {
                 it.woken_by(message.from);
                 Ok(())
             }
+            Ok(Admission::Receipt) => {
+                it.note_receipt(message.from, message.index);
+                Ok(())
+            }
             Err(reason) => Err(RaftError::BadMessage { group, from: message.from, reason }),
             Ok(Admission::Step) => {
                 let PeerMessage { kind, from, term, index, commit, .. } = message;
                 let is_quiesce = is_quiesce_message(&message);
+                it.note_message(&message);
                 match it.node.step(convert::library_message(message)) {
                     // The errors mean a response from a removed node, or a stale message.
                     Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
@@ -367,7 +385,10 @@ impl MultiRaft {
         let led_here = self.groups.iter().filter(|(_, it)| it.is_leader() && it.has_member(node));
         let led_here: Vec<GroupId> = led_here.map(|(group, _)| *group).collect();
         for group in led_here {
-            let _open = self.with(group, Group::wake);
+            let _open = self.with(group, |it| {
+                it.forget_receipt(node);
+                it.wake();
+            });
         }
         let led_there = self.groups.iter().filter(|(_, it)| !it.is_leader() && it.status().leader == Some(node));
         let led_there: Vec<GroupId> = led_there.map(|(group, _)| *group).collect();

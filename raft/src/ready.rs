@@ -74,6 +74,10 @@ pub struct GroupReady {
     pub commit_only: bool,
     /// False if nothing here needs to be durable: at most the commit index changed.
     pub must_persist: bool,
+    /// Write caching may defer the write of the entries. Otherwise the deferral of earlier entries ends, too.
+    pub may_defer: bool,
+    /// On a leader: all voters have the log up to this cached entry, at least in memory.
+    pub received: Option<RaftIndex>,
     /// Messages that may be sent before the write.
     pub messages: Vec<PeerMessage>,
     pub committed: Vec<LogEntry>,
@@ -97,6 +101,8 @@ impl GroupReady {
             hard_state: None,
             commit_only: false,
             must_persist: false,
+            may_defer: false,
+            received: None,
             messages: Vec::new(),
             committed: Vec::new(),
             membership: Vec::new(),

@@ -24,6 +24,8 @@ fn message(kind: PeerMessageKind, term: u64) -> PeerMessage {
         reject_hint: RaftIndex::ZERO,
         transfer: false,
         damaged: false,
+        wants_receipt: false,
+        may_defer: false,
         incarnation: Default::default(),
         entries: Vec::new(),
         snapshot: None,

@@ -57,6 +57,10 @@ pub(crate) struct GateGuard {
 }
 
 impl Gate {
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.inner.queue.borrow().len() > 1
+    }
+
     pub(crate) async fn pass(&self) -> GateGuard {
         let ticket = self.inner.next_ticket.replace(self.inner.next_ticket.get() + 1);
         self.inner.queue.borrow_mut().push_back((ticket, None));

@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
@@ -12,8 +13,8 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
-    AppendError, CompactionBudget, CoreLimits, CoreShared, Delivery, Held, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
+    CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef, LogStartError,
+    PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
 };
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -27,6 +28,7 @@ mod cores;
 mod damage;
 mod deleter;
 mod direct;
+mod flusher;
 mod migrate;
 mod move_log;
 mod open;
@@ -35,11 +37,13 @@ mod rehome;
 mod repair;
 mod retention;
 mod returned;
+mod room;
 mod scrub;
 mod set_aside;
 mod space;
 #[cfg(test)]
 mod tests;
+mod unlogged;
 
 pub use self::checkpoint_file::{CheckpointHead, inspect_checkpoint};
 pub use self::compaction::CompactionStats;
@@ -53,11 +57,14 @@ pub use self::rehome::{Lost, cores_on_full_drive, missing_cores, rehome};
 pub use self::returned::{forget_returned, put_aside, want_returned, with_returned};
 pub use self::scrub::ScrubBudget;
 pub use self::set_aside::Aside;
+pub use self::unlogged::{Urgency, WRITE_DELAY_MAX_MS};
 
 use self::compaction::Compactor;
 use self::deleter::Deleter;
-use self::direct::DirectWriter;
+use self::direct::DirectBytes;
+use self::room::Stalls;
 use self::scrub::Scrubber;
+use self::unlogged::Writer;
 
 /// The configuration of one core's store.
 #[derive(Clone, Debug)]
@@ -77,7 +84,11 @@ pub struct StoreConfig {
     pub log_config: LogConfig,
     /// A log is flushed once it has this many committed, unflushed bytes.
     pub flush_bytes: usize,
-    /// Batches from this size on are written directly to their segments, where their logs allow it.
+    /// Memory for the entries that are not in segments yet.
+    pub unflushed_bytes: usize,
+    /// The pause between the steps of a paced checkpoint.
+    pub checkpoint_pause: Duration,
+    /// A log's pending entries of this size are written directly to its segment, where the log allows it.
     pub direct_min_bytes: Option<usize>,
     /// The largest read-ahead for a sequential reader.
     pub read_ahead_bytes: usize,
@@ -109,6 +120,8 @@ impl Default for StoreConfig {
             open_files_max: CoreLimits::default().open_files_max,
             log_config: LogConfig::default(),
             flush_bytes: CoreLimits::default().flush_bytes,
+            unflushed_bytes: CoreLimits::default().unflushed_bytes,
+            checkpoint_pause: Duration::ZERO,
             direct_min_bytes: None,
             read_ahead_bytes: CoreLimits::default().read_ahead_bytes,
             producer_id_expiration_ms: 86_400_000,
@@ -127,6 +140,7 @@ impl StoreConfig {
         self.limits.unwrap_or(CoreLimits {
             open_files_max: self.open_files_max,
             flush_bytes: self.flush_bytes,
+            unflushed_bytes: self.unflushed_bytes,
             read_ahead_bytes: self.read_ahead_bytes,
             tail_cache_bytes: self.tail_cache_bytes,
             read_cache_bytes: self.read_cache_bytes,
@@ -155,13 +169,18 @@ struct Inner {
     owners_at_start: Owners,
     /// One checkpoint at a time.
     checkpointing: Gate,
-    direct: DirectWriter,
+    checkpoint_wanted: Signal,
+    direct: DirectBytes,
+    writer: Writer,
+    stalls: Stalls,
     deleter: Deleter,
     /// Wakes the deleter.
     removals: Signal,
     compactor: Compactor,
     scrubber: Scrubber,
     closing: Cell<bool>,
+    /// Wakes the clock when the store closes.
+    closed: Signal,
     /// Bytes appended since the write-ahead log's usage was last checked.
     unchecked_bytes: Cell<usize>,
     /// Bytes appended since the last free-space check.
@@ -205,38 +224,10 @@ impl Store {
         self.inner.all_logs()
     }
 
-    /// Appends to the group's log and to the write-ahead log.
-    ///
-    /// # Panics
-    /// When there is no such group, or the entry cannot follow: both are bugs of the caller.
-    pub fn persist_entry(&self, group: GroupId, entry: LogEntry) -> WalSequence {
-        self.try_persist_entry(group, entry).unwrap_or_else(|error| panic!("group {group}: {error}"))
-    }
-
-    /// Like [`Self::persist_entry`], for an entry from a peer.
-    ///
-    /// # Errors
-    /// When the entry cannot follow. Nothing is changed then.
-    ///
-    /// # Panics
-    /// When there is no such group.
-    pub fn try_persist_entry(&self, group: GroupId, entry: LogEntry) -> Result<WalSequence, AppendError> {
-        let (log, index, bytes) = (self.existing(group), entry.index, entry.data.len());
-        log.borrow_mut().try_append(entry.clone())?;
-        let goes_direct = self.inner.goes_direct(&log.borrow(), &entry);
-        let (wal, record) = (&self.inner.wal, WalRecord::Entry { group, entry });
-        let sequence = if goes_direct { wal.append_held(&record) } else { wal.append(&record) };
-        if goes_direct {
-            self.inner.direct.hold(&log, Held { index, sequence });
-        }
-        self.inner.note_appended(bytes);
-        Ok(sequence)
-    }
-
     /// # Panics
     /// When there is no such group.
     pub fn persist_hard_state(&self, group: GroupId, state: HardState) -> WalSequence {
-        self.existing(group).borrow_mut().hard_state = state;
+        self.logged(group).borrow_mut().hard_state = state;
         self.inner.wal.append(&WalRecord::HardState { group, state })
     }
 
@@ -246,7 +237,10 @@ impl Store {
     /// # Panics
     /// When there is no such group.
     pub fn note_commit(&self, group: GroupId, state: HardState) {
-        self.existing(group).borrow_mut().hard_state = state;
+        let log = self.existing(group);
+        // A follower can learn of a commit before its own copy is durable. Recovery must be free to drop that copy.
+        let state = HardState { commit: state.commit.min(log.borrow().last_logged()), ..state };
+        log.borrow_mut().hard_state = state;
         self.inner.wal.append_hint(&WalRecord::HardState { group, state });
     }
 
@@ -256,7 +250,7 @@ impl Store {
     /// # Panics
     /// When there is no such group.
     pub fn persist_members(&self, group: GroupId, from: RaftIndex, members: Bytes) -> WalSequence {
-        self.existing(group).borrow_mut().note_members(from, members.clone());
+        self.logged(group).borrow_mut().note_members(from, members.clone());
         self.inner.wal.append(&WalRecord::Members { group, from, members })
     }
 
@@ -280,7 +274,7 @@ impl Store {
         members: Bytes,
         producers: ProducerState,
     ) -> LogRef {
-        let old = self.existing(group);
+        let old = self.logged(group);
         assert!(
             old.borrow().commit < start.index,
             "group {group} has already committed snapshot index {}",
@@ -303,7 +297,7 @@ impl Store {
     /// # Panics
     /// When there is no such group.
     pub fn begin_incarnation(&self, group: GroupId, incarnation: Incarnation, term_min: Term, members: Bytes) {
-        let log = self.existing(group);
+        let log = self.logged(group);
         let mut log = log.borrow_mut();
         let term = term_min.max(log.hard_state.term.max(log.last_term()).next());
         let entry = LogEntry { index: log.last_index().next(), term, kind: EntryKind::Membership, data: members };
@@ -313,11 +307,12 @@ impl Store {
         self.inner.wal.append(&WalRecord::Incarnation { group, incarnation, entry });
     }
 
-    /// Waits until everything appended to the write-ahead log so far is durable.
+    /// Waits until all entries and records so far are durable.
     ///
     /// # Errors
     /// When the write-ahead log fails or closes.
     pub async fn sync(&self) -> Result<(), StorageError> {
+        self.inner.log_all_in_full();
         self.inner.wait_durable(self.inner.wal.last_appended()).await
     }
 
@@ -327,7 +322,7 @@ impl Store {
     /// # Panics
     /// When there is no such group.
     pub fn reset_log(&self, group: GroupId, dir: Option<PathBuf>) -> LogRef {
-        let old = self.existing(group);
+        let old = self.logged(group);
         let mut descriptor = old.borrow().descriptor_after_reset();
         descriptor.dir = dir.unwrap_or(descriptor.dir);
         let encoded = descriptor.encode();
@@ -366,6 +361,7 @@ impl Store {
     /// # Panics
     /// When the delivery is no longer wanted.
     pub fn install(&self, group: GroupId, delivery: Delivery, members: Bytes) -> LogRef {
+        self.logged(group);
         let log = delivery.install(members);
         self.inner.wal.append(&WalRecord::Installed { group, state: encode_installed(&log) });
         self.inner.replace_log(group, log)
@@ -385,6 +381,13 @@ impl Store {
             return Ok(None);
         }
         Ok(Some(self.inner.wal.append(&WalRecord::LogStart { group, log_start_offset: offset })))
+    }
+
+    /// The group's log, ready for a record other than an entry: the write-ahead log has all its entries.
+    fn logged(&self, group: GroupId) -> LogRef {
+        let log = self.existing(group);
+        self.inner.log_in_full(&mut log.borrow_mut());
+        log
     }
 
     fn existing(&self, group: GroupId) -> LogRef {
@@ -422,6 +425,7 @@ impl Store {
     /// Removes the replica. Its files are deleted in the background. Does nothing if the group is not on this core.
     pub fn remove(&self, group: GroupId) {
         let Some(log) = self.inner.logs.borrow_mut().remove(&group) else { return };
+        self.inner.log_in_full(&mut log.borrow_mut());
         log.borrow_mut().disk_state.removed = true;
         self.inner.shared.damages.forget(group);
         let sequence = self.inner.wal.append(&WalRecord::Remove { group });
@@ -458,7 +462,7 @@ impl Store {
         self.log(group).map(|log| log.borrow().evictable_up_to())
     }
 
-    /// Bytes of unflushed entries. They count toward the memory budget, together with `Wal::gathered_bytes`.
+    /// Bytes of unflushed entries. Their budget is `CoreLimits::unflushed_bytes`.
     pub fn unflushed_bytes(&self) -> usize {
         self.inner.shared.memory.unflushed_bytes.get()
     }
@@ -500,7 +504,7 @@ impl Inner {
             self.shared.set_disk_full(true);
         }
         if self.wants_checkpoint() {
-            self.shared.work.raise();
+            self.checkpoint_wanted.raise();
         }
         if self.wants_space_check() {
             self.space_check_wanted.raise();

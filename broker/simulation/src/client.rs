@@ -28,7 +28,7 @@ type Outcome = Result<(), ErrorCode>;
 
 pub(super) struct Client {
     pub(super) history: History,
-    id: ProducerId,
+    pub(super) id: ProducerId,
     transactional: bool,
     next_sequence: i32,
     /// The highest leader epoch seen. The producer never returns to an earlier leader.
@@ -152,15 +152,13 @@ impl Client {
                 let appended = partition.lead_append(host, BytesMut::from(bytes.as_ref()));
                 return Ok(appended.is_ok().then(|| (offset, partition.await_all())));
             }
-            What::Batch { bytes, .. } => {
-                match partition.produce(host, Sent { records: bytes, acks: -1, guard: None, checked: None }, now) {
-                    Produced::Pending(appended, receiver) => {
-                        host.store.wal().flush();
-                        return Ok(Some((appended.base_offset.0, receiver)));
-                    }
-                    Produced::Rejected(rejection) => rejection.code,
+            What::Batch { bytes, .. } => match partition.produce(host, Sent::new(bytes), now) {
+                Produced::Pending(appended, receiver) => {
+                    host.store.wal().flush();
+                    return Ok(Some((appended.base_offset.0, receiver)));
                 }
-            }
+                Produced::Rejected(rejection) => rejection.code,
+            },
             What::End(marker) => {
                 let end = EndRequest {
                     producer: self.id,

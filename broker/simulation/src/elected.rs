@@ -53,7 +53,7 @@ fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i
     let mut builder = BatchBuilder::new().with_producer(ProducerId(1), ProducerEpoch(0), sequence);
     builder.push(BEGIN, None, Some(b"one"), &[]).unwrap();
     let records = builder.build().unwrap().freeze();
-    match partition.produce(core, Sent { records: &records, acks: -1, guard: None, checked: None }, BEGIN) {
+    match partition.produce(core, Sent::new(&records), BEGIN) {
         Produced::Pending(appended, _) => Ok(appended.base_offset.0),
         Produced::Rejected(rejection) => Err(rejection.code),
     }

@@ -51,10 +51,12 @@ pub(super) enum Fault {
     TrustedSeats,
     /// A migration needs space for the list of owners when it can no longer turn back.
     UnstagedOwners,
+    /// A cached batch is acknowledged when a majority has received it.
+    MajorityReceipts,
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 25] = [
+const ALL: [Fault; 27] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -76,6 +78,8 @@ const ALL: [Fault; 25] = [
     Fault::IgnoredGenerations,
     Fault::TrustedSeats,
     Fault::UnstagedOwners,
+    Fault::MajorityReceipts,
+    Fault::Storage(PlantedBug::ConfirmedReferences),
     Fault::Storage(PlantedBug::UncheckedHeaders),
     Fault::Storage(PlantedBug::UncheckedIndexes),
     Fault::Storage(PlantedBug::UncheckedShipments),
@@ -107,6 +111,8 @@ impl Fault {
             Self::IgnoredGenerations => &["raft group 0 rejected a message", "commits something else"],
             Self::TrustedSeats => &["votes as a founder again"],
             Self::UnstagedOwners => &["owners.next"],
+            Self::MajorityReceipts => &["is lost, although only"],
+            Self::Storage(PlantedBug::ConfirmedReferences) => &["starts with damage"],
             Self::Storage(PlantedBug::UncheckedHeaders | PlantedBug::UncheckedIndexes) => {
                 &["serves", "commits something else"]
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use thalweg_broker::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
+use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::RaftIndex;
 
 use super::client::Client;
@@ -201,7 +202,25 @@ impl Run {
                 }
                 process.report(&mut self.model)?;
             }
-            self.model.concludes(History { group, incarnation: info.recovery.incarnation })?;
+            let history = History { group, incarnation: info.recovery.incarnation };
+            self.model.concludes(history)?;
+            self.check_truncations(history)?;
+        }
+        Ok(())
+    }
+
+    /// A consumer that has read a lost cached batch learns of the truncation from its epoch (KIP-320).
+    fn check_truncations(&mut self, history: History) -> Verdict {
+        let Some(partition) = self.leader(history.group).and_then(|core| core.partition(history.group)) else {
+            return Ok(());
+        };
+        for (epoch, end) in self.model.lost(history) {
+            self.model.seen.note(Count::LostCached);
+            let partition = partition.borrow();
+            // An offset before the log start is out of range.
+            if end > partition.log_start_offset().0 && partition.divergence(epoch, KafkaOffset(end)).is_none() {
+                return Err(format!("{history:?} hides the loss of the batch before {end} of epoch {epoch}"));
+            }
         }
         Ok(())
     }

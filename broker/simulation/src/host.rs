@@ -37,6 +37,10 @@ impl Host for SimCore {
         self.replicas.raft.borrow_mut().propose(group, batch)
     }
 
+    fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
+        self.replicas.raft.borrow_mut().cache(group, index)
+    }
+
     fn store(&self) -> &Store {
         &self.store
     }
@@ -255,14 +259,14 @@ impl SimCore {
         let uncommitted =
             log.entries_in_memory().filter(|entry| entry.index > log.commit_index() && entry.kind == EntryKind::Batch);
         let batches = uncommitted.map(|entry| entry.data.clone()).collect();
-        self.observe(Observation::Closed(History::of(&log), log.high_watermark().0, batches));
+        self.observe(Observation::Closed(History::of(&log), log.committed_offset().0, batches));
     }
 
     fn note_applied(&self, group: GroupId, committed: &[LogEntry]) {
         let log = self.store.log(group).unwrap();
         let history =
             if group == GROUP { History::of_metadata(self.generations.own()) } else { History::of(&log.borrow()) };
-        let high_watermark = log.borrow().high_watermark().0;
+        let high_watermark = log.borrow().committed_offset().0;
         // Raft's copy of a batch that was unreadable at the start holds zeros.
         let entries = committed.iter().filter_map(|entry| log.borrow().sendable(entry)).collect();
         self.observe(Observation::Committed(history, entries, high_watermark));

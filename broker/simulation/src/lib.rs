@@ -7,7 +7,7 @@
 //! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` has the controller's group |
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing drives, corruption and lost majorities |
-//! | checks | `model` after every step, `healing` at the end; `faults` has the planted bugs that the checks must find |
+//! | checks | `model` after every step, with `caching` for write caching, `healing` at the end; `faults` has the planted bugs that the checks must find |
 //! | runs | `run` is one run, `seeds` chooses the seeds, `seen` counts the rare events |
 //!
 //! ```text
@@ -17,6 +17,7 @@
 #![cfg(test)]
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
+mod caching;
 mod client;
 mod clock;
 mod committer;

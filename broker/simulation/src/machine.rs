@@ -44,6 +44,8 @@ pub(super) struct Machine {
     pub(super) lineage: Option<Lineage>,
     pub(super) directory: Uuid,
     pub(super) disk: SimDisk,
+    /// A bit of this disk was flipped.
+    pub(super) is_corrupted: bool,
     pub(super) room: Room,
     /// The number of the process whose drive was full at the last check.
     pub(super) was_full_in: Option<u64>,
@@ -64,6 +66,7 @@ impl Machine {
             lineage: None,
             directory: Uuid::nil(),
             disk: SimDisk::new(0),
+            is_corrupted: false,
             room: Room::Plenty,
             was_full_in: None,
             seed,
@@ -77,6 +80,7 @@ impl Machine {
     pub(super) fn wipe(&mut self, random: &mut SimRandom) {
         self.live = None;
         self.lineage = None;
+        self.is_corrupted = false;
         self.directory = Uuid::from_u64_pair(random.below(u64::MAX), random.below(u64::MAX));
         self.disk = SimDisk::new(random.below(u64::MAX));
         (self.room, self.was_full_in) = (Room::Plenty, None);
@@ -159,7 +163,12 @@ impl Machine {
         let Some(birth) = self.birth() else { return Ok(()) };
         tracing::info!(node = %self.node, lineage = ?birth.lineage, "a process starts");
         match Process::start(birth, &self.disk, self.clock.read()) {
-            Ok(process) => self.live = Some(process),
+            Ok(process) => {
+                let damaged: Vec<_> = process.cores.iter().flat_map(|core| core.store.damaged()).collect();
+                let is_harmed = self.is_corrupted || self.has_lost_drive();
+                assert!(damaged.is_empty() || is_harmed, "host {} starts with damage: {damaged:?}", self.node);
+                self.live = Some(process);
+            }
             Err(error) if error.is_disk_full() || matches!(error, StorageError::SyncFailed { .. }) => {
                 tracing::warn!(node = %self.node, %error, "a process does not start");
             }

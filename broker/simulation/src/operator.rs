@@ -137,6 +137,10 @@ impl Operator {
         let mut configs = cleanups[usize::try_from(random.below(choices)).unwrap()].configs(segment_bytes);
         let replicas_min = if hazards.loses_disks { replicas.len() as u64 } else { 1 };
         configs.insert("min.insync.replicas".to_owned(), (1 + random.below(replicas_min)).to_string());
+        if random.one_in(3) {
+            configs.insert("thalweg.write.caching".to_owned(), "true".to_owned());
+            configs.extend(random.one_in(4).then(|| ("flush.messages".to_owned(), "5".to_owned())));
+        }
         if hazards.loses_majorities && !hazards.loses_controller && random.one_in(2) {
             configs.insert("unclean.leader.election.enable".to_owned(), "true".to_owned());
         }

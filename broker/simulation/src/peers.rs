@@ -9,7 +9,7 @@ use thalweg_broker::replication::recovery::{Holding, holding};
 use thalweg_broker::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
 use thalweg_model::metadata::{Broker, Command, Generation};
 use thalweg_protocol::NodeId;
-use thalweg_raft::{PeerMessage, raft_id};
+use thalweg_raft::{PeerMessage, PeerMessageKind, raft_id};
 use thalweg_raft_types::GroupId;
 
 use super::clock::Reading;
@@ -37,6 +37,7 @@ impl Process {
         for core in &self.cores {
             core.note_ended(&ended);
             core.replicas.raft.borrow_mut().tick();
+            core.store.check_deadlines();
             core.tick_shards();
             if clock.ticks.is_multiple_of(PERIOD_TICKS) {
                 core.do_periodic_work();
@@ -184,6 +185,10 @@ impl SimCore {
             && let Some(history) = self.history(group)
         {
             message.incarnation = history.incarnation;
+        }
+        if self.birth.fault == Fault::MajorityReceipts && message.kind == PeerMessageKind::Receipt {
+            let forged = self.others().into_iter().map(|node| PeerMessage { from: raft_id(node), ..message.clone() });
+            forged.for_each(|receipt| _ = messages::receive(self, group, receipt));
         }
         let received = messages::receive(self, group, message);
         received.map_err(|error| format!("host {} rejects a message of host {from}: {error}", self.birth.node))

@@ -231,8 +231,10 @@ impl SimCore {
                     }
                     _ => {}
                 }
-                self.touch(ready.group);
+                let group = ready.group;
+                self.touch(group);
                 ready::act(self, self.with_planted_fault(ready));
+                self.observe_exposed(group);
             }
             if self.birth.fault == Fault::SkippedFsync {
                 ready::note_persisted(self, self.store.wal().last_appended());
@@ -350,7 +352,7 @@ impl Process {
     fn spawn_background(&self, core: &SimCore) {
         let (wal, writer) = (core.store.wal().clone(), core.clone());
         core.spawn(async move { wal.run().await.unwrap() });
-        core.spawn(async move { _ = writer.survive(writer.store.run_direct_appends().await) });
+        core.spawn(async move { _ = writer.survive(writer.store.run_appends().await) });
         core.spawn(core.clone().run_reconciliation(self.cores.clone()));
         core.spawn(members::run(core.clone()));
         if core.birth.fault != Fault::UnrestoredReplicas {

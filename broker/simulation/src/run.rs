@@ -97,6 +97,7 @@ impl Run {
     fn step(&mut self) -> Verdict {
         self.steps += 1;
         let at = self.below(HOSTS.len());
+        self.crash_while_cached(at)?;
         // Disturbances are rare enough to leave time for an election between two.
         match self.random.below(1000) {
             0..340 if self.random.below(5) < self.machines[at].clock.speed => self.tick(at),
@@ -357,6 +358,10 @@ impl Run {
 
     /// A producer turns to a host that serves its partition, or sometimes to any.
     pub(super) fn produce(&mut self, client: &mut Client) -> Verdict {
+        if self.model.may_lose(client.history, client.id) {
+            // A real producer starts over with another epoch.
+            *client = self.new_client(client.history);
+        }
         let group = client.history.group;
         let core = |at: usize| Some((at, self.machines[at].live.as_ref()?.owner(group).clone()));
         let live: Vec<_> = (0..HOSTS.len()).filter_map(core).collect();

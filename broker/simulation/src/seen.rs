@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Count {
     Acknowledged,
+    /// Times that a leader served cached batches before their commit.
+    Exposures,
+    /// Cached batches that the crashes of a majority lost.
+    LostCached,
     Crashes,
     /// Writes that were still in flight when the next process started.
     LateWrites,
@@ -45,7 +49,9 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 28] = [
+const RATES_MIN: [(Count, usize); 30] = [
+    (Count::Exposures, 200),
+    (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
     (Count::Crashes, 200),
     (Count::LateWrites, 25),

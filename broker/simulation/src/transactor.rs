@@ -170,7 +170,7 @@ impl Transactor {
                     let Some(core) = cores.iter().find(|core| core.serves(part.group)) else { continue };
                     let Some(partition) = core.partition(part.group) else { continue };
                     let (records, now) = (batch(producer), core.clock.get().wall);
-                    let sent = Sent { records: &records, acks: -1, guard: None, checked: None };
+                    let sent = Sent::new(&records);
                     match partition.borrow_mut().produce(core, sent, now) {
                         Produced::Pending(appended, answer) => part.waits = Some((appended.base_offset.0, answer)),
                         // It was fenced meanwhile.

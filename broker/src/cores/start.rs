@@ -130,7 +130,8 @@ where
 
 /// The main function of a core. Only the first core receives `first`.
 async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>, first: Option<(Listeners, Guest)>) {
-    let drives: Vec<_> = shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone()))).collect();
+    let drives: Vec<_> =
+        shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone())).await;
     let (mesh, receivers) = Mesh::new(id, ends);
     let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));

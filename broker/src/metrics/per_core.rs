@@ -86,7 +86,7 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
     series.add(Metric::request_memory_bytes, id, of_requests.iter().map(|(_, used, _)| used).sum::<usize>());
     let others = [
         ("fetches", budgets.fetches.held_bytes(), budgets.fetches.total_bytes()),
-        ("unwritten", store.wal().gathered_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
+        ("unwritten", store.unflushed_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
         ("tail_cache", store.cached_bytes(), store.limits().tail_cache_bytes),
         ("read_cache", store.read_cache_bytes(), store.limits().read_cache_bytes),
     ];

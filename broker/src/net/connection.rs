@@ -289,7 +289,6 @@ async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
         &core.budgets.small_requests
     };
     let permit = budget.take(length).await;
-    core.wait_for_room().await;
     client.frame_began.set(began.map(|_| Instant::now()));
     permit
 }

@@ -19,6 +19,10 @@ use super::session::{Handshake, Session};
 /// The timeout for sending the final TLS alert. It fits in the socket buffer unless the remote side stopped reading.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(500);
 
+/// The most that TLS adds to a record's 16 KiB of plaintext.
+const RECORD_OVERHEAD_BYTES: usize = 2048 + 5;
+const RECORD_MAX_BYTES: usize = (16 << 10) + RECORD_OVERHEAD_BYTES;
+
 /// A connection on this core. Clones share the connection.
 #[derive(Clone)]
 pub(crate) enum Transport {
@@ -179,8 +183,13 @@ impl Secured {
             if received == room || (received > 0 && !whole) {
                 return Ok(received);
             }
-            let room = (room - received).clamp(IDLE_READ_BYTES, READ_BUFFER_BYTES);
-            let (length, encrypted) = self.stream.receive(BytesMut::with_capacity(room), room, false).await;
+            // The session holds less than a record, so this much ciphertext is certain to come.
+            let certain = if whole { (room - received).saturating_sub(RECORD_MAX_BYTES) } else { 0 };
+            let (room, is_certain) = match certain >= IDLE_READ_BYTES {
+                true => (certain, true),
+                false => ((room - received + RECORD_OVERHEAD_BYTES).clamp(IDLE_READ_BYTES, READ_BUFFER_BYTES), false),
+            };
+            let (length, encrypted) = self.stream.receive(BytesMut::with_capacity(room), room, is_certain).await;
             if length? == 0 {
                 return Ok(received);
             }

@@ -8,7 +8,7 @@ use thalweg_protocol::records::{BatchHeader, ProduceRejection, TimestampType, Va
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
-use thalweg_storage::types::WalSequence;
+use thalweg_storage::store::Urgency;
 
 use super::{Ack, Completion, Host, Partition, Role, WrittenAck};
 
@@ -25,6 +25,24 @@ pub struct Sent<'a> {
     pub guard: Option<Guard>,
     /// The validation result, if another thread has already validated the records.
     pub checked: Option<Box<Checked>>,
+    pub admitted: Admitted,
+}
+
+/// How a batch reached its partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admitted {
+    FromClient,
+    /// The broker's own records are never cached.
+    FromBroker,
+    /// Its request timed out while it waited for memory. It is refused.
+    Never,
+}
+
+impl<'a> Sent<'a> {
+    /// A client's batch with acks=all.
+    pub const fn new(records: &'a Bytes) -> Self {
+        Self { records, acks: ALL, guard: None, checked: None, admitted: Admitted::FromClient }
+    }
 }
 
 pub type Checked = Result<ValidBatch, ProduceRejection>;
@@ -40,7 +58,7 @@ pub struct Appended {
 
 /// The outcome of producing a batch.
 pub enum Produced {
-    /// The batch was appended. The receiver resolves once it is committed, or with acks=1 once it is durable here.
+    /// The batch was appended. The receiver resolves once its `acks` are satisfied.
     Pending(Appended, oneshot::Receiver<Result<(), ErrorCode>>),
     Rejected(ProduceRejection),
 }
@@ -57,8 +75,8 @@ pub enum AppendError {
 impl Partition {
     /// Validates and appends this partition's records from a Produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: TimestampMs) -> Produced {
-        let Sent { records, acks, guard, checked } = sent;
-        if let Err(rejection) = self.check_writable(core, acks) {
+        let Sent { records, acks, guard, checked, admitted } = sent;
+        if let Err(rejection) = self.check_writable(core, acks).and_then(|()| self.check_memory(core, admitted)) {
             return self.turn_away(records, now, rejection);
         }
         if self.verifications.is_forgotten(guard) {
@@ -94,7 +112,8 @@ impl Partition {
         };
         let bytes = valid.bytes.len() as u64;
         let base_offset = self.log.borrow().next_offset();
-        if let Err(error) = self.lead_append(core, valid.bytes) {
+        let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now);
+        if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, &error.to_string()));
         }
@@ -104,8 +123,13 @@ impl Partition {
         self.turned_away.forget(valid.header.producer_id);
         core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
+        if is_cached && acks != ALL {
+            let (sender, receiver) = oneshot::channel();
+            let _ = sender.send(Ok(()));
+            return Produced::Pending(appended, receiver);
+        }
         if acks == LEADER {
-            return Produced::Pending(appended, self.await_written(core.store().wal().last_appended()));
+            return Produced::Pending(appended, self.await_written());
         }
         let end = self.log.borrow().next_offset();
         Produced::Pending(appended, self.await_acks(acks, end))
@@ -153,6 +177,17 @@ impl Partition {
         Ok(())
     }
 
+    fn check_memory(&self, core: &impl Host, admitted: Admitted) -> Result<(), ProduceRejection> {
+        if core.store().is_stalled(&self.log.borrow()) {
+            let why = "the followers have stopped acknowledging, and the leader has no memory for more records";
+            return Err(rejection(ErrorCode::NotEnoughReplicas, why));
+        }
+        match admitted {
+            Admitted::Never => Err(rejection(ErrorCode::RequestTimedOut, "the leader has no memory for more records")),
+            Admitted::FromClient | Admitted::FromBroker => Ok(()),
+        }
+    }
+
     /// The verification state of the batch's producer, which is kept outside the log.
     pub(super) fn claim(&self, core: &impl Host, header: &BatchHeader, guard: Option<Guard>) -> Claim {
         let claim = self.verifications.claim(header.producer_id, guard);
@@ -164,14 +199,30 @@ impl Partition {
     ///
     /// The entry goes into the log at once, before Raft returns it at the end of the turn. The next batch depends on
     /// its offsets and its producer's sequence.
-    pub fn lead_append(&mut self, core: &impl Host, mut batch: BytesMut) -> Result<(RaftIndex, Term), AppendError> {
+    pub fn lead_append(&mut self, core: &impl Host, batch: BytesMut) -> Result<(RaftIndex, Term), AppendError> {
+        self.propose_batch(core, batch, None)
+    }
+
+    /// `cached_at` is the time of the append, if the batch is cached.
+    fn propose_batch(
+        &mut self,
+        core: &impl Host,
+        mut batch: BytesMut,
+        cached_at: Option<TimestampMs>,
+    ) -> Result<(RaftIndex, Term), AppendError> {
         let (Role::Leader(term) | Role::Elected(term)) = self.role else { return Err(AppendError::NotLeader) };
         stamp(&mut batch, self.log.borrow().next_offset(), term.leader_epoch());
         let data = batch.freeze();
         let (index, proposed_in) = core.propose(self.group, data.clone())?;
         assert_eq!(proposed_in, term, "a proposal was accepted in another term than this partition leads in");
         self.note_traffic(data.len());
-        core.store().persist_entry(self.group, LogEntry { index, term, kind: EntryKind::Batch, data });
+        cached_at.into_iter().for_each(|now| self.cached.push(index, now));
+        let urgency =
+            if cached_at.is_some() && core.cache(self.group, index) { Urgency::Deferred } else { Urgency::Now };
+        let entry = LogEntry { index, term, kind: EntryKind::Batch, data };
+        if let Err(error) = core.store().try_persist_entry(self.group, entry, urgency) {
+            panic!("group {}: {error}", self.group);
+        }
         Ok((index, term))
     }
 
@@ -182,14 +233,22 @@ impl Partition {
         }
     }
 
+    /// Records in `completion` when the entries so far are durable here, if the write-ahead log does not tell.
+    pub(crate) fn time_write(&mut self, completion: &Completion) {
+        let (index, stamp) = (self.log.borrow().last_index(), Some(completion.stamp()));
+        match self.written_acks.back_mut().filter(|ack| ack.index == index && ack.stamp.is_none()) {
+            Some(ack) => ack.stamp = stamp,
+            None => self.written_acks.push_back(WrittenAck { index, sender: None, stamp }),
+        }
+    }
+
     /// Resolves once everything appended so far is committed.
     pub fn await_all(&mut self) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let end = self.log.borrow().next_offset();
         self.await_commit(end, None)
     }
 
-    /// Resolves once the high watermark reaches `end` and `min.insync.replicas` replicas hold the entry `index`, if
-    /// given.
+    /// Resolves as [`Ack`] describes.
     fn await_commit(&mut self, end: KafkaOffset, index: Option<RaftIndex>) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
         let ack = Ack { end, index, sender, stamp: None };
@@ -201,10 +260,10 @@ impl Partition {
         receiver
     }
 
-    /// Resolves once the WAL record `sequence`, which holds a batch of this partition, is durable.
-    fn await_written(&mut self, sequence: WalSequence) -> oneshot::Receiver<Result<(), ErrorCode>> {
-        let (sender, receiver) = oneshot::channel();
-        self.written_acks.push_back(WrittenAck { sequence, sender });
+    /// Resolves once the last entry is durable here.
+    fn await_written(&mut self) -> oneshot::Receiver<Result<(), ErrorCode>> {
+        let ((sender, receiver), index) = (oneshot::channel(), self.log.borrow().last_index());
+        self.written_acks.push_back(WrittenAck { index, sender: Some(sender), stamp: None });
         receiver
     }
 
@@ -215,7 +274,7 @@ impl Partition {
     }
 
     /// A duplicate batch gets its original result once it is committed. acks=1 also waits for the commit, because the
-    /// batch's WAL record is unknown at this point.
+    /// batch's index is unknown at this point.
     fn duplicate(&mut self, acks: i16, base_offset: KafkaOffset, end: KafkaOffset, timestamp: TimestampMs) -> Produced {
         let log_append_time = match self.rules.timestamp_type {
             TimestampType::LogAppendTime => timestamp,

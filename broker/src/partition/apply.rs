@@ -4,8 +4,7 @@ use thalweg_model::metadata::Leader;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft::{RoleChange, node_id};
-use thalweg_raft_types::{LogEntry, Term};
-use thalweg_storage::types::WalSequence;
+use thalweg_raft_types::{LogEntry, RaftIndex, Term};
 
 use super::in_sync::Replication;
 use super::{Ack, Partition, Role};
@@ -21,6 +20,7 @@ impl Partition {
             self.announced_start = KafkaOffset::ZERO;
         }
         self.verifications.forget();
+        self.forget_cached();
         let led_in = self.leads().then(|| self.leader_epoch());
         self.role = if change.is_leader() { Role::Elected(change.term) } else { Role::Follower };
         if self.role == Role::Follower {
@@ -66,19 +66,17 @@ impl Partition {
         }
     }
 
-    /// Resolves the acks=1 writes that are durable in the WAL, up to `durable`.
-    pub fn note_written(&mut self, durable: WalSequence) {
-        while self.written_acks.front().is_some_and(|ack| ack.sequence <= durable) {
-            if let Some(ack) = self.written_acks.pop_front() {
-                // The connection may be gone.
-                let _ = ack.sender.send(Ok(()));
-            }
-        }
+    /// Resolves the writes that wait for this replica's drive. `persisted` gives the last entry that is durable here.
+    pub fn note_written(&mut self, persisted: impl FnOnce() -> RaftIndex) {
+        let persisted = if self.written_acks.is_empty() { return } else { persisted() };
+        let written = self.written_acks.drain(..self.written_acks.partition_point(|ack| ack.index <= persisted));
+        // The connection may be gone.
+        written.filter_map(|ack| ack.sender).for_each(|sender| _ = sender.send(Ok(())));
     }
 
     /// The result of an ack, or `None` while it is pending. `min.insync.replicas` may require more than a majority.
     pub(super) fn fate(&self, ack: &Ack) -> Option<Result<(), ErrorCode>> {
-        if ack.end > self.high_watermark() {
+        if ack.end > if ack.index.is_some() { self.high_watermark() } else { self.committed_offset() } {
             return None;
         }
         match ack.index {
@@ -94,13 +92,19 @@ impl Partition {
     pub fn apply(&mut self, committed: &[LogEntry]) {
         let Some(last) = committed.last() else { return };
         let before = self.high_watermark();
-        let high_watermark = self.log.borrow_mut().commit(last.index);
-        assert!(before <= high_watermark, "the high watermark of group {} went back", self.group);
+        self.log.borrow_mut().commit(last.index);
         if let Role::Elected(term) = self.role
             && last.term == term
         {
             self.role = Role::Leader(term);
         }
+        self.expose();
+        self.follow_high_watermark(before);
+    }
+
+    pub(super) fn follow_high_watermark(&mut self, before: KafkaOffset) {
+        let high_watermark = self.high_watermark();
+        assert!(before <= high_watermark, "the high watermark of group {} went back", self.group);
         self.answer_acks();
         if high_watermark > before {
             self.wake_watchers();

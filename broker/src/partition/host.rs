@@ -14,6 +14,9 @@ pub trait Host {
     /// # Errors
     /// Fails if this replica is not the leader, or if too much data is uncommitted.
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError>;
+    /// `MultiRaft::cache`.
+    fn cache(&self, group: GroupId, index: RaftIndex) -> bool;
+
     fn store(&self) -> &Store;
     /// Whether the coordinator must verify a transaction before it begins on a partition.
     fn verifies_transactions(&self) -> bool;
@@ -26,6 +29,10 @@ pub trait Host {
 impl<H: Host> Host for Rc<H> {
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
         self.as_ref().propose(group, batch)
+    }
+
+    fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
+        self.as_ref().cache(group, index)
     }
 
     fn store(&self) -> &Store {

@@ -1,6 +1,6 @@
 //! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
-//! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles), `read`
+//! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles), `caching`, `read`
 //! (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start` and `transaction` (markers and
 //! verification).
 //!
@@ -9,6 +9,7 @@
 
 mod append;
 mod apply;
+mod caching;
 mod followers;
 mod host;
 mod in_sync;
@@ -25,7 +26,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-pub use append::{AppendError, Appended, Checked, Produced, Sent};
+pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;
@@ -41,7 +42,6 @@ use thalweg_raft::Membership;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_reactor::Signal;
 use thalweg_storage::log::{DirectAppends, LogRef};
-use thalweg_storage::types::WalSequence;
 pub use verification::Beginning;
 
 use crate::settings;
@@ -64,12 +64,14 @@ pub struct Partition {
     is_recovering: bool,
     /// The minimum number of replicas that hold a committed entry.
     majority: usize,
+    voters: usize,
     role: Role,
     /// The leader, as known to this replica.
     leader: Leader,
     /// The epoch in which this replica last led, until a successor is known.
     resigned: Option<LeaderEpoch>,
     replication: in_sync::Replication,
+    cached: caching::Cached,
     /// See [`Self::note_announced_log_start`].
     announced_start: KafkaOffset,
     /// Writes that wait for the high watermark, in append order.
@@ -98,16 +100,18 @@ enum Role {
     Leader(Term),
 }
 
-/// Resolves once the WAL is durable up to `sequence`.
+/// Resolves once the entry at `index` is durable on this replica.
 struct WrittenAck {
-    sequence: WalSequence,
-    sender: oneshot::Sender<Result<(), ErrorCode>>,
+    index: RaftIndex,
+    sender: Option<oneshot::Sender<Result<(), ErrorCode>>>,
+    stamp: Option<Stamp>,
 }
 
 struct Ack {
-    /// The write is committed once the high watermark reaches this offset.
+    /// The offset after the write.
     end: KafkaOffset,
-    /// With acks=all: the last entry that `min.insync.replicas` replicas must hold.
+    /// With acks=all: the last entry that `min.insync.replicas` replicas must hold. The write then waits for the high
+    /// watermark, and otherwise for its commit.
     index: Option<RaftIndex>,
     sender: oneshot::Sender<Result<(), ErrorCode>>,
     stamp: Option<Stamp>,
@@ -128,10 +132,12 @@ impl Partition {
             replicas_expected: 1,
             is_recovering: false,
             majority: 1,
+            voters: 1,
             role: Role::Follower,
             leader: Leader { node: None, epoch: LeaderEpoch::NONE },
             resigned: None,
             replication: in_sync::Replication::default(),
+            cached: caching::Cached::default(),
             announced_start: KafkaOffset::ZERO,
             acks: VecDeque::new(),
             written_acks: VecDeque::new(),
@@ -151,6 +157,7 @@ impl Partition {
         self.config = config.topic_config(&topic.configs);
         // Kafka's `Partition.effectiveMinIsr`.
         self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
+        self.config.write_caching &= !topic.internal;
         self.rules = self.config.batch_rules();
         self.log.borrow_mut().set_config(settings::log_config(&self.config));
         self.leadership = Arc::clone(&info.leadership);
@@ -204,6 +211,7 @@ impl Partition {
             [] => 0,
             outgoing => majority(outgoing),
         });
+        self.voters = members.voters.len();
         let allowed = if self.group == GroupId::CONTROLLER {
             // The controller applies its entries from memory, so all of them must be in memory after a restart.
             DirectAppends::Never
@@ -272,6 +280,11 @@ impl Partition {
         self.log.borrow().high_watermark()
     }
 
+    /// The offset after the committed records. The high watermark is higher only with write caching.
+    pub fn committed_offset(&self) -> KafkaOffset {
+        self.log.borrow().committed_offset()
+    }
+
     pub fn log_start_offset(&self) -> KafkaOffset {
         self.log.borrow().log_start_offset()
     }
@@ -298,7 +311,7 @@ impl Partition {
 
     /// Replaces the log after a snapshot was installed.
     pub fn replace_log(&mut self, log: LogRef) {
-        assert!(self.high_watermark() <= log.borrow().high_watermark(), "a snapshot of group {} is old", self.group);
+        assert!(self.committed_offset() <= log.borrow().high_watermark(), "a snapshot of group {} is old", self.group);
         self.log = log;
         self.wake_watchers();
     }
@@ -306,13 +319,14 @@ impl Partition {
     /// Fails pending writes and wakes waiting fetches when the replica leaves this core.
     pub fn close(&mut self) {
         self.role = Role::Follower;
+        self.forget_cached();
         self.fail_acks(ErrorCode::UnknownTopicOrPartition);
         self.wake_watchers();
     }
 
     fn fail_acks(&mut self, code: ErrorCode) {
         let waiting = self.acks.drain(..).map(|ack| ack.sender);
-        for sender in waiting.chain(self.written_acks.drain(..).map(|ack| ack.sender)) {
+        for sender in waiting.chain(self.written_acks.drain(..).filter_map(|ack| ack.sender)) {
             let _ = sender.send(Err(code));
         }
     }

@@ -36,6 +36,8 @@ pub(crate) fn append(first: u64, data: &[Bytes]) -> PeerMessage {
         reject_hint: RaftIndex(0),
         transfer: false,
         damaged: false,
+        wants_receipt: false,
+        may_defer: false,
         incarnation: Default::default(),
         entries: entries.collect(),
         snapshot: None,

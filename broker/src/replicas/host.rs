@@ -32,6 +32,10 @@ impl Host for Core {
         self.propose(group, batch)
     }
 
+    fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
+        self.replicas.raft.borrow_mut().cache(group, index)
+    }
+
     fn store(&self) -> &Store {
         &self.store
     }

@@ -190,7 +190,9 @@ impl Core {
     }
 
     async fn park_replica(self: Rc<Self>, group: GroupId) -> Option<ParkedLog> {
-        self.or_fail(migration::park(&self, group, || self.may_migrate(group)).await)
+        // A batch that waits for memory here would be overtaken on the other core.
+        let is_allowed = || self.replicas.admission.is_idle() && self.may_migrate(group);
+        self.or_fail(migration::park(&self, group, is_allowed).await)
     }
 
     async fn resume_replica(self: Rc<Self>, group: GroupId) {

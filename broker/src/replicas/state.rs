@@ -6,10 +6,10 @@ use std::ops::Deref;
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
-use thalweg_reactor::Signal;
 use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
+use super::back_pressure::Admission;
 use super::migration::Migrations;
 use super::throttle::HeldAppends;
 use crate::partition::Stamp;
@@ -20,8 +20,7 @@ pub(crate) struct Replicas {
     set: ReplicaSet,
     /// The writes of Produce requests that are not durable yet, in WAL order.
     pub(crate) timed_writes: RefCell<VecDeque<(WalSequence, Stamp)>>,
-    /// Raised after a write of the WAL.
-    pub(crate) written: Signal,
+    pub(crate) admission: Admission,
     /// Appends that throttled followers have deferred.
     pub(crate) held_appends: HeldAppends,
     /// This core is renewing the registration of a node that was marked absent.
@@ -34,7 +33,7 @@ impl Replicas {
         Self {
             set: ReplicaSet::new(node, raft),
             timed_writes: RefCell::default(),
-            written: Signal::default(),
+            admission: Admission::default(),
             held_appends: HeldAppends::default(),
             is_registering: Cell::new(false),
             migrations: Migrations::new(store.owners_at_start().clone()),

@@ -1,7 +1,9 @@
 //! A turn processes the pending work of all of a core's Raft groups together, so that they share one WAL write.
 
+use std::pin::pin;
 use std::rc::Rc;
 
+use futures::future::{Either, select};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::types::WalSequence;
 
@@ -65,13 +67,12 @@ impl Core {
         ready::note_persisted(self, durable);
     }
 
-    /// Records when the entries appended so far become durable.
-    pub(crate) fn time_write(&self) -> Completion {
-        let (completion, wal) = (Completion::default(), self.store.wal());
+    /// Records in `completion` when the WAL's records so far become durable.
+    pub(crate) fn time_write(&self, completion: &Completion) {
+        let wal = self.store.wal();
         self.replicas.timed_writes.borrow_mut().push_back((wal.last_required(), completion.stamp()));
         // A duplicate batch needs no write.
         self.complete_timed_writes(wal.durable());
-        completion
     }
 
     fn complete_timed_writes(&self, durable: WalSequence) {
@@ -81,19 +82,21 @@ impl Core {
         }
     }
 
-    /// Runs a turn whenever a WAL write becomes durable.
+    /// Runs a turn whenever a write of the WAL, a direct append or a flush has finished.
     pub(crate) async fn run_persisted(self: Rc<Self>) {
         let mut seen = self.store.wal().durable();
         loop {
-            seen = match self.store.wal().wait_durable(seen).await {
+            let durable = match select(pin!(self.store.wal().wait_durable(seen)), pin!(self.store.changed())).await {
+                Either::Left((durable, _)) => durable,
+                Either::Right(_) => Ok(seen),
+            };
+            seen = match durable {
                 Ok(durable) => durable,
                 Err(_) if self.shared.is_stopping() => return,
                 Err(error) => self.storage_failed(&error),
             };
             self.note_persisted();
-            if self.has_room() {
-                self.replicas.written.raise();
-            }
+            self.replicas.admission.check(&self.store);
             // Raft also drops the entries that are in segments and that no cache needs.
             for (group, up_to) in self.store.take_evictable() {
                 self.replicas.raft.borrow_mut().evict(group, up_to);

@@ -44,6 +44,9 @@ pub fn open(host: &impl ReplicaHost, log: LogRef) {
     if let Some(members) = replicas.raft.borrow().membership(group) {
         partition.borrow_mut().set_members(&members);
     }
+    // The controller's followers act on commits, and so do followers that serve the consumers of their racks.
+    let has_waiting_followers = group == GroupId::CONTROLLER || host.settings().replica_selector_is_rack_aware;
+    replicas.raft.borrow_mut().delay_commit_notices(group, !has_waiting_followers);
     replicas.partitions.borrow_mut().insert(group, partition);
     if is_sole_voter(host, group) {
         campaign(host, group);
@@ -70,7 +73,7 @@ pub fn close(host: &impl ReplicaHost, group: GroupId) {
     host.notify(group, Event::Closed);
     replicas.raft.borrow_mut().close(group);
     // Ready numbers restart if the group is reopened.
-    replicas.unpersisted.borrow_mut().retain(|(_, of, _)| *of != group);
+    host.store().forget_waiters(group);
     replicas.restarts.borrow_mut().remove(&group);
     // The next turn sends the replica's final messages.
     replicas.turn.raise();
@@ -140,6 +143,7 @@ pub fn restore_of(
         votes_from,
         lost_log_term: log.descriptor().lost_log_term,
         unreadable: log.last_unread(),
+        torn_up_to: log.last_torn(),
         voters: members.voters,
         learners: members.learners,
         voters_outgoing: members.voters_outgoing,

@@ -155,9 +155,11 @@ fn may_have_forgotten_vote(host: &impl ReplicaHost) -> bool {
 }
 
 /// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
-/// is reserved for metadata and deletions, and appends to an unwritable log would pile up in memory.
+/// is reserved for metadata and deletions, and appends to an unwritable log or a slow drive would pile up in memory.
 fn lacks_room_for(store: &Store, group: GroupId, message: &PeerMessage) -> bool {
     group != GroupId::CONTROLLER
         && message.entries.iter().any(|entry| entry.kind == EntryKind::Batch)
-        && (store.is_disk_full() || store.log(group).is_some_and(|log| log.borrow().is_unwritable()))
+        && (store.is_disk_full()
+            || !store.has_room_for_leaders()
+            || store.log(group).is_some_and(|log| log.borrow().is_unwritable()))
 }

@@ -31,14 +31,13 @@ pub mod shipments;
 pub mod snapshots;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
-use thalweg_raft::{MultiRaft, ReadyNumber};
+use thalweg_raft::MultiRaft;
 use thalweg_raft_types::{GroupId, GroupMap};
 use thalweg_reactor::Signal;
-use thalweg_storage::types::WalSequence;
 
 pub use self::host::{Event, ReplicaHost, Request, Transfer, Unanswered};
 use crate::partition::{Partition, PartitionRef};
@@ -57,8 +56,6 @@ pub struct ReplicaSet {
     pub early: RefCell<messages::EarlyMessages>,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
-    /// Readies whose entries are in the WAL but not durable yet, in WAL order.
-    unpersisted: RefCell<VecDeque<(WalSequence, GroupId, ReadyNumber)>>,
     /// Closed replicas that the next reconciliation opens again.
     restarts: RefCell<BTreeSet<GroupId>>,
     reconciler: RefCell<reconcile::Reconciler>,
@@ -77,7 +74,6 @@ impl ReplicaSet {
             progress: Signal::default(),
             early: RefCell::default(),
             level: Cell::default(),
-            unpersisted: RefCell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),
             member_work: members::MemberWork::default(),

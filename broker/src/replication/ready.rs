@@ -1,10 +1,12 @@
 //! Processes a Raft group's ready state, in the order that the driving contract in `raft/src/lib.rs` requires.
 
 use thalweg_model::limits::FOLLOWER_READ_BYTES;
-use thalweg_raft::{GroupReady, Membership, MembershipChange, MultiRaft, ProposeError, RoleChange, node_id};
+use thalweg_raft::{
+    GroupReady, Membership, MembershipChange, MultiRaft, ProposeError, ReadyNumber, RoleChange, node_id,
+};
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex};
 use thalweg_storage::log::{AppendError, read_entries};
-use thalweg_storage::store::Store;
+use thalweg_storage::store::{Store, Urgency};
 use thalweg_storage::types::WalSequence;
 
 use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, snapshots};
@@ -23,19 +25,15 @@ pub fn propose_members(
     Ok(index)
 }
 
-/// Reports to Raft, in order, the Readies that the WAL has made durable up to `durable`.
+/// Reports to Raft, in order, the Readies that are durable now that the WAL is up to `durable`.
 pub fn note_persisted(host: &impl ReplicaHost, durable: WalSequence) {
     let replicas = host.replicas();
-    loop {
-        let (group, number) = match replicas.unpersisted.borrow().front() {
-            Some((sequence, group, number)) if *sequence <= durable => (*group, *number),
-            _ => break,
-        };
-        replicas.unpersisted.borrow_mut().pop_front();
-        replicas.raft.borrow_mut().persisted(group, number);
+    while let Some((group, number)) = host.store().take_durable(durable) {
+        replicas.raft.borrow_mut().persisted(group, ReadyNumber(number));
         // The leader's own copy may be the last one that acks=all waits for.
         in_sync::count_copies(host, group);
-        replicas.with(group, |partition| partition.note_written(durable));
+        let persisted = || replicas.raft.borrow().status(group).map(|status| status.persisted).unwrap_or_default();
+        replicas.with(group, |partition| partition.note_written(persisted));
     }
 }
 
@@ -49,7 +47,8 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     if let Some(snapshot) = &ready.snapshot {
         snapshots::install(host, group, snapshot);
     }
-    if let Err(error) = persist_entries(store, &partition, ready.entries) {
+    let urgency = if ready.may_defer { Urgency::Deferred } else { Urgency::Now };
+    if let Err(error) = persist_entries(store, &partition, ready.entries, urgency) {
         return reject_entries(host, group, hard_state, &error);
     }
     // The role changes after the entries are stored, because a new leader appends at the resulting log end.
@@ -62,12 +61,15 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
         None => {}
     }
     if ready.must_persist {
-        replicas.unpersisted.borrow_mut().push_back((store.wal().last_required(), group, number));
+        store.await_durable(&partition.borrow().log, number.0);
     } else {
         replicas.raft.borrow_mut().persisted(group, number);
     }
     if !ready.committed.is_empty() {
         apply(host, &partition, &ready.committed);
+    }
+    if let Some(index) = ready.received {
+        partition.borrow_mut().note_received(index);
     }
     if !ready.membership.is_empty() {
         change_members(host, &partition, &ready.membership);
@@ -80,14 +82,22 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     }
 }
 
-fn persist_entries(store: &Store, partition: &PartitionRef, entries: Vec<LogEntry>) -> Result<(), AppendError> {
+fn persist_entries(
+    store: &Store,
+    partition: &PartitionRef,
+    entries: Vec<LogEntry>,
+    urgency: Urgency,
+) -> Result<(), AppendError> {
     let mut partition = partition.borrow_mut();
     for entry in entries {
         // A leader's proposals are already in its log. Entries that Raft generates itself first appear here.
         if partition.log.borrow().term_at(entry.index) != Some(entry.term) {
             partition.note_work(entry.data.len());
-            store.try_persist_entry(partition.group, entry)?;
+            store.try_persist_entry(partition.group, entry, urgency)?;
         }
+    }
+    if urgency == Urgency::Now {
+        store.hurry(&partition.log);
     }
     Ok(())
 }

@@ -133,6 +133,10 @@ mod tests {
             unreachable!("nothing is written")
         }
 
+        fn cache(&self, _: GroupId, _: RaftIndex) -> bool {
+            false
+        }
+
         fn store(&self) -> &Store {
             &self.0
         }

@@ -5,6 +5,7 @@ use std::mem;
 use raft::Ready;
 use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 
+use super::receipts::is_acceptance;
 use super::{Applying, Group, Unpersisted};
 use crate::convert;
 use crate::membership::{Membership, MembershipChange, SoleVoter};
@@ -26,6 +27,7 @@ impl Group {
             self.take_library_ready(&mut out);
         }
         out.messages.iter_mut().for_each(|message| message.incarnation = self.incarnation);
+        self.report_receipts(&mut out);
         out.membership = mem::take(&mut self.membership_changes);
         (out.read_entries, out.snapshot_wanted) = self.node.mut_store().take_requests();
         out
@@ -43,6 +45,9 @@ impl Group {
         out.commit_only = !changes_term;
         for entry in ready.take_entries() {
             let entry = convert::log_entry(entry);
+            if entry.kind != EntryKind::Batch {
+                self.last_raft_only = entry.index.0;
+            }
             self.node.mut_store().append(entry.clone());
             out.entries.push(entry);
         }
@@ -54,6 +59,7 @@ impl Group {
         // A heartbeat response depends only on a durable term, so it need not wait for entries to be written. Otherwise
         // a follower with a stalled drive would look dead to its leader.
         immediate.extend(held.extract_if(.., |message| is_plain_heartbeat_response(message)));
+        self.add_receipt(&held, &mut immediate);
         self.node.advance_append_async(ready);
 
         self.queue_apply(out);
@@ -96,7 +102,7 @@ impl Group {
         mut held: Vec<PeerMessage>,
         changes_term: bool,
     ) {
-        if changes_term || self.unpersisted.iter().any(|earlier| earlier.changes_term) {
+        if changes_term || self.unpersisted_terms > 0 {
             held.extend(immediate);
         } else {
             out.messages.extend(immediate);
@@ -109,6 +115,7 @@ impl Group {
         // A leader's entries are written before their ready is taken, so a commit index in that ready may become
         // durable later than they do.
         let commit_may_lag = out.must_persist && out.commit_only;
+        self.unpersisted_terms += usize::from(changes_term);
         self.unpersisted.push_back(Unpersisted {
             number: out.number.0,
             must_persist: out.must_persist,
@@ -176,7 +183,8 @@ impl Group {
             if one.number <= number.0 {
                 self.durable_commit = self.durable_commit.max(one.commit);
             }
-            self.released.extend(one.messages);
+            self.unpersisted_terms -= usize::from(one.changes_term);
+            one.messages.into_iter().for_each(|message| self.release(message));
         }
         self.node.on_persist_ready(done);
         let snapshot = self.node.store().compacted();
@@ -190,6 +198,17 @@ impl Group {
             self.unpersisted.shrink_to_fit();
             self.applying.shrink_to(0);
         }
+    }
+
+    /// Of consecutive acceptances of one leader's appends, only the last is sent.
+    fn release(&mut self, message: PeerMessage) {
+        let is_covered = |last: &mut PeerMessage| {
+            is_acceptance(last) && (last.to, last.term) == (message.to, message.term) && last.index <= message.index
+        };
+        if is_acceptance(&message) {
+            self.released.pop_if(is_covered);
+        }
+        self.released.push(message);
     }
 
     /// Drops entries from memory that can be read from disk. Unapplied entries stay, because the library reads them

@@ -40,7 +40,7 @@ impl Group {
         let changes = std::mem::take(&mut restore.changes);
         let (votes_from, lost_log_term, unreadable) =
             (restore.votes_from.0, restore.lost_log_term.0, restore.unreadable);
-        let incarnation = restore.incarnation;
+        let (incarnation, torn_up_to) = (restore.incarnation, restore.torn_up_to);
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)
             .map_err(|error| RaftError::Library { group: id, reason: error.to_string() })?;
@@ -57,12 +57,17 @@ impl Group {
             released: Vec::new(),
             election_attempts: 0,
             failover: Default::default(),
+            receipts: Default::default(),
+            delays_commit_notices: false,
+            last_raft_only: 0,
+            unpersisted_terms: 0,
             membership_index: applied,
             reported_role,
             term_and_vote,
             votes_from,
             lost_log_term,
             unreadable,
+            torn_up_to,
             quiescence: Default::default(),
             is_dirty: false,
         };

@@ -1,7 +1,8 @@
 //! Progress reset for a replica that replaces an earlier one on the same node. The leader may still hold the earlier
 //! replica's matched index, and would never resend the entries up to it.
 //!
-//! A replica requests a reset only until it has caught up with its admission (see [`Group::may_lack_entries`]). Any
+//! A replica requests a reset only until it has caught up with its admission (see [`Group::may_lack_entries`]), or
+//! for entries that its recovery dropped as torn. Any
 //! other replica that lacks acknowledged entries has lost data, which must not go unreported.
 
 use thalweg_raft_types::RaftIndex;
@@ -24,6 +25,7 @@ impl Group {
 
     /// Clears the follower's matched index and probes its log again.
     pub(crate) fn reset_progress(&mut self, follower: u64) {
+        self.forget_receipt(follower);
         if let Some(progress) = self.node.raft.mut_prs().get_mut(follower) {
             progress.snapshot_failure();
             progress.matched = 0;

@@ -104,6 +104,9 @@ impl DiskFile for NullFile {
     fn truncate(&self, _: u64) -> LocalBoxFuture<'_, io::Result<()>> {
         at_once(Ok(()))
     }
+    fn allocate(&self, _: u64) -> LocalBoxFuture<'_, io::Result<()>> {
+        at_once(Ok(()))
+    }
     fn await_earlier_writes(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         at_once(Ok(()))
     }

@@ -76,6 +76,18 @@ impl File {
         unblock(move || Ok(rustix::fs::ftruncate(&file, len)?)).await
     }
 
+    /// Grows the file to `len` bytes with allocated space. Does nothing if it is that long already.
+    ///
+    /// # Errors
+    /// The kernel's, such as EOPNOTSUPP.
+    pub async fn allocate(&self, len: u64) -> io::Result<()> {
+        let (file, from) = (self.fd.try_clone()?, self.len()?);
+        if from >= len {
+            return Ok(());
+        }
+        unblock(move || Ok(rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), from, len - from)?)).await
+    }
+
     /// # Errors
     /// The kernel's.
     pub fn len(&self) -> io::Result<u64> {

@@ -30,7 +30,7 @@ pub fn direct_disk() -> Rc<dyn Disk> {
 
 /// Like [`direct_disk`], and each meter measures the files in its directory.
 pub fn metered_disk(meters: Vec<Rc<DriveMeter>>) -> Rc<dyn Disk> {
-    Rc::new(DirectDisk { meters, elsewhere: Rc::new(DriveMeter::new(PathBuf::new())) })
+    Rc::new(DirectDisk { meters, elsewhere: Rc::new(DriveMeter::new(PathBuf::new(), 1)) })
 }
 
 struct DirectDisk {
@@ -155,13 +155,35 @@ struct DirectFile {
     write: Operation,
 }
 
+impl DirectFile {
+    async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
+        let (_timed, len) = (self.meter.begin(self.write), buffer.len());
+        write(&self.file, position, buffer).await.inspect(|()| self.meter.note_written(len))
+    }
+}
+
 impl DiskFile for DirectFile {
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
+        if self.write == Operation::DurableWrite {
+            return self.write_urgently(position, buffer);
+        }
         async move {
-            let (_timed, len) = (self.meter.begin(self.write), buffer.len());
-            write(&self.file, position, buffer).await.inspect(|()| self.meter.note_written(len))
+            let _permit = self.meter.queue.admit_background(buffer.len()).await;
+            self.write_metered(position, buffer).await
         }
         .boxed_local()
+    }
+
+    fn write_urgently(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
+        async move {
+            let _urgent = self.meter.queue.begin_urgent();
+            self.write_metered(position, buffer).await
+        }
+        .boxed_local()
+    }
+
+    fn allocate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>> {
+        self.file.allocate(len).boxed_local()
     }
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {

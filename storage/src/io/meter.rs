@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use thalweg_reactor::Histogram;
 
+use super::queue::WriteQueue;
+
 /// A kind of file operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Operation {
@@ -32,13 +34,15 @@ pub struct DriveUsage {
 pub struct DriveMeter {
     dir: PathBuf,
     usage: RefCell<DriveUsage>,
+    pub(super) queue: WriteQueue,
 }
 
 impl DriveMeter {
-    pub fn new(dir: PathBuf) -> Self {
+    /// `cores` is the number of cores that share the drive.
+    pub fn new(dir: PathBuf, cores: usize) -> Self {
         let [durable_writes, writes, reads, syncs] = [Histogram::SECONDS; _];
         let usage = DriveUsage { durable_writes, writes, reads, syncs, in_flight: 0, written_bytes: 0, read_bytes: 0 };
-        Self { dir, usage: RefCell::new(usage) }
+        Self { dir, usage: RefCell::new(usage), queue: WriteQueue::new(cores) }
     }
 
     pub fn dir(&self) -> &Path {

@@ -18,6 +18,7 @@ use thalweg_reactor::AlignedBuffer;
 mod blocking;
 mod direct;
 mod meter;
+mod queue;
 pub mod sim;
 
 pub use self::direct::{direct_disk, metered_disk};
@@ -79,6 +80,8 @@ pub enum PlantedBug {
     UncheckedShipments,
     /// Recovery leaves the term below that of the last entry.
     EntriesWithoutTerms,
+    /// Recovery takes every reference for confirmed, so a torn direct append is damage.
+    ConfirmedReferences,
 }
 
 /// An open file, read and written directly.
@@ -86,6 +89,12 @@ pub enum PlantedBug {
 pub trait DiskFile {
     /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
+    /// Like [`Self::write_at`], for a write that a producer waits for. It does not queue behind background writes.
+    fn write_urgently(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
+        self.write_at(position, buffer)
+    }
+    /// Grows the file to at least `len` bytes with allocated space, which reads as zeros.
+    fn allocate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Reads up to `len` bytes from any position; fewer only at the end of the file.
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>>;
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>>;

@@ -280,6 +280,10 @@ impl DiskFile for SimFile {
         .boxed_local()
     }
 
+    fn allocate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>> {
+        async move { self.truncate(len.max(self.len().await?)).await }.boxed_local()
+    }
+
     fn await_earlier_writes(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
             let result = self.medium(|medium| medium.await_earlier_writes(self.inode));

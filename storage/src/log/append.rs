@@ -94,7 +94,7 @@ impl PartitionLog {
     }
 
     /// Removes the entries from `index` on. They must be uncommitted.
-    fn truncate(&mut self, index: RaftIndex) {
+    pub(super) fn truncate(&mut self, index: RaftIndex) {
         assert!(index > self.commit, "{}: truncating committed entry {index}", self.group);
         if self.last_index() >= index {
             self.direct.truncate(index);
@@ -107,6 +107,7 @@ impl PartitionLog {
             }
         }
         self.terms.truncate(index);
+        self.exposed = self.exposed.min(self.next_offset());
     }
 
     /// Releases the whole tail and subtracts it from the core's memory use.
@@ -116,6 +117,9 @@ impl PartitionLog {
             let held =
                 if entry.entry.index > self.flushed.index { &memory.unflushed_bytes } else { &memory.cached_bytes };
             subtract(held, entry.size_bytes());
+            if (self.flushed.index.next()..=self.commit).contains(&entry.entry.index) {
+                subtract(&memory.committed_bytes, entry.size_bytes());
+            }
         }
         self.flushable_bytes = 0;
     }

@@ -4,7 +4,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::PartitionLog;
 use super::producers::ProducerState;
-use super::shared::subtract;
+use super::shared::{add, subtract};
 use crate::types::RaftIndex;
 
 /// Why the log cannot start at an offset.
@@ -28,6 +28,7 @@ impl PartitionLog {
             self.commit = self.commit.next();
             let Some(entry) = self.tail.get_mut(self.commit) else { break };
             entry.undo = None;
+            add(&self.shared.memory.committed_bytes, entry.size_bytes());
             self.high_watermark = entry.next_offset;
             if let Some(part) = entry.part {
                 self.transactions.commit(part, entry.base_offset);
@@ -41,8 +42,27 @@ impl PartitionLog {
         if self.flushable_bytes >= self.shared.limits.flush_bytes {
             self.shared.want_flush(self.group);
         }
+        if self.flushed.index < self.commit && !std::mem::replace(&mut self.disk_state.awaits_flush, true) {
+            self.shared.unflushed.borrow_mut().push_back(self.group);
+        }
+        if self.shared.has_flush_backlog() {
+            self.shared.work.raise();
+        }
         self.assert_order();
-        self.high_watermark
+        self.high_watermark()
+    }
+
+    /// Advances the high watermark over the uncommitted entries up to `index`, for write caching. They must be batches
+    /// outside transactions.
+    pub fn expose(&mut self, index: RaftIndex) {
+        if let Some(entry) = self.tail.get(index) {
+            self.exposed = self.exposed.max(entry.next_offset);
+        }
+    }
+
+    /// Returns the high watermark to the committed entries.
+    pub fn forget_exposed(&mut self) {
+        self.exposed = KafkaOffset::ZERO;
     }
 
     fn commit_log_start(&mut self, offset: KafkaOffset) {

@@ -31,6 +31,8 @@ pub struct LogConfig {
     pub max_compaction_lag_ms: i64,
     /// `delete.retention.ms`
     pub delete_retention_ms: i64,
+    /// The longest time for which write caching defers the write of an entry.
+    pub write_delay_ms: i64,
 }
 
 impl Default for LogConfig {
@@ -51,6 +53,7 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: 24 * 3_600_000,
+            write_delay_ms: 0,
         }
     }
 }

@@ -21,6 +21,8 @@ pub(crate) struct DiskState {
     pub(crate) lost: bool,
     /// A flush failed for a reason specific to this log. The log accepts no writes until a flush succeeds.
     pub(crate) unwritable: bool,
+    /// The log is in the core's list of logs with committed, unflushed entries.
+    pub(crate) awaits_flush: bool,
     /// Set while the log's files are being copied to another directory.
     pub(crate) moving: Option<Moving>,
 }

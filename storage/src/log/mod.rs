@@ -55,7 +55,7 @@ pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
 pub use self::descriptor::{LogDescriptor, LogPoint};
 pub use self::direct::DirectAppends;
-pub(crate) use self::direct::{Direct, Held, load_referenced, write_direct};
+pub(crate) use self::direct::{Direct, Unlogged, Waiter, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
 pub use self::flush::{FlushMode, flush};
 pub(crate) use self::flush::{sync_files, write_committed_so_far};
@@ -109,7 +109,10 @@ pub struct PartitionLog {
     /// The last entry that is in segments (or, if Raft-only, in `offset_map`).
     pub(crate) flushed: LogPoint,
     pub(crate) commit: RaftIndex,
+    /// The offset after the committed entries.
     pub(crate) high_watermark: KafkaOffset,
+    /// The offset up to which a leader with write caching serves uncommitted entries.
+    exposed: KafkaOffset,
     tail: Tail,
     pub(crate) terms: Terms,
     pub(crate) producers: ProducerState,
@@ -129,6 +132,7 @@ pub struct PartitionLog {
     pub(crate) writing: Gate,
     pub(crate) disk_state: DiskState,
     pub(crate) direct: Direct,
+    pub(crate) unlogged: Unlogged,
     compaction: compact::CompactionState,
     /// Each shipment in progress holds a clone.
     shipped: Rc<()>,
@@ -162,6 +166,7 @@ impl PartitionLog {
             flushed: start,
             commit: start.index,
             high_watermark: start.next_offset,
+            exposed: KafkaOffset::ZERO,
             tail: Tail::default(),
             terms,
             producers: ProducerState::default(),
@@ -175,6 +180,7 @@ impl PartitionLog {
             writing: Gate::default(),
             disk_state: DiskState::default(),
             direct: Direct::default(),
+            unlogged: Unlogged::default(),
             compaction: compact::CompactionState::default(),
             shipped: Rc::default(),
             delivered: ship::Delivered::default(),
@@ -270,15 +276,21 @@ impl PartitionLog {
         self.log_start
     }
 
+    /// The limit for consumers. Only with write caching does it pass [`Self::committed_offset`].
     pub fn high_watermark(&self) -> KafkaOffset {
+        self.high_watermark.max(self.exposed)
+    }
+
+    /// The offset after the committed entries.
+    pub fn committed_offset(&self) -> KafkaOffset {
         self.high_watermark
     }
 
     /// The limit for `read_committed` consumers: the first offset of the oldest open transaction, or the high watermark
     /// (`UnifiedLog.lastStableOffset`).
     pub fn last_stable_offset(&self) -> KafkaOffset {
-        let first_open = self.transactions.first_open().unwrap_or(self.high_watermark);
-        first_open.min(self.high_watermark).max(self.log_start)
+        let first_open = self.transactions.first_open().unwrap_or(self.high_watermark());
+        first_open.min(self.high_watermark()).max(self.log_start)
     }
 
     /// The time of the last write of the transaction that holds back the last stable offset.
@@ -307,6 +319,12 @@ impl PartitionLog {
         let segments: u64 = self.segments.iter().map(|segment| segment.content.size_bytes).sum();
         let tail = self.tail.from(self.flushed.index.next()).filter(|entry| entry.is_batch());
         segments + tail.map(|entry| entry.entry.data.len() as u64).sum::<u64>()
+    }
+
+    /// The memory of the entries that cannot be flushed: the uncommitted ones, or all unflushed ones of an unwritable log.
+    pub(crate) fn unflushable_bytes(&self) -> usize {
+        let last_flushable = if self.disk_state.unwritable { self.flushed.index } else { self.commit };
+        self.tail.from(last_flushable.next()).map(|entry| entry.size_bytes()).sum()
     }
 
     /// Committed bytes that no segment holds yet.

@@ -23,6 +23,8 @@ pub struct CoreLimits {
     pub open_files_max: usize,
     /// A log is flushed once it has this many committed, unflushed bytes.
     pub flush_bytes: usize,
+    /// Memory for the entries that are not in segments yet.
+    pub unflushed_bytes: usize,
     /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
     /// Memory for data read from segments.
@@ -38,6 +40,7 @@ impl Default for CoreLimits {
         Self {
             open_files_max: 4096,
             flush_bytes: 1 << 20,
+            unflushed_bytes: 64 << 20,
             tail_cache_bytes: 128 << 20,
             read_cache_bytes: 64 << 20,
             index_cache_bytes: 16 << 20,
@@ -52,6 +55,7 @@ impl CoreLimits {
         Self {
             open_files_max: 4,
             flush_bytes: 16 << 10,
+            unflushed_bytes: 4 << 20,
             tail_cache_bytes: 32 << 10,
             read_cache_bytes: 64 << 10,
             index_cache_bytes: 1 << 10,
@@ -80,7 +84,12 @@ pub(crate) struct CoreShared {
     pub(crate) upkeep: RefCell<UpkeepStats>,
     /// Wakes the background task, for example to flush a log or to evict cached entries.
     pub(crate) work: Signal,
-    flush_wanted: RefCell<BTreeSet<GroupId>>,
+    /// Wakes the store's owner after a change that no write of the write-ahead log announces.
+    pub(crate) changed: Signal,
+    /// Logs with enough committed bytes for a flush of their own.
+    pub(crate) flush_wanted: RefCell<BTreeSet<GroupId>>,
+    /// Logs with committed, unflushed entries, the longest waiting first. May include logs that were flushed meanwhile.
+    pub(crate) unflushed: RefCell<VecDeque<GroupId>>,
     retention_wanted: RefCell<BTreeSet<GroupId>>,
     /// Log starts move through Raft entries, so retention only reports what has expired.
     pub(crate) replicates_log_starts: Cell<bool>,
@@ -103,6 +112,8 @@ pub(crate) struct CoreShared {
 pub(crate) struct MemoryUse {
     /// Unflushed entries, which cannot be evicted.
     pub(crate) unflushed_bytes: Cell<usize>,
+    /// The committed part of the unflushed entries.
+    pub(crate) committed_bytes: Cell<usize>,
     /// Flushed entries, which can be evicted.
     pub(crate) cached_bytes: Cell<usize>,
 }
@@ -126,7 +137,9 @@ impl CoreShared {
             memory: MemoryUse::default(),
             upkeep: RefCell::default(),
             work: Signal::default(),
+            changed: Signal::default(),
             flush_wanted: RefCell::default(),
+            unflushed: RefCell::default(),
             retention_wanted: RefCell::default(),
             replicates_log_starts: Cell::new(false),
             cached: RefCell::default(),
@@ -186,14 +199,17 @@ impl CoreShared {
         self.retention_wanted.take()
     }
 
-    pub(crate) fn take_flush_wanted(&self) -> BTreeSet<GroupId> {
-        self.flush_wanted.take()
+    /// Whether the logs that have waited longest must be flushed, however little they hold.
+    pub(crate) fn has_flush_backlog(&self) -> bool {
+        let (budget, committed) = (self.limits.unflushed_bytes, self.memory.committed_bytes.get());
+        committed > budget / 2 || committed > budget / 16 && self.memory.unflushed_bytes.get() > budget / 8 * 5
     }
 
     /// Records a flush up to `index`. Raft may now drop these entries, and the core may evict them when memory is
     /// short.
     pub(super) fn flushed(&self, group: GroupId, index: RaftIndex) {
         self.evictable.borrow_mut().push((group, index));
+        self.changed.raise();
         self.cached.borrow_mut().push_back(group);
         if self.memory.cached_bytes.get() > self.limits.tail_cache_bytes {
             self.work.raise();

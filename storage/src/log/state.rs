@@ -54,11 +54,13 @@ impl PartitionLog {
         if self.shared.writes_checksums.get() { WITH_CHECKSUMS } else { WITH_MEMBERS }
     }
 
-    /// Encodes everything that is not in files, including the fragments and the unflushed entries.
+    /// Encodes everything that is not in files, including the fragments and the unflushed entries. Unlogged entries are
+    /// left out, because their records follow.
     pub(crate) fn encode_state(&self, out: &mut BytesMut) {
         self.encode_without_tail(&self.committed_producers(), self.commit, out);
-        let unflushed = self.tail.from(self.flushed.index.next());
-        out.put_count(self.tail.len_from(self.flushed.index.next()));
+        let count = self.tail.len_from(self.flushed.index.next()) - self.tail.len_from(self.last_logged().next());
+        let unflushed = self.tail.from(self.flushed.index.next()).take(count);
+        out.put_count(count);
         for entry in unflushed.map(|entry| &entry.entry) {
             match self.unread(entry.index) {
                 Some(reference) => encode_as(entry, REFERENCE, &reference.encode(), out),

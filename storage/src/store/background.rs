@@ -7,12 +7,12 @@ use futures::future::{Either, select};
 use futures::{Stream, StreamExt as _};
 use thalweg_protocol::TimestampMs;
 
-use super::checkpoint::flush_all;
+use super::checkpoint::Speed;
+use super::flusher::Until;
 use super::open::after;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::Signal;
-use crate::log::{FlushMode, LogRef};
 
 const TICK: Duration = Duration::from_secs(1);
 
@@ -28,8 +28,10 @@ impl Store {
             Ok(())
         };
         futures::try_join!(
-            self.run_direct_appends(),
-            self.run_writing(),
+            self.run_appends(),
+            self.inner.run_flushes(Until::Closed),
+            self.run_checkpoints(),
+            self.run_clock(),
             self.run_space_checks(),
             self.run_tidying(),
             self.run_compaction(),
@@ -40,19 +42,23 @@ impl Store {
         .inspect_err(|error| self.inner.shared.fail(error))
     }
 
-    /// Flushes logs and takes checkpoints. This task must never wait for the write-ahead log: only its checkpoints free
-    /// a full one.
-    async fn run_writing(&self) -> Result<(), StorageError> {
+    /// Takes checkpoints. This task must never wait for the write-ahead log: only its checkpoints free a full one.
+    async fn run_checkpoints(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         let mut ticks = pin!(ticks(inner));
-        while let Some(ticked) = next(inner, &inner.shared.work, ticks.as_mut()).await {
-            if ticked {
-                inner.shared.set_now(inner.shared.disk.wall_clock());
-                // Writes the hints that no other record has carried to disk, and records that the last block was
-                // durable.
-                inner.wal.flush_all();
+        while next(inner, &inner.checkpoint_wanted, ticks.as_mut()).await.is_some() {
+            if inner.wants_checkpoint() {
+                inner.tolerate_full_disk(inner.checkpoint_at(Speed::Paced).await)?;
             }
-            inner.write_out().await?;
+        }
+        Ok(())
+    }
+
+    async fn run_clock(&self) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        let mut ticks = pin!(ticks(inner));
+        while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
+            inner.note_time(inner.shared.disk.wall_clock());
         }
         Ok(())
     }
@@ -100,8 +106,7 @@ impl Store {
     /// # Errors
     /// As [`Store::run`].
     pub async fn tick(&self, now: TimestampMs) -> Result<(), StorageError> {
-        self.inner.shared.set_now(now);
-        self.inner.wal.flush_all();
+        self.inner.note_time(now);
         self.work().await?;
         self.tidy(now).await?;
         self.inner.check_free_space().await
@@ -143,22 +148,21 @@ async fn next(inner: &Inner, wanted: &Signal, mut ticks: Pin<&mut impl Stream<It
 }
 
 impl Inner {
+    fn note_time(&self, now: TimestampMs) {
+        self.shared.set_now(now);
+        // Writes the hints that no other record has carried to disk, and records that the last block was durable.
+        self.wal.flush_all();
+        self.find_stalls();
+        self.shared.work.raise();
+    }
+
     async fn write_out(&self) -> Result<(), StorageError> {
-        self.tolerate_full_disk(self.flush_wanted().await)?;
+        self.run_flushes(Until::Idle).await?;
         if self.wants_checkpoint() {
             self.tolerate_full_disk(self.checkpoint().await)?;
         }
         self.evict();
         Ok(())
-    }
-
-    async fn flush_wanted(&self) -> Result<(), StorageError> {
-        let wanted = self.shared.take_flush_wanted();
-        let logs: Vec<LogRef> = {
-            let logs = self.logs.borrow();
-            wanted.iter().filter_map(|group| logs.get(group).cloned()).collect()
-        };
-        flush_all(&logs, FlushMode::FullBlocks).await
     }
 
     pub(super) fn tolerate_full_disk(&self, result: Result<(), StorageError>) -> Result<(), StorageError> {
@@ -172,7 +176,7 @@ impl Inner {
     }
 
     /// Evicts cached entries above the budget, starting with the logs whose caches were filled first.
-    fn evict(&self) {
+    pub(super) fn evict(&self) {
         let memory = &self.shared.memory;
         while let Some(excess) = memory.cached_bytes.get().checked_sub(self.shared.limits.tail_cache_bytes) {
             if excess == 0 {

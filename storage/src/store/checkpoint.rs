@@ -25,10 +25,15 @@ const SHUTDOWN_IN_FLIGHT_MAX: usize = 32;
 const LOGS_PER_TURN: usize = 16;
 
 impl Store {
-    /// Lets checkpoints, install records and shipments include the checksums of segments. Releases before cluster level
-    /// 5 cannot read them.
+    /// Lets checkpoints, install records and shipments include the checksums of segments, and allows direct appends.
+    /// Releases before cluster level 5 can read neither.
     pub fn allow_checksums(&self) {
         self.inner.shared.writes_checksums.set(true);
+    }
+
+    /// Whether [`Self::allow_checksums`] was called, in this process or an earlier one. The cluster then has level 5.
+    pub fn allows_checksums(&self) -> bool {
+        self.inner.shared.writes_checksums.get()
     }
 
     /// Flushes what is committed, makes it durable, writes the checkpoint and frees the write-ahead log.
@@ -58,6 +63,10 @@ impl Inner {
     }
 
     pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
+        self.checkpoint_at(Speed::Full).await
+    }
+
+    pub(super) async fn checkpoint_at(&self, speed: Speed) -> Result<(), StorageError> {
         let _guard = self.checkpointing.pass().await;
         let began = Instant::now();
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
@@ -67,8 +76,8 @@ impl Inner {
         let logs = self.all_logs();
         let draft = RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), swaps: Vec::new() });
         self.parked.borrow().values().for_each(|parked| draft.borrow_mut().file.add_encoded(&parked.state.0));
-        add_all(&draft, &logs).await?;
-        add_all(&draft, &self.deleter.pending()).await?;
+        self.add_all(&draft, &logs, speed).await?;
+        self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
         let Draft { mut file, swaps } = draft.into_inner();
         // Parked logs are already encoded.
         if self.shared.writes_checksums.get() {
@@ -96,20 +105,57 @@ impl Inner {
         upkeep.checkpoint_time += began.elapsed();
         Ok(())
     }
+
+    async fn add_all(&self, draft: &RefCell<Draft>, logs: &[LogRef], speed: Speed) -> Result<(), StorageError> {
+        let mut done = 0;
+        while let Some(rest) = logs.get(done..).filter(|rest| !rest.is_empty()) {
+            let is_paced = speed == Speed::Paced && self.is_on_schedule(done, logs.len());
+            let mut dirty = 0;
+            let step = rest.iter().take(LOGS_PER_TURN).take_while(|log| {
+                let has_room = !is_paced || dirty < IN_FLIGHT_MAX;
+                dirty += usize::from(is_dirty(log));
+                has_room
+            });
+            let step: Vec<_> = step.collect();
+            done += step.len();
+            finish_all(stream::iter(step).map(|log| add(draft, log)), IN_FLIGHT_MAX).await?;
+            if is_paced && dirty > 0 && done < logs.len() {
+                self.shared.disk.sleep(self.config.checkpoint_pause).await;
+            } else {
+                yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a checkpoint that has added `done` of `count` logs may pause. It starts when the write-ahead log is half
+    /// full, and must end before that is seven eighths full.
+    fn is_on_schedule(&self, done: usize, count: usize) -> bool {
+        let capacity = self.wal.capacity_bytes();
+        let allowed = capacity / 32 * 17 + capacity / 32 * 11 * done as u64 / count as u64;
+        let is_awaited = self.checkpointing.has_waiters() || self.closing.get() || self.wal.is_full();
+        let may_pause = !is_awaited && !self.config.checkpoint_pause.is_zero();
+        may_pause && self.wal.used_bytes() + self.direct.uncovered_bytes() < allowed
+    }
+}
+
+/// A paced checkpoint spreads its writes and syncs over the time that the write-ahead log has left.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Speed {
+    Full,
+    Paced,
+}
+
+/// Whether adding the log to a checkpoint needs I/O.
+fn is_dirty(log: &LogRef) -> bool {
+    let log = log.borrow();
+    log.flushable_bytes() > 0 || !log.disk_state.unsynced.segments.is_empty()
 }
 
 struct Draft {
     file: CheckpointWriter,
     /// Compacted segments whose files may be renamed once the checkpoint is durable.
     swaps: Vec<(LogRef, Swaps)>,
-}
-
-async fn add_all(draft: &RefCell<Draft>, logs: &[LogRef]) -> Result<(), StorageError> {
-    for some in logs.chunks(LOGS_PER_TURN) {
-        finish_all(stream::iter(some).map(|log| add(draft, log)), IN_FLIGHT_MAX).await?;
-        yield_now().await;
-    }
-    Ok(())
 }
 
 /// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
@@ -125,20 +171,10 @@ async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
     contain(log, sync_files(log)).await
 }
 
-/// Flushes the logs, several at a time.
-pub(super) async fn flush_all(logs: &[LogRef], mode: FlushMode) -> Result<(), StorageError> {
-    if mode == FlushMode::Shutdown {
-        return flush_together(logs, mode, SHUTDOWN_IN_FLIGHT_MAX).await;
-    }
-    for some in logs.chunks(LOGS_PER_TURN) {
-        flush_together(some, mode, IN_FLIGHT_MAX).await?;
-        yield_now().await;
-    }
-    Ok(())
-}
-
-async fn flush_together(logs: &[LogRef], mode: FlushMode, in_flight_max: usize) -> Result<(), StorageError> {
-    finish_all(stream::iter(logs).map(|log| contain(log, flush(log, mode))), in_flight_max).await
+/// Completes the files of the logs at a shutdown.
+pub(super) async fn complete_all(logs: &[LogRef]) -> Result<(), StorageError> {
+    let flushes = stream::iter(logs).map(|log| contain(log, flush(log, FlushMode::Shutdown)));
+    finish_all(flushes, SHUTDOWN_IN_FLIGHT_MAX).await
 }
 
 /// Runs all work to its end even after a failure, because a cancelled sync would lose its error.

@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
 
-use super::checkpoint::flush_all;
+use super::checkpoint::complete_all;
 use super::{Store, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::log::FlushMode;
 use crate::types::WalSequence;
 
 impl Store {
@@ -23,7 +22,10 @@ impl Store {
         let inner = &self.inner;
         inner.closing.set(true);
         inner.shared.work.raise();
-        inner.direct.wanted.raise();
+        inner.closed.raise();
+        inner.checkpoint_wanted.raise();
+        inner.writer.wanted.raise();
+        inner.log_all_in_full();
         inner.removals.raise();
         inner.space_check_wanted.raise();
         inner.compactor.wake();
@@ -58,7 +60,7 @@ impl Store {
         let covered = inner.wal.durable();
         inner.checkpoint().await?;
         // This must follow the checkpoint, which keeps the fragments safe while their blocks are overwritten.
-        flush_all(&inner.all_logs(), FlushMode::Shutdown).await?;
+        complete_all(&inner.all_logs()).await?;
         inner.config.note_files_complete(inner.shared.disk.as_ref(), covered).await;
         inner.deleter.sweep(inner, TimestampMs(i64::MAX)).await
     }

@@ -1,72 +1,34 @@
-//! The direct appends of a core: the choice of entries to hold, and the loop that writes them (`log/direct/`).
+//! The choice between a direct append (`log/direct/`) and the write-ahead log. It goes by a log's pending bytes, not by
+//! the size of one batch.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::pin::pin;
-
-use futures::StreamExt as _;
-use futures::future::{Either, select};
-use futures::stream::FuturesUnordered;
+use std::cell::Cell;
 
 use super::{Inner, Store};
-use crate::error::StorageError;
-use crate::event::Signal;
-use crate::log::{DirectAppends, Held, LogRef, PartitionLog, write_direct};
-use crate::types::{EntryKind, LogEntry};
-use crate::wal::WalRecord;
+use crate::log::{DirectAppends, LogRef, PartitionLog, write_direct};
 
-/// The maximum number of logs with a write in flight.
-const IN_FLIGHT_MAX: usize = 16;
+/// Entries gather once their log has this many times the minimum of a direct append in flight. With less, the wait for
+/// the previous write would not fill a run.
+const GATHER_FACTOR: usize = 2;
+/// The most space that a file gets ahead of its direct appends.
+const AHEAD_MAX_BYTES: u64 = 32 << 20;
+/// One file gets at most this part of the core's share of the free space.
+const AHEAD_ROOM_SHARE: u64 = 64;
 
+/// The bytes of all referenced batches, and the part that the last checkpoint covers.
 #[derive(Default)]
-pub(super) struct DirectWriter {
-    /// Entries are held only while the loop runs.
-    runs: Cell<bool>,
-    /// Logs with held entries and no write in flight.
-    waiting: RefCell<VecDeque<LogRef>>,
-    pub(super) wanted: Signal,
-    /// The bytes of all referenced batches, and the part that the last checkpoint covers.
+pub(super) struct DirectBytes {
     pub(super) written_bytes: Cell<u64>,
     pub(super) covered_bytes: Cell<u64>,
 }
 
-impl DirectWriter {
+impl DirectBytes {
     /// The bytes that a recovery would read from segments.
     pub(super) fn uncovered_bytes(&self) -> u64 {
         self.written_bytes.get() - self.covered_bytes.get()
     }
-
-    pub(super) fn hold(&self, log: &LogRef, held: Held) {
-        let mut borrowed = log.borrow_mut();
-        if borrowed.direct.held.is_empty() {
-            self.waiting.borrow_mut().push_back(LogRef::clone(log));
-            self.wanted.raise();
-        }
-        borrowed.direct.held.push(held);
-    }
 }
 
 impl Store {
-    /// Writes held entries until the store closes; part of [`Store::run`].
-    ///
-    /// # Errors
-    /// When a sync fails.
-    pub async fn run_direct_appends(&self) -> Result<(), StorageError> {
-        let (inner, writer) = (&self.inner, &self.inner.direct);
-        let _running = Running::begin(inner);
-        let mut writes = FuturesUnordered::new();
-        while !inner.closing.get() || !writes.is_empty() {
-            let waiting = std::iter::from_fn(|| writer.waiting.borrow_mut().pop_front());
-            writes.extend(waiting.take(IN_FLIGHT_MAX - writes.len()).map(|log| inner.write_held(log)));
-            if writes.is_empty() {
-                writer.wanted.wait().await;
-            } else if let Either::Left((Some(written), _)) = select(writes.next(), pin!(writer.wanted.wait())).await {
-                written?;
-            }
-        }
-        Ok(())
-    }
-
     /// Bytes of batches that were written once, directly to their segments.
     pub fn direct_bytes(&self) -> u64 {
         self.inner.direct.written_bytes.get()
@@ -74,57 +36,46 @@ impl Store {
 }
 
 impl Inner {
-    pub(super) fn goes_direct(&self, log: &PartitionLog, entry: &LogEntry) -> bool {
-        let is_large = self.config.direct_min_bytes.is_some_and(|min_bytes| entry.data.len() >= min_bytes);
-        if !is_large || entry.kind != EntryKind::Batch || !self.direct.runs.get() {
-            return false;
-        }
+    /// Whether an entry of `bytes` should stay unlogged, to become part of a direct append.
+    pub(super) fn gathers(&self, log: &mut PartitionLog, bytes: usize) -> bool {
+        let Some(min_bytes) = self.config.direct_min_bytes else { return false };
+        let pending_bytes = log.unlogged.bytes_in_wal(self.wal.durable()) + bytes;
+        (bytes >= min_bytes || pending_bytes >= GATHER_FACTOR * min_bytes) && self.takes_run(log)
+    }
+
+    /// Whether the log's waiting entries become a direct append.
+    pub(super) fn goes_direct(&self, log: &PartitionLog) -> bool {
+        self.config.direct_min_bytes.is_some_and(|min_bytes| log.unlogged.waiting.bytes >= min_bytes)
+            && self.takes_run(log)
+    }
+
+    fn takes_run(&self, log: &PartitionLog) -> bool {
+        let is_beside_wal = || log.descriptor.dir.parent().is_some_and(|it| self.config.wal.dir.starts_with(it));
         let is_allowed = match log.direct.allowed {
             DirectAppends::Never => false,
-            DirectAppends::BesideWal => {
-                log.descriptor.dir.parent().is_some_and(|it| self.config.wal.dir.starts_with(it))
-            }
+            DirectAppends::BesideWal => is_beside_wal(),
             DirectAppends::OnAnyDrive => true,
         };
+        // Releases before cluster level 5 cannot read unconfirmed references.
+        let is_readable = self.shared.writes_checksums.get();
         // If checkpoints fall behind, batches must fill the write-ahead log, which slows the producers.
-        is_allowed && log.takes_direct_appends() && self.direct.uncovered_bytes() < self.wal.capacity_bytes()
+        let is_covered_soon = self.direct.uncovered_bytes() < self.wal.capacity_bytes();
+        is_allowed && is_readable && is_covered_soon && log.takes_direct_appends()
     }
 
-    /// Writes all of a log's held entries together.
-    async fn write_held(&self, log: LogRef) -> Result<(), StorageError> {
-        let (group, held) = (log.borrow().group(), log.borrow().direct.held.clone());
-        let references = write_direct(&log, &held).await.unwrap_or_else(|error| {
+    /// Returns false if the entries must go to the write-ahead log instead.
+    pub(super) async fn append_directly(&self, log: &LogRef) -> bool {
+        let group = log.borrow().group();
+        let ahead_max_bytes = AHEAD_MAX_BYTES.min(self.room_bytes.get() / AHEAD_ROOM_SHARE);
+        let written = write_direct(log, &self.wal, ahead_max_bytes).await.unwrap_or_else(|error| {
             // The next flush gets the same error, and handles it.
             tracing::debug!(%group, %error, "a direct append failed; writing the batches to the write-ahead log instead");
-            Vec::new()
+            None
         });
-        self.shared.check_no_failure()?;
-        for (sequence, reference) in references {
-            self.direct.written_bytes.update(|bytes| bytes + reference.size_bytes() as u64);
-            self.wal.replace_held(sequence, &WalRecord::Reference { group, reference });
-        }
-        self.wal.release(held.iter().map(|held| held.sequence));
-        log.borrow_mut().direct.held.drain(..held.len());
-        if !log.borrow().direct.held.is_empty() {
-            self.direct.waiting.borrow_mut().push_back(log);
-        }
-        Ok(())
-    }
-}
-
-/// Releases all held records when the loop ends, also after an error.
-struct Running<'a>(&'a Inner);
-
-impl<'a> Running<'a> {
-    fn begin(inner: &'a Inner) -> Self {
-        inner.direct.runs.set(true);
-        Self(inner)
-    }
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.0.direct.runs.set(false);
-        self.0.wal.release_all();
+        let Some(written) = written else { return false };
+        self.direct.written_bytes.update(|bytes| bytes + written.referenced_bytes);
+        self.enqueue_waiter(group, written.waiter);
+        self.shared.changed.raise();
+        true
     }
 }

@@ -47,6 +47,7 @@ impl Store {
     /// # Errors
     /// As [`Store::run`].
     pub async fn park(&self, group: GroupId) -> Result<Option<ParkedLog>, StorageError> {
+        self.log(group).inspect(|log| self.inner.log_in_full(&mut log.borrow_mut()));
         let state = self.try_park(group).await?;
         // A reopened Raft group treats its whole log as durable, and acknowledges it. Also, if the log later returns to
         // this core, the checkpoint that adopts it must cover all its earlier records here.
@@ -74,7 +75,7 @@ impl Store {
         inner
             .parked
             .borrow_mut()
-            .insert(group, Parked { state: state.clone(), direct: log.direct.take_for_successor() });
+            .insert(group, Parked { state: state.clone(), direct: std::mem::take(&mut log.direct) });
         Ok(Some(state))
     }
 

@@ -16,16 +16,18 @@ use thalweg_protocol::TimestampMs;
 use super::checkpoint_file::{self, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
-use super::direct::DirectWriter;
+use super::direct::DirectBytes;
 use super::owners::{self, Owners};
+use super::room::Stalls;
 use super::scrub::Scrubber;
+use super::unlogged::Writer;
 use super::{Inner, REBUILD_ADVICE, Store, StoreConfig};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
 use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, load_referenced};
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
-use crate::wal::{BatchReference, Wal, WalRecord};
+use crate::wal::{Wal, WalRecord};
 
 /// A replica found at start.
 #[derive(Clone)]
@@ -51,7 +53,7 @@ impl Store {
         replay.forget_migrated(&owners, config.core);
         let replayed = replay.finish(&config)?;
         check_owned(&replayed, &owners, &config)?;
-        let direct = DirectWriter::default();
+        let direct = DirectBytes::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
         let now = shared.now();
         let inner = Inner {
@@ -71,7 +73,11 @@ impl Store {
             parked: RefCell::default(),
             owners_at_start: owners,
             checkpointing: Gate::default(),
+            checkpoint_wanted: Signal::default(),
             direct,
+            writer: Writer::default(),
+            stalls: Stalls::default(),
+            closed: Signal::default(),
             deleter: Deleter::default(),
             scrubber: Scrubber::default(),
             removals: Signal::default(),
@@ -208,8 +214,17 @@ impl Replay {
                 self.removed.retain(|log| log.borrow().group() != group);
                 Ok(())
             }
-            WalRecord::Entry { group, entry } => self.append(group, entry, None),
-            WalRecord::Reference { group, reference } => self.append(group, reference.placeholder(), Some(reference)),
+            WalRecord::Entry { group, entry } => self.append(group, entry, |_| ()),
+            WalRecord::Reference { group, reference } => {
+                self.append(group, reference.placeholder(), |log| log.note_unread(reference))
+            }
+            WalRecord::Unconfirmed { group, reference } => {
+                self.append(group, reference.placeholder(), |log| log.note_unconfirmed(reference))
+            }
+            WalRecord::Confirmed { group } => {
+                self.logs.get_mut(&group).into_iter().for_each(|log| log.direct.confirm());
+                Ok(())
+            }
             WalRecord::Incarnation { group, incarnation, entry } => match self.logs.get_mut(&group) {
                 // A checkpoint that has the incarnation also has its first entry.
                 Some(log) if log.descriptor.incarnation < incarnation => {
@@ -289,7 +304,7 @@ impl Replay {
 
     /// Appends an entry. Skips entries of removed groups, entries that the checkpoint has committed, and entries that
     /// were replaced before the checkpoint. The replacements follow later, unless the crash lost them.
-    fn append(&mut self, group: GroupId, entry: LogEntry, reference: Option<BatchReference>) -> Result<(), String> {
+    fn append(&mut self, group: GroupId, entry: LogEntry, then: impl FnOnce(&mut PartitionLog)) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group).filter(|log| entry.index > log.commit) else { return Ok(()) };
         let before = log.term_at(entry.index.previous());
         let is_replaced = before.is_some_and(|before| entry.term < before);
@@ -314,7 +329,7 @@ impl Replay {
             }
             Err(error) => Err(error.to_string()),
             Ok(()) => {
-                reference.into_iter().for_each(|reference| log.note_unread(reference));
+                then(log);
                 Ok(())
             }
         }

@@ -90,6 +90,9 @@ impl Running {
         let spawn = pool.spawner();
         spawn.spawn_local(async move { wal.run().await.unwrap_or_default() }).unwrap();
         spawn.spawn_local(async move { background.run().await.unwrap_or_default() }).unwrap();
+        if store.inner.config.direct_min_bytes.is_some() {
+            store.allow_checksums();
+        }
         Ok(Self { store, recovered, pool })
     }
 
@@ -127,7 +130,10 @@ impl Running {
     pub(super) fn settle(&mut self) {
         let store = self.store.clone();
         self.run(async {
-            store.inner.wait_durable(store.wal().last_appended()).await.unwrap();
+            while store.logs().iter().any(|log| log.borrow().unlogged.is_scheduled) {
+                yield_now().await;
+            }
+            store.sync().await.unwrap();
             store.work().await.unwrap();
         });
     }

@@ -17,9 +17,6 @@ pub(crate) struct Gather {
     front_taken: usize,
     /// The payload size of the whole queue, including frame headers.
     bytes: usize,
-    /// The records after the queue: the first held record and all later ones.
-    blocked: VecDeque<Waiting>,
-    blocked_bytes: usize,
     last_sequence: WalSequence,
 }
 
@@ -27,13 +24,12 @@ struct Waiting {
     sequence: WalSequence,
     head: Bytes,
     tail: Bytes,
-    is_held: bool,
 }
 
 impl Waiting {
-    fn new(sequence: WalSequence, record: &WalRecord, is_held: bool) -> Self {
+    fn new(sequence: WalSequence, record: &WalRecord) -> Self {
         let (head, tail) = record.encode_parts();
-        let waiting = Self { sequence, head: head.freeze(), tail, is_held };
+        let waiting = Self { sequence, head: head.freeze(), tail };
         assert!(waiting.len() <= RECORD_LEN_MAX, "a record of {} bytes for the write-ahead log", waiting.len());
         waiting
     }
@@ -56,64 +52,14 @@ pub(crate) struct Taken {
 
 impl Gather {
     pub(crate) fn new(last_sequence: WalSequence) -> Self {
-        Self {
-            queue: VecDeque::new(),
-            front_taken: 0,
-            bytes: 0,
-            blocked: VecDeque::new(),
-            blocked_bytes: 0,
-            last_sequence,
-        }
+        Self { queue: VecDeque::new(), front_taken: 0, bytes: 0, last_sequence }
     }
 
-    pub(crate) fn push(&mut self, record: &WalRecord, is_held: bool) -> WalSequence {
+    pub(crate) fn push(&mut self, record: &WalRecord) {
         self.last_sequence = self.last_sequence.next();
-        let waiting = Waiting::new(self.last_sequence, record, is_held);
-        if is_held || !self.blocked.is_empty() {
-            self.blocked_bytes += waiting.len();
-            self.blocked.push_back(waiting);
-        } else {
-            self.enqueue(waiting);
-        }
-        self.last_sequence
-    }
-
-    fn enqueue(&mut self, waiting: Waiting) {
+        let waiting = Waiting::new(self.last_sequence, record);
         self.bytes += FRAME_HEADER_LEN + waiting.len();
         self.queue.push_back(waiting);
-    }
-
-    fn held(&mut self, sequence: WalSequence) -> &mut Waiting {
-        let at = self.blocked.partition_point(|waiting| waiting.sequence < sequence);
-        let found = self.blocked.get_mut(at).filter(|waiting| waiting.sequence == sequence && waiting.is_held);
-        found.unwrap_or_else(|| panic!("record {sequence} is not held"))
-    }
-
-    pub(crate) fn replace_held(&mut self, sequence: WalSequence, record: &WalRecord) {
-        let waiting = Waiting::new(sequence, record, true);
-        self.blocked_bytes += waiting.len();
-        self.blocked_bytes -= std::mem::replace(self.held(sequence), waiting).len();
-    }
-
-    /// Releases a held record. Returns whether any records became ready for a block.
-    pub(crate) fn release(&mut self, sequence: WalSequence) -> bool {
-        self.held(sequence).is_held = false;
-        let before = self.queue.len();
-        while self.blocked.front().is_some_and(|waiting| !waiting.is_held)
-            && let Some(waiting) = self.blocked.pop_front()
-        {
-            self.blocked_bytes -= waiting.len();
-            self.enqueue(waiting);
-        }
-        self.queue.len() > before
-    }
-
-    pub(crate) fn all_held(&self) -> Vec<WalSequence> {
-        self.blocked.iter().filter(|waiting| waiting.is_held).map(|waiting| waiting.sequence).collect()
-    }
-
-    pub(crate) fn blocked_bytes(&self) -> usize {
-        self.blocked_bytes
     }
 
     pub(crate) fn last_sequence(&self) -> WalSequence {
@@ -129,7 +75,7 @@ impl Gather {
         self.queue.is_empty()
     }
 
-    /// The payload size of all records that are ready.
+    /// The payload size of all records.
     pub(crate) fn payload_len(&self) -> usize {
         self.bytes
     }

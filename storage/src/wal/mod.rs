@@ -125,40 +125,13 @@ impl Wal {
     /// # Panics
     /// When the record is larger than [`RECORD_LEN_MAX`], or the log was closed.
     pub fn append(&self, record: &WalRecord) -> WalSequence {
-        self.push(record, false).require_all()
+        self.push(record).require_all()
     }
 
-    /// Like [`Wal::append`], for a record that may still be replaced. It and all later records wait for
-    /// [`Wal::release`].
-    pub(crate) fn append_held(&self, record: &WalRecord) -> WalSequence {
-        self.push(record, true).require_all()
-    }
-
-    pub(crate) fn replace_held(&self, sequence: WalSequence, record: &WalRecord) {
-        self.shared.state.borrow_mut().gather.replace_held(sequence, record);
-    }
-
-    /// Releases held records and requests their write.
-    pub(crate) fn release(&self, sequences: impl IntoIterator<Item = WalSequence>) {
-        let mut state = self.shared.state.borrow_mut();
-        for sequence in sequences {
-            if state.gather.release(sequence) {
-                state.last_required_ready = state.last_required;
-            }
-        }
-        drop(state);
-        self.flush();
-    }
-
-    pub(crate) fn release_all(&self) {
-        let held = self.shared.state.borrow().gather.all_held();
-        self.release(held);
-    }
-
-    fn push(&self, record: &WalRecord, is_held: bool) -> RefMut<'_, State> {
+    fn push(&self, record: &WalRecord) -> RefMut<'_, State> {
         let mut state = self.shared.state.borrow_mut();
         assert!(!state.closed, "append to a closed write-ahead log");
-        state.gather.push(record, is_held);
+        state.gather.push(record);
         state
     }
 
@@ -168,7 +141,7 @@ impl Wal {
     /// # Panics
     /// As [`Wal::append`].
     pub fn append_hint(&self, record: &WalRecord) {
-        self.push(record, false);
+        self.push(record);
     }
 
     /// Requests a write of the gathered records, unless all are hints. It is cheap, and called once per turn.
@@ -263,7 +236,7 @@ impl Wal {
         self.shared.filler.ring();
     }
 
-    /// The bytes that are gathered or in flight. They count against the memory budget.
+    /// The bytes that are gathered or in flight.
     pub fn gathered_bytes(&self) -> usize {
         self.shared.state.borrow().gathered_bytes()
     }

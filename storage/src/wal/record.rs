@@ -21,8 +21,12 @@ pub enum WalRecord {
     Cleared { group: GroupId },
     /// An entry of the Raft log. It replaces an existing entry with its index, and truncates all later ones.
     Entry { group: GroupId, entry: LogEntry },
-    /// An entry whose batch was written directly to its segment.
+    /// An entry whose batch is durable in its segment. Only 0.2.0 writes this record.
     Reference { group: GroupId, reference: BatchReference },
+    /// An entry whose batch is written to its segment at the same time as this record.
+    Unconfirmed { group: GroupId, reference: BatchReference },
+    /// The batches of the group's earlier references are durable.
+    Confirmed { group: GroupId },
     /// Term, vote and commit hint.
     HardState { group: GroupId, state: HardState },
     /// DeleteRecords or retention moved the partition's first readable offset.
@@ -64,6 +68,8 @@ const INSTALLED: u8 = 8;
 const CLEARED: u8 = 9;
 const REFERENCE: u8 = 10;
 const INCARNATION: u8 = 11;
+const UNCONFIRMED: u8 = 13;
+const CONFIRMED: u8 = 14;
 
 impl WalRecord {
     pub fn group(&self) -> GroupId {
@@ -73,6 +79,8 @@ impl WalRecord {
             | Self::Cleared { group }
             | Self::Entry { group, .. }
             | Self::Reference { group, .. }
+            | Self::Unconfirmed { group, .. }
+            | Self::Confirmed { group }
             | Self::HardState { group, .. }
             | Self::LogStart { group, .. }
             | Self::Snapshot { group, .. }
@@ -107,8 +115,13 @@ impl WalRecord {
                 head.put_u64_le(incarnation.0);
                 put_entry(&mut head, entry)
             }
-            Self::Reference { group, reference } => {
-                put_head(&mut head, REFERENCE, *group);
+            Self::Confirmed { group } => {
+                put_head(&mut head, CONFIRMED, *group);
+                Bytes::new()
+            }
+            Self::Reference { group, reference } | Self::Unconfirmed { group, reference } => {
+                let kind = if matches!(self, Self::Reference { .. }) { REFERENCE } else { UNCONFIRMED };
+                put_head(&mut head, kind, *group);
                 head.put_u64_le(reference.index.0);
                 head.put_u64_le(reference.term.0);
                 reference.encode()
@@ -165,10 +178,9 @@ impl WalRecord {
                 let incarnation = Incarnation(fields.u64()?);
                 Self::Incarnation { group, incarnation, entry: decode_entry(&mut fields)? }
             }
-            REFERENCE => {
-                let (index, term) = (RaftIndex(fields.u64()?), Term(fields.u64()?));
-                Self::Reference { group, reference: BatchReference::decode(index, term, fields.take_rest())? }
-            }
+            REFERENCE => Self::Reference { group, reference: decode_reference(&mut fields)?.ending_at_block()? },
+            UNCONFIRMED => Self::Unconfirmed { group, reference: decode_reference(&mut fields)? },
+            CONFIRMED => Self::Confirmed { group },
             HARD_STATE => {
                 let (term, vote, commit) = (Term(fields.u64()?), fields.u64()?, RaftIndex(fields.u64()?));
                 Self::HardState { group, state: HardState { term, vote, commit } }
@@ -207,6 +219,11 @@ fn decode_entry(fields: &mut Fields) -> Result<LogEntry, RecordError> {
     let kind = fields.u8()?;
     let kind = EntryKind::from_byte(kind).ok_or(RecordError::UnknownEntryKind(kind))?;
     Ok(LogEntry { index, term, kind, data: fields.take_rest() })
+}
+
+fn decode_reference(fields: &mut Fields) -> Result<BatchReference, RecordError> {
+    let (index, term) = (RaftIndex(fields.u64()?), Term(fields.u64()?));
+    Ok(BatchReference::decode(index, term, fields.take_rest())?)
 }
 
 /// The unread part of a record.

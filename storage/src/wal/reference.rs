@@ -1,9 +1,9 @@
-//! A batch whose whole blocks are in its segment's file, as the write-ahead log records it. Format:
+//! A batch that is in its segment's file, as the write-ahead log records it. Format:
 //! `docs/formats/wal.md`.
 
 use std::ops::Range;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, BatchView, RecordError};
 
@@ -12,7 +12,7 @@ use crate::codec::{CodecError, Reader};
 use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
-/// A batch's header, its last partial block, and the position of the rest. The CRC in the header covers all three.
+/// A batch's header, the position of its bytes in the file, and the fragment that the file lacks. The CRC in the header covers all three.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchReference {
     pub index: RaftIndex,
@@ -27,12 +27,30 @@ pub struct BatchReference {
 }
 
 impl BatchReference {
-    /// Returns `None` if no block ends within the batch's records, and for a control batch, whose records replay needs.
-    pub(crate) fn to(entry: &LogEntry, segment: KafkaOffset, position: u64) -> Option<Self> {
+    /// Refers to a batch in a file whose whole blocks end at `file_bytes`. Returns `None` if the batch starts after
+    /// them, and for a control batch, whose records replay needs.
+    pub(crate) fn to(entry: &LogEntry, segment: KafkaOffset, position: u64, file_bytes: u64) -> Option<Self> {
         let header = BatchHeader::parse(&entry.data).ok()?;
-        let fragment = entry.data.slice(header.size_bytes() - fragment_len(&header, position)?..);
-        let head = *entry.data.first_chunk()?;
+        let in_file = file_bytes.saturating_sub(position).min(entry.data.len() as u64);
+        let (head, fragment) = (*entry.data.first_chunk()?, entry.data.slice(in_file as usize..));
         Some(Self { index: entry.index, term: entry.term, segment, position, header, head, fragment })
+            .filter(Self::is_valid)
+    }
+
+    fn is_valid(&self) -> bool {
+        let size_bytes = self.size_bytes();
+        let fits = self.fragment.len() < size_bytes && size_bytes <= RECORD_LEN_MAX && self.position < u64::MAX / 2;
+        fits && (self.fragment.is_empty() || self.ends_at_block()) && !self.header.attributes.is_control()
+    }
+
+    fn ends_at_block(&self) -> bool {
+        self.in_file().end.is_multiple_of(BLOCK_SIZE_BYTES as u64)
+    }
+
+    /// Refuses a reference whose last block also holds the next batch.
+    pub(crate) fn ending_at_block(self) -> Result<Self, CodecError> {
+        let found = self.position;
+        Some(self).filter(Self::ends_at_block).ok_or(CodecError::BadValue { what: "batch at position", found })
     }
 
     /// The size of the whole batch.
@@ -40,25 +58,30 @@ impl BatchReference {
         self.header.size_bytes()
     }
 
-    /// The referenced range of the segment's file. It ends at a block boundary.
+    /// The referenced range of the segment's file.
     pub(crate) fn in_file(&self) -> Range<u64> {
         self.position..self.position + (self.size_bytes() - self.fragment.len()) as u64
     }
 
     /// The entry, with zeros for the records that are in the file.
     pub(crate) fn placeholder(&self) -> LogEntry {
-        let mut data = BytesMut::with_capacity(self.size_bytes());
-        data.put_slice(&self.head);
-        data.resize(self.size_bytes() - self.fragment.len(), 0);
-        data.put_slice(&self.fragment);
-        LogEntry { index: self.index, term: self.term, kind: EntryKind::Batch, data: data.freeze() }
+        let mut data = vec![0; self.size_bytes() - self.fragment.len()];
+        data.extend_from_slice(&self.fragment);
+        LogEntry { index: self.index, term: self.term, kind: EntryKind::Batch, data: self.with_head(data) }
     }
 
     /// Rebuilds the batch from the bytes at [`Self::in_file`], and checks its CRC.
     pub(crate) fn join(&self, found: &[u8]) -> Result<Bytes, RecordError> {
-        let batch = [&self.head, found.get(BatchHeader::LEN..).unwrap_or_default(), &self.fragment].concat();
+        let batch = self.with_head([found, &self.fragment].concat());
         BatchView::first(&batch)?.check_crc()?;
-        Ok(batch.into())
+        Ok(batch)
+    }
+
+    fn with_head(&self, mut batch: Vec<u8>) -> Bytes {
+        if let Some(head) = batch.first_chunk_mut() {
+            *head = self.head;
+        }
+        batch.into()
     }
 
     /// Encodes all fields except the index and the term, which the record has.
@@ -71,16 +94,8 @@ impl BatchReference {
         let mut reader = Reader::new(bytes);
         let (segment, position) = (KafkaOffset(reader.i64("segment")?), reader.u64("position")?);
         let (head, fragment) = (reader.array("batch header")?, reader.rest());
-        let header = BatchHeader::parse(&head).ok().filter(|it| fragment_len(it, position) == Some(fragment.len()));
-        let header = header.ok_or(CodecError::BadValue { what: "batch at position", found: position })?;
-        Ok(Self { index, term, segment, position, header, head, fragment })
+        let header = BatchHeader::parse(&head).ok();
+        let reference = header.map(|header| Self { index, term, segment, position, header, head, fragment });
+        reference.filter(Self::is_valid).ok_or(CodecError::BadValue { what: "batch at position", found: position })
     }
-}
-
-/// The number of bytes after the last block boundary, or `None` if the batch cannot have a reference.
-fn fragment_len(header: &BatchHeader, position: u64) -> Option<usize> {
-    let size_bytes = header.size_bytes();
-    let len = (position.checked_add(size_bytes as u64)? % BLOCK_SIZE_BYTES as u64) as usize;
-    let fits = BatchHeader::LEN + len < size_bytes && size_bytes <= RECORD_LEN_MAX;
-    (fits && !header.attributes.is_control()).then_some(len)
 }

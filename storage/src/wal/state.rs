@@ -19,8 +19,6 @@ pub(crate) struct State {
     pub(crate) gather: Gather,
     /// The last record that is not a hint. Later records alone cause no write.
     pub(crate) last_required: WalSequence,
-    /// The last such record that is ready for a block. Hints before a held record wait for it.
-    pub(crate) last_required_ready: WalSequence,
     pub(crate) durable: WalSequence,
     pub(crate) waiters: Waiters,
     pub(crate) flush_wanted: bool,
@@ -101,7 +99,6 @@ impl State {
         Self {
             gather: Gather::new(last_sequence),
             last_required: last_sequence,
-            last_required_ready: last_sequence,
             durable: last_sequence,
             waiters: Waiters::default(),
             flush_wanted: false,
@@ -132,21 +129,18 @@ impl State {
 
     /// Whether a record other than a hint waits for a block.
     pub(crate) fn has_required(&self) -> bool {
-        self.gather.first_sequence().is_some_and(|first| first <= self.last_required_ready)
+        self.gather.first_sequence().is_some_and(|first| first <= self.last_required)
     }
 
     /// Makes the next flush write all gathered records.
     pub(crate) fn require_all(&mut self) -> WalSequence {
         self.last_required = self.gather.last_sequence();
-        if self.gather.blocked_bytes() == 0 {
-            self.last_required_ready = self.last_required;
-        }
         self.last_required
     }
 
     /// Closed, with every record in a block.
     pub(crate) fn is_drained(&self) -> bool {
-        self.closed && self.gather.is_empty() && self.gather.blocked_bytes() == 0
+        self.closed && self.gather.is_empty()
     }
 
     /// Whether the gathered records fill a whole block.
@@ -155,7 +149,7 @@ impl State {
     }
 
     pub(crate) fn gathered_bytes(&self) -> usize {
-        self.gather.payload_len() + self.gather.blocked_bytes() + self.in_flight_bytes
+        self.gather.payload_len() + self.in_flight_bytes
     }
 
     pub(crate) fn used_bytes(&self, config: &WalConfig) -> u64 {

@@ -91,6 +91,8 @@ pub struct Config {
     pub segment_flush_bytes: usize,
     pub segment_direct_min_bytes: Option<usize>,
     pub read_ahead_bytes: usize,
+    /// `None` if the write-ahead logs are in the data directories.
+    pub wal_dir: Option<PathBuf>,
 
     /// Never empty.
     pub log_dirs: Vec<PathBuf>,
@@ -206,14 +208,14 @@ impl ReplicationFactor {
     }
 }
 
-/// Divisor of the memory budget for in-flight requests. The rest holds the in-memory part of the logs.
-const REQUEST_SHARE: usize = 2;
+/// Eighths of the memory budget for in-flight requests.
+const REQUEST_EIGHTHS: usize = 3;
 /// Divisor of the memory budget for Fetch responses.
 const FETCH_SHARE: usize = 8;
 /// Divisor of the state budget for waiting requests.
 const WAITING_SHARE: usize = 4;
-/// Divisor of the memory budget for bytes queued for the write-ahead log.
-const UNWRITTEN_SHARE: usize = 8;
+/// Divisor of the memory budget for records that are not in segments yet.
+const UNWRITTEN_SHARE: usize = 4;
 
 /// Kafka's default of `max.connections`.
 const CONNECTIONS_UNLIMITED: usize = i32::MAX as usize;
@@ -313,7 +315,7 @@ impl Config {
 
     /// Bytes of requests that each core may hold. A larger request is admitted alone.
     pub fn request_memory_bytes_per_core(&self, cores: usize) -> usize {
-        let budget = self.memory_bytes / REQUEST_SHARE;
+        let budget = self.memory_bytes / 8 * REQUEST_EIGHTHS;
         let budget = self.queued_max_request_bytes.map_or(budget, |queued| queued.min(budget));
         (budget / cores.max(1)).max(1)
     }
@@ -333,7 +335,7 @@ impl Config {
         self.memory_bytes / FETCH_SHARE / cores.max(1)
     }
 
-    /// Bytes queued for a core's write-ahead log at which the core stops reading from its connections.
+    /// Bytes of records that each core may hold until they are in their segments.
     pub fn unwritten_bytes_max_per_core(&self) -> usize {
         (self.memory_bytes / UNWRITTEN_SHARE / self.cores.max(1)).max(self.wal_block_bytes)
     }

@@ -64,6 +64,7 @@ impl Config {
                 .optional_size("thalweg.wal.write.interval.us")?
                 .map(|us| Duration::from_micros(us as u64)),
             wal_block_bytes: from.size("thalweg.wal.block.bytes")?,
+            wal_dir: from.optional_file("thalweg.wal.dir")?,
             probe_file: from.optional_file("thalweg.probe.file")?,
             segment_direct_min_bytes: from.positive("thalweg.segment.direct.min.bytes")?,
             segment_flush_bytes: from.size("thalweg.segment.flush.bytes")?,

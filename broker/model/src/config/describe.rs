@@ -67,7 +67,13 @@ fn topic_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLa
     let own = overrides.get(key.name);
     let inherited =
         || layers.topic_default(chain).map(|(_, text)| text).or_else(|| key.default.text().map(str::to_owned));
-    let value = own.cloned().or_else(inherited).map(|text| canonical(key, &text));
+    let value = match key.name {
+        // Its default depends on write caching.
+        "flush.messages" if own.is_none() => {
+            Some(super::TopicConfig::resolve_leniently(overrides, layers).flush_messages.to_string())
+        }
+        _ => own.cloned().or_else(inherited).map(|text| canonical(key, &text)),
+    };
     let mut synonyms: Vec<DescribedSynonym> = Vec::new();
     if own.is_some() {
         let name = key.name.to_owned();

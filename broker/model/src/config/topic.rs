@@ -108,6 +108,9 @@ impl TopicConfig {
         if let Some(Value::Integer(bytes)) = from.value("internal.segment.bytes")? {
             config.segment_bytes = Field::new(bytes);
         }
+        if config.write_caching && !sets_flush_messages(from.overrides, from.layers) {
+            config.flush_messages = i64::MAX;
+        }
         Ok(config)
     }
 
@@ -144,6 +147,11 @@ impl TopicConfig {
         };
         TopicCompression::Fixed(Codec { compression, level: self.compression_level() })
     }
+}
+
+/// Whether the topic or the broker sets `flush.messages`. Its default of 1 would switch write caching off.
+fn sets_flush_messages(overrides: &Overrides, layers: &BrokerLayers) -> bool {
+    overrides.contains_key("flush.messages") || layers.is_set("log.flush.interval.messages")
 }
 
 pub(super) struct Lookup<'a> {

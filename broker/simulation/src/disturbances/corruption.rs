@@ -15,6 +15,7 @@ use crate::machine::Room;
 use crate::model::{History, Verdict};
 use crate::operator::Cleanup;
 use crate::process::DATA_DIR;
+use crate::process::SimCore;
 use crate::run::Run;
 use crate::seen::Count;
 
@@ -46,6 +47,9 @@ impl Run {
             .with(group, |it| (History::of(&it.log.borrow()), it.log.borrow().descriptor().dir.clone()))
             .unwrap();
         let in_segment = !has_checksums || self.random.one_in(2);
+        if in_segment && !self.confirm_direct_appends(at, &core) {
+            return Ok(());
+        }
         let mut files = files(&core.disk, &dir);
         files.retain(|(path, _)| path.extension().is_some_and(|extension| extension == "log") == in_segment);
         let Some((path, content)) = self.any(&files) else { return Ok(()) };
@@ -75,13 +79,21 @@ impl Run {
         Ok(())
     }
 
+    /// After a crash, a corrupt batch whose reference is not confirmed looks like a torn write.
+    fn confirm_direct_appends(&mut self, at: usize, core: &SimCore) -> bool {
+        let (wal, appended) = (core.store.wal(), core.store.wal().last_appended());
+        wal.flush_all();
+        self.machines[at].live.iter_mut().for_each(|process| process.go_on(None));
+        wal.durable() >= appended
+    }
+
     /// The offset before which three replicas have committed everything, if the partition is not moving.
     fn committed_everywhere(&self, group: GroupId) -> Option<i64> {
         let image = self.model.image();
         let info = image.partition_of_group(group).filter(|info| info.replicas.len() == 3 && !info.is_reassigning())?;
         let high_watermark = |node: &i32| {
             let log = self.machines[usize::try_from(*node).unwrap()].live.as_ref()?.owner(group).store.log(group)?;
-            Some(log.borrow().high_watermark().0)
+            Some(log.borrow().committed_offset().0)
         };
         info.replicas.iter().map(high_watermark).min()?
     }
@@ -116,6 +128,7 @@ impl Run {
     fn flip_bit(&mut self, at: usize, path: &Path, bytes: Range<usize>) {
         let (position, bit) = (bytes.start + self.below(bytes.len()), self.below(8));
         tracing::info!(node = %self.machines[at].node, path = %path.display(), position, bit, ?bytes, "a bit flips");
+        self.machines[at].is_corrupted = true;
         assert!(self.machines[at].disk.rot(path, position as u64, 1 << bit));
     }
 

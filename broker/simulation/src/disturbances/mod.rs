@@ -4,16 +4,18 @@ mod corruption;
 mod losses;
 mod room;
 
+use thalweg_broker::partition::Partition;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::SimRandom;
 
 pub(super) use self::corruption::Corruption;
 use super::model::Verdict;
-use super::process::Tear;
+use super::process::{SimCore, Tear};
 use super::run::{HOSTS, Run};
 use super::seen::Count;
 
+const CACHED_CRASH_ONE_IN: u64 = 15;
 /// Enough to write the entries of a [`Tear`].
 const TEAR_POLLS: u64 = 20;
 
@@ -64,6 +66,7 @@ impl Run {
     }
 
     fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
+        self.machines[at].live.iter().flat_map(|process| &process.cores).for_each(SimCore::observe_dropped);
         self.machines[at].live.iter().try_for_each(|process| process.report(&mut self.model))?;
         tracing::info!(node = %self.machines[at].node, power_cut, "a process ends");
         self.model.seen.add(Count::LateWrites, self.machines[at].crash(power_cut));
@@ -76,6 +79,19 @@ impl Run {
             (0..HOSTS.len()).try_for_each(|at| self.end_process(at, true))?;
         }
         Ok(())
+    }
+
+    /// Cuts the power of one host, or of all, while a leader with followers serves uncommitted batches. Random crashes
+    /// seldom meet that short time.
+    pub(super) fn crash_while_cached(&mut self, at: usize) -> Verdict {
+        let is_exposed = |it: &Partition| it.replicas().len() > 1 && it.high_watermark() > it.committed_offset();
+        if !self.random.one_in(CACHED_CRASH_ONE_IN)
+            || self.cores().all(|core| core.replicas.groups_where(is_exposed).is_empty())
+        {
+            return Ok(());
+        }
+        let victims = if self.random.one_in(2) { at..at + 1 } else { 0..HOSTS.len() };
+        victims.into_iter().try_for_each(|at| self.end_process(at, true))
     }
 
     /// One of the next syncs fails.

@@ -1,5 +1,6 @@
 //! The properties that must hold in every run. The tests give each check a violation.
 
+mod cached;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,10 @@ pub(super) enum Observation {
     Committed(History, Vec<LogEntry>, i64),
     /// A replica was closed with this high watermark and these uncommitted batches. A recovery commits them.
     Closed(History, i64, Vec<Bytes>),
+    /// A leader with these voters serves these entries before their commit.
+    Exposed(History, Vec<LogEntry>, Vec<NodeId>),
+    /// A process ends before these entries are durable on it.
+    Dropped(History, Vec<(RaftIndex, Term)>),
     /// DeleteRecords with this offset was requested.
     Deleting(History, i64),
     /// DeleteRecords was answered with this log start.
@@ -72,6 +77,7 @@ pub(super) struct Transaction {
 struct Facts {
     entries: BTreeMap<RaftIndex, LogEntry>,
     records: Records,
+    cached: cached::Cached,
     /// The first view at each commit index.
     views: BTreeMap<RaftIndex, View>,
     /// The offset that each batch's producer was told.
@@ -103,6 +109,8 @@ impl Model {
         match observation {
             Observation::Committed(history, entries, end) => return self.commits(host, history, entries, end),
             Observation::Read(history, read) => return self.reads(host, history, &read),
+            Observation::Exposed(history, entries, voters) => return self.exposes(host, history, entries, &voters),
+            Observation::Dropped(history, positions) => self.enter(host, history).cached.drop_from(host, positions),
             Observation::Closed(history, high_watermark, uncommitted) => {
                 self.advance(host, history, high_watermark);
                 self.uncommitted.insert((host, history.group), uncommitted);
@@ -166,6 +174,11 @@ impl Model {
             if *facts.entries.entry(entry.index).or_insert_with(|| entry.clone()) != entry {
                 return Err(format!("host {host} commits something else at {} of {history:?}", entry.index));
             }
+            if facts.cached.commit(&entry).map_err(|what| format!("{what}, in {history:?}"))? {
+                let (batch, offsets) = (records::name_of(&entry.data), records::offsets(&entry.data));
+                facts.acknowledged.insert(batch, offsets.start);
+                raise(&mut facts.acknowledged_end, offsets.end);
+            }
             if entry.kind == EntryKind::Batch {
                 facts.records.insert(entry.data);
             }
@@ -173,10 +186,37 @@ impl Model {
         Ok(())
     }
 
+    fn exposes(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>, voters: &[NodeId]) -> Verdict {
+        self.seen.note(Count::Exposures);
+        let facts = self.enter(host, history);
+        for entry in entries {
+            // A deposed leader can get receipts late.
+            let committed = facts.entries.get(&entry.index);
+            facts.cached.expose(entry, voters);
+            committed.map_or(Ok(false), |committed| facts.cached.commit(committed))?;
+        }
+        Ok(())
+    }
+
+    /// Whether the producer's next sequence may be refused, because write caching has lost one of its batches.
+    pub(super) fn may_lose(&self, history: History, producer: ProducerId) -> bool {
+        self.histories.get(&history).is_some_and(|facts| facts.cached.may_lose(producer))
+    }
+
+    /// The epoch and the end offset of each batch that write caching has lost.
+    pub(super) fn lost(&self, history: History) -> Vec<(LeaderEpoch, i64)> {
+        let lost = self.histories.get(&history).into_iter().flat_map(|facts| &facts.cached.lost);
+        lost.map(|((_, term), batch)| (term.leader_epoch(), records::offsets(batch).end)).collect()
+    }
+
     /// A read returns the committed records, and names exactly the aborted ones.
     fn reads(&mut self, host: NodeId, history: History, read: &Read) -> Verdict {
         let is_compacted = self.cleanup(history.group) == Cleanup::Compaction;
-        let checked = self.enter(host, history).records.check(read, is_compacted);
+        let facts = self.enter(host, history);
+        let is_exposed = |batch: &&Bytes| facts.cached.uncommitted().any(|exposed| exposed == *batch);
+        let committed = read.batches.len() - read.batches.iter().rev().take_while(is_exposed).count();
+        let read = Read { batches: read.batches[..committed].to_vec(), aborted: read.aborted.clone(), ..*read };
+        let checked = facts.records.check(&read, is_compacted);
         let has_skipped = checked.map_err(|what| format!("host {host} serves {what}, in {history:?}"))?;
         self.seen.note(Count::Reads);
         self.seen.add(Count::CompactedReads, has_skipped);
@@ -245,6 +285,10 @@ impl Model {
     pub(super) fn acknowledges(&mut self, history: History, batch: BatchName, offset: i64, end: i64) -> Verdict {
         self.seen.note(Count::Acknowledged);
         let facts = self.facts(history);
+        let is_this = |exposed: &Bytes| (records::name_of(exposed), records::offsets(exposed).start) == (batch, offset);
+        if facts.cached.uncommitted().any(is_this) {
+            return Ok(());
+        }
         raise(&mut facts.acknowledged_end, end);
         match *facts.acknowledged.entry(batch).or_insert(offset) {
             first if first == offset => Ok(()),
@@ -319,6 +363,7 @@ impl Model {
     /// The final log has each acknowledged batch once and in order, and each transaction ends as its producer was told.
     pub(super) fn concludes(&mut self, history: History) -> Verdict {
         let Some(facts) = self.histories.get(&history) else { return Ok(()) };
+        facts.cached.conclude().map_err(|what| format!("{what}, in {history:?}"))?;
         // The batches of coordinators have no sequences.
         if !facts.acknowledged.is_empty() {
             facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;

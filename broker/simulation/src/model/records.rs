@@ -15,6 +15,11 @@ pub(crate) fn name(id: ProducerId, epoch: ProducerEpoch, sequence: i32) -> Batch
     (id.0 << 16 | i64::from(epoch.0), sequence)
 }
 
+pub(super) fn name_of(batch: &[u8]) -> BatchName {
+    let header = header(batch);
+    name(header.producer_id, header.producer_epoch, header.base_sequence)
+}
+
 /// The response to a fetch.
 #[derive(Default)]
 pub(crate) struct Read {

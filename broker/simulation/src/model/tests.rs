@@ -164,3 +164,18 @@ fn hosts_have_the_same_image() {
     model.decides(A, &image(1)).unwrap();
     model.decides(B, &image(2)).unwrap_err();
 }
+
+#[test]
+fn a_cached_batch_is_lost_only_after_a_majority_has_dropped_it() {
+    let is_allowed = |crashed: &[NodeId]| {
+        let mut model = Model::default();
+        let entry =
+            LogEntry { index: RaftIndex(1), term: Term(2), kind: EntryKind::Batch, data: batch(0, 0, b"a", false) };
+        model.observes(A, Observation::Exposed(FIRST, vec![entry], vec![A, B, NodeId(2)])).unwrap();
+        for host in crashed {
+            model.observes(*host, Observation::Dropped(FIRST, vec![(RaftIndex(1), Term(2))])).unwrap();
+        }
+        commit(&mut model, FIRST, &[batch(0, 0, b"b", false)]).is_ok()
+    };
+    assert_eq!([&[][..], &[A, A], &[A, NodeId(3)], &[A, B]].map(is_allowed), [false, false, false, true]);
+}

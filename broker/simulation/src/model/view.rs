@@ -15,6 +15,7 @@ pub(crate) struct View {
     pub(super) began: i64,
     pub(super) log_start: i64,
     pub(super) last_stable_offset: i64,
+    /// Without the batches that write caching exposes.
     pub(super) high_watermark: i64,
     pub(super) end: i64,
     /// `None` with uncommitted entries, which the producer state includes.
@@ -33,8 +34,8 @@ impl View {
             votes_from: log.descriptor().votes_from,
             began: log.descriptor().start.next_offset.0,
             log_start: log.log_start_offset().0,
-            last_stable_offset: log.last_stable_offset().0,
-            high_watermark: log.high_watermark().0,
+            last_stable_offset: log.last_stable_offset().min(log.committed_offset()).0,
+            high_watermark: log.committed_offset().0,
             end: log.next_offset().0,
             producers: (log.commit_index() == log.last_index()).then(|| log.producers().iter().map(shared).collect()),
         }

@@ -15,7 +15,7 @@ use thalweg_protocol::{Decodable, Encodable, HeaderVersion, PartitionIndex, enco
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
-use super::k00_produce;
+use super::owner;
 use crate::cores::Core;
 use crate::peer::{AskError, PeerRequest, PeerResponse};
 
@@ -49,7 +49,7 @@ pub async fn append(core: &Rc<Core>, topic: &Topic, index: PartitionIndex, recor
 }
 
 async fn append_here(core: &Rc<Core>, group: GroupId, records: Bytes) -> Result<(), ErrorCode> {
-    let appended = k00_produce::append_own(core, group, records, COMMIT_TIME_MAX).await;
+    let appended = owner::append_own(core, group, records, COMMIT_TIME_MAX).await;
     appended.map(drop).map_err(|rejection| rejection.code)
 }
 

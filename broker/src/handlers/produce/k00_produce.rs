@@ -8,7 +8,7 @@
 //! - Recompression on another thread delays the next request in the same way ([`super::recompress`]).
 //! - Writes to internal topics are rejected, because only coordinators write there (`ReplicaManager.appendRecords`).
 //! - acks=0 has no response. acks=1 waits until the batches are durable on the leader, and acks=all until they are
-//!   committed.
+//!   committed. With write caching, acks=1 does not wait, and acks=all waits until all replicas have the batches.
 //!
 //! Version notes:
 //! - v8 adds record errors and messages (KIP-467)
@@ -17,8 +17,7 @@
 //! - v11 TRANSACTION_ABORTABLE; v12 adds partitions to the transaction implicitly (KIP-890)
 //! - v13 names topics by id (KIP-516)
 
-use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt as _, future};
@@ -34,30 +33,25 @@ use thalweg_protocol::records::{ProduceRejection, check_produce_version};
 use thalweg_protocol::request::ProduceBody;
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::within;
 
+use super::owner::{Part, execute};
 use super::recompress::{Recompression, rules_of};
-use super::timing::{Stopwatch, Timing};
+use super::timing::Timing;
 use super::transactional;
-use crate::cores::{Core, Stopping};
+use crate::cores::Stopping;
 use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
 use crate::handlers::topics;
-use crate::partition::{Appended, Beginning, Checked, Completion, Produced, Sent};
+use crate::partition::{Admitted, Appended, Beginning, Checked};
 use crate::traces::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
-
-/// The response waits for the commit.
-const ACKS_ALL: i16 = -1;
-/// The response waits for the leader's write only.
-const ACKS_LEADER: i16 = 1;
 
 /// One partition's records, on their way to the owner.
 pub struct Item {
     /// The result's position in the response: topic, then partition.
     pub(super) slot: (usize, usize),
     pub(super) group: GroupId,
-    records: Bytes,
+    pub(super) records: Bytes,
     /// The producer's fields, if the batch is transactional.
     pub(super) transactional: Option<Beginning>,
     /// The guard under which the coordinator verified the batch, if it did.
@@ -71,21 +65,6 @@ pub(crate) type Items = Vec<(CoreId, Vec<Item>)>;
 /// The items of one owner.
 pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
     items.iter_mut().find(|(core, _)| *core == owner).map(|(_, items)| items)
-}
-
-/// The owner's result for an item.
-struct Outcome {
-    slot: (usize, usize),
-    result: Result<Appended, ProduceRejection>,
-}
-
-/// The results of one owner.
-struct Part {
-    outcomes: Vec<Outcome>,
-    /// The partition of the first item.
-    group: Option<GroupId>,
-    /// `None` if all batches were rejected.
-    timing: Option<Timing>,
 }
 
 /// Splits the request by owner. Returns [`Starting::Ordering`] if a migration, verification or recompression delays
@@ -152,7 +131,9 @@ async fn start_after_migration(context: Context, body: Bytes) -> Pending {
 fn append(context: Context, acks: i16, timeout: Duration, response: ProduceResponse, items: Items) -> Pending {
     let parts: Vec<_> = items
         .into_iter()
-        .map(|(owner, items)| context.core.on(owner, move |core| execute(core, items, acks, timeout)))
+        .map(|(owner, items)| {
+            context.core.on(owner, move |core| execute(core, items, acks, timeout, Admitted::FromClient))
+        })
         .collect();
     finish(context, acks, response, parts).boxed_local()
 }
@@ -226,79 +207,6 @@ fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResp
         result.error_message = Some(StrBytes::from_string(rejection.message.clone()));
     }
     refused.is_some()
-}
-
-/// Runs on the owner. Appends before returning; the future resolves once `acks` is satisfied for all batches.
-fn execute(core: Rc<Core>, items: Vec<Item>, acks: i16, timeout: Duration) -> impl Future<Output = Part> {
-    let now = core.wall_clock();
-    let (group, commits) = (items.first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
-    let mut pending = Vec::with_capacity(items.len());
-    for Item { slot, group, records, guard, checked, .. } in items {
-        let produced = core.with_partition(group, |partition| {
-            let sent = Sent { records: &records, acks, guard, checked };
-            let produced = partition.produce(&core, sent, now);
-            if let (Produced::Pending(..), Some(commits)) = (&produced, &commits) {
-                partition.time_commit(commits);
-            }
-            produced
-        });
-        let produced = produced.ok_or_else(|| core.why_missing(group));
-        pending.push((slot, produced));
-    }
-    let appended = Instant::now();
-    let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
-        // Start the write now, so that it overlaps with Raft's turn and with building the response.
-        core.store.wal().flush();
-        Stopwatch { appended, durable: core.time_write(), committed: commits }
-    });
-    async move {
-        let mut outcomes = Vec::with_capacity(pending.len());
-        let deadline = appended + timeout;
-        for (slot, produced) in pending {
-            let result = match produced {
-                Err(code) => Err(rejection(code)),
-                Ok(Produced::Rejected(rejection)) => Err(rejection),
-                Ok(Produced::Pending(appended, commit)) => {
-                    committed(commit, deadline).await.map(|()| appended).map_err(rejection)
-                }
-            };
-            outcomes.push(Outcome { slot, result });
-        }
-        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core)) }
-    }
-}
-
-/// Appends one of the broker's own batches on the partition's owner; resolves once it is committed.
-pub(super) async fn append_own(
-    core: &Rc<Core>,
-    group: GroupId,
-    records: Bytes,
-    timeout: Duration,
-) -> Result<Appended, ProduceRejection> {
-    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
-    let appended = core.on(core.owner(group), move |core| execute(core, vec![item], ACKS_ALL, timeout)).await;
-    let outcome = appended.ok().and_then(|mut part| part.outcomes.pop());
-    outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
-}
-
-/// Waits for a commit until the request's timeout.
-async fn committed(
-    mut commit: futures::channel::oneshot::Receiver<Result<(), ErrorCode>>,
-    deadline: Instant,
-) -> Result<(), ErrorCode> {
-    // The batches of a request usually share a write, so only the first needs a timer.
-    if let Ok(Some(result)) = commit.try_recv() {
-        return result;
-    }
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() {
-        return Err(ErrorCode::RequestTimedOut);
-    }
-    match within(left, commit).await {
-        Some(Ok(result)) => result,
-        Some(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
-        None => Err(ErrorCode::RequestTimedOut),
-    }
 }
 
 /// Puts the owners' outcomes into the response, on the connection's core.
@@ -391,8 +299,4 @@ fn refuse_all(response: &mut ProduceResponse, code: ErrorCode) {
     for slot in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
         slot.error_code = code.code();
     }
-}
-
-fn rejection(code: ErrorCode) -> ProduceRejection {
-    ProduceRejection { code, message: code.to_string(), record_errors: Vec::new() }
 }

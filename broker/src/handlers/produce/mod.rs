@@ -2,6 +2,7 @@
 
 pub mod internal;
 pub(crate) mod k00_produce;
-pub(super) mod recompress;
+pub(super) mod owner;
+mod recompress;
 mod timing;
 pub mod transactional;

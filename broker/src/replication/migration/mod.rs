@@ -49,6 +49,7 @@ pub async fn park(
     let Some(partition) = host.replicas().get(group) else { return Ok(None) };
     let owes_answers = || partition.borrow().leads() && partition.borrow().has_uncommitted();
     if owes_answers() {
+        host.store().hurry(&partition.borrow().log);
         let committed = partition.borrow_mut().await_all();
         host.within(WAIT_MAX, committed).await;
     }

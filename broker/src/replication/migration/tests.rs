@@ -13,7 +13,6 @@ use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Ter
 use thalweg_storage::io::sim::{SimDisk, SimFaults, polls};
 use thalweg_storage::log::{DirectAppends, LogConfig, LogDescriptor, read_entries};
 use thalweg_storage::store::{Lost, Owners, Store, StoreConfig, rehome};
-use thalweg_storage::types::WalSequence;
 use thalweg_storage::wal::WalConfig;
 
 use super::{Action, CoreLoad, Event, Migration, Migrator};
@@ -61,8 +60,9 @@ struct Node {
     sim: SimDisk,
     pool: LocalPool,
     stores: Vec<Store>,
-    /// The log's entries, each with its record on the owner. Earlier owners' entries have sequence 0.
-    entries: Vec<(WalSequence, LogEntry)>,
+    entries: Vec<LogEntry>,
+    /// The number of entries that were reported durable.
+    durable: usize,
     owner: usize,
 }
 
@@ -78,7 +78,7 @@ impl Node {
             pool.spawner().spawn_local(run).unwrap();
         }
         let owner = stores[0].owners_at_start().of(GROUP, CORES);
-        Self { sim: sim.clone(), pool, stores, entries: Vec::new(), owner }
+        Self { sim: sim.clone(), pool, stores, entries: Vec::new(), durable: 0, owner }
     }
 
     /// A replica with entries in segments, in direct appends and in memory. The last ones are not durable.
@@ -105,6 +105,7 @@ impl Node {
     fn write(&mut self) {
         let store = self.stores[self.owner].clone();
         let log = store.log(GROUP).unwrap();
+        store.allow_checksums();
         log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
         for (len, is_awaited) in [(9000, true), (100, true), (9000, true), (9000, false), (100, false)] {
             let mut batch = BatchBuilder::new()
@@ -114,14 +115,24 @@ impl Node {
             batch.push(TimestampMs(0), None, Some(&vec![index.0 as u8; len]), &[]).unwrap();
             let entry =
                 LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: batch.build().unwrap().freeze() };
-            let sequence = store.persist_entry(GROUP, entry.clone());
-            self.entries.push((sequence, entry));
+            store.persist_entry(GROUP, entry.clone());
+            store.await_durable(&log, index.0);
+            self.entries.push(entry);
             if is_awaited {
                 store.wal().flush();
-                self.pool.run_until(store.wal().wait_durable(sequence.previous())).unwrap();
+                self.pool.run_until_stalled();
+                assert_eq!(self.note_durable(), self.entries.len());
                 log.borrow_mut().commit(index.previous());
             }
         }
+    }
+
+    fn note_durable(&mut self) -> usize {
+        let store = &self.stores[self.owner];
+        while let Some((_, index)) = store.take_durable(store.wal().durable()) {
+            self.durable = self.durable.max(index as usize);
+        }
+        self.durable
     }
 
     /// Runs a migration to the other core for at most `turns`, then calls `interrupt`. If that returns true, the
@@ -146,7 +157,7 @@ impl Node {
         });
         if was_reopened.get() {
             // A reopened replica acknowledges its whole log.
-            self.entries.iter_mut().for_each(|(sequence, _)| *sequence = WalSequence::ZERO);
+            self.durable = self.entries.len();
             self.owner = migrator.owner(GROUP).0;
         }
         has_ended.then_some(migrator)
@@ -162,13 +173,14 @@ impl Node {
         assert!(log.borrow().last_index().next() >= end, "{case}: {:?} lacks entries before {end}", log.borrow());
         assert_eq!(log.borrow().hard_state().vote, 1, "{case}");
         let found = self.pool.run_until(read_entries(&log, RaftIndex(1), end, usize::MAX)).unwrap();
-        assert!(found.iter().eq(self.entries.iter().map(|(_, entry)| entry)), "{case}");
+        assert!(found.iter().eq(&self.entries), "{case}");
     }
 
     /// Cuts the power, starts again, and checks the acknowledged entries.
-    fn check_after_power_cut(self, case: &str) {
-        let Self { sim, pool, stores, mut entries, owner } = self;
-        entries.retain(|(sequence, _)| *sequence <= stores[owner].wal().durable());
+    fn check_after_power_cut(mut self, case: &str) {
+        let durable = self.note_durable();
+        let Self { sim, pool, stores, mut entries, .. } = self;
+        entries.truncate(durable);
         drop((pool, stores));
         sim.power_cut();
         Self { entries, ..Self::start(&sim) }.check(case);

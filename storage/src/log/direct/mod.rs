@@ -1,12 +1,13 @@
-//! Direct appends: a large batch is written once, to its position in the active segment, and the write-ahead log gets a
-//! reference (docs/adr/0025).
+//! Direct appends: a run of batches is written once, to its position in the active segment, and the write-ahead log gets
+//! a reference to each at the same time (docs/adr/0025).
 //!
 //! These bytes are past the segment's logical end until they are committed. A flush then skips the blocks already
 //! written.
 //!
-//! - **Invariant:** a reference is written after its bytes are durable, so a mismatch at recovery is damage, never a
-//!   torn write.
-//! - **Invariant:** a reference covers only blocks that end within its batch. Later entries never rewrite those.
+//! - **Invariant:** an entry is reported durable only after its bytes and its reference are. A mismatch at recovery is a
+//!   torn write if the reference is unconfirmed, and damage otherwise.
+//! - **Invariant:** a referenced block is overwritten only after a conflict or a crash, and its referenced bytes stay
+//!   the same.
 //! - **Invariant:** referenced bytes stay until a checkpoint covers the reference, or their entry is durably replaced.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,14 +15,17 @@ use std::collections::{BTreeMap, VecDeque};
 use thalweg_protocol::KafkaOffset;
 
 use super::PartitionLog;
+use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::{RaftIndex, WalSequence};
 use crate::wal::BatchReference;
 
 mod recover;
+mod unlogged;
 mod write;
 
 pub(crate) use self::recover::load_referenced;
-pub(crate) use self::write::{Held, write_direct};
+pub(crate) use self::unlogged::{Unlogged, Waiter};
+pub(crate) use self::write::write_direct;
 
 /// The drives on which a log may use direct appends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -37,8 +41,12 @@ pub enum DirectAppends {
 #[derive(Default)]
 pub(crate) struct Direct {
     pub(crate) allowed: DirectAppends,
-    /// Entries whose records wait in the write-ahead log's queue.
-    pub(crate) held: Vec<Held>,
+    /// A segment, and the length up to which space was allocated for its file.
+    allocated: (KafkaOffset, u64),
+    /// During replay: the first entry whose reference is not confirmed.
+    unconfirmed: Option<RaftIndex>,
+    /// The last entry that recovery dropped with a torn run.
+    last_torn: RaftIndex,
     /// Unflushed entries that are in a segment's file, in order.
     ahead: VecDeque<Ahead>,
     /// Segments by base offset, each with its last reference that no checkpoint covers.
@@ -61,13 +69,12 @@ struct Ahead {
     file_bytes: u64,
 }
 
-impl Direct {
-    fn note(&mut self, reference: &BatchReference, sequence: WalSequence) {
-        let BatchReference { index, segment, .. } = *reference;
-        self.ahead.push_back(Ahead { index, segment, file_bytes: reference.in_file().end });
-        self.referenced.insert(segment, sequence);
-    }
+/// Rounds a position down to a block boundary.
+const fn whole_blocks(position: u64) -> u64 {
+    position - position % BLOCK_SIZE_BYTES as u64
+}
 
+impl Direct {
     fn last_in(&self, segment: KafkaOffset) -> Option<&Ahead> {
         let after = self.ahead.partition_point(|ahead| ahead.segment <= segment);
         self.ahead.get(after.checked_sub(1)?).filter(|ahead| ahead.segment == segment)
@@ -95,6 +102,7 @@ impl Direct {
     /// Entries from `index` on are replaced.
     pub(super) fn truncate(&mut self, index: RaftIndex) {
         self.replacement = index;
+        self.unconfirmed.take_if(|first| *first >= index);
         self.ahead.truncate(self.ahead.partition_point(|ahead| ahead.index < index));
         self.unread.split_off(&index);
     }
@@ -111,19 +119,19 @@ impl Direct {
     /// Called when a checkpoint holds the unflushed entries and the file is truncated to its logical end.
     pub(super) fn forget_ahead(&mut self) {
         self.ahead.clear();
+        self.allocated = Default::default();
     }
 
     /// Called after a move, which copies files only up to their logical ends.
     pub(super) fn moved(&mut self) {
-        self.ahead.clear();
+        self.forget_ahead();
         self.referenced.clear();
         self.has_moved = true;
     }
 
-    /// Takes the state for a log that succeeds this one. Held entries stay with their writer.
-    pub(crate) fn take_for_successor(&mut self) -> Self {
-        let held = std::mem::take(&mut self.held);
-        std::mem::replace(self, Self { held, ..Self::default() })
+    /// Replays the confirmation of all references so far.
+    pub(crate) fn confirm(&mut self) {
+        self.unconfirmed = None;
     }
 
     /// Called when a durable checkpoint includes this log and covers the write-ahead log up to `covered`.

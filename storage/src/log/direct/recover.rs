@@ -2,6 +2,8 @@
 //! their segments.
 
 use std::io::ErrorKind;
+use std::ops::Range;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -9,64 +11,165 @@ use futures::{StreamExt as _, stream};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, BatchView};
 
+use super::{Ahead, whole_blocks};
 use crate::error::StorageError;
+use crate::io::{BLOCK_SIZE_BYTES, DiskFile, PlantedBug};
 use crate::log::{FileKind, LogRef, PartitionLog, file_path};
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::BatchReference;
 
 const READS_IN_FLIGHT_MAX: usize = 8;
+/// Adjacent batches that start in the same stretch of this size share a read.
+const SPAN_BYTES: u64 = 1 << 20;
 
-/// Reads the referenced batches and returns their total size. A missing or corrupt batch stays unread and marks the log
-/// as damaged.
+/// Reads the referenced batches and returns their total size. The log ends before the first torn batch. Any other
+/// missing or corrupt batch stays unread, and marks the log as damaged.
 ///
 /// # Errors
 /// When an I/O error does not indicate damage to this log.
 pub(crate) async fn load_referenced(log: &LogRef) -> Result<u64, StorageError> {
     let references: Vec<_> = log.borrow().direct.unread.values().cloned().collect();
-    let reads = stream::iter(&references).map(async |reference| (reference, read(log, reference).await));
-    let mut reads = reads.buffered(READS_IN_FLIGHT_MAX);
+    let first_unconfirmed = log.borrow_mut().direct.unconfirmed.take().unwrap_or(RaftIndex(u64::MAX));
+    let (confirmed, unconfirmed) = references.split_at(references.partition_point(|it| it.index < first_unconfirmed));
+    for references in unconfirmed.chunk_by(|one, next| one.segment == next.segment) {
+        // The reads report a file that cannot be opened.
+        if let Ok((file, path)) = open(log, references).await {
+            file.await_earlier_writes().await.map_err(StorageError::io("take over", &path))?;
+        }
+    }
+    let mut reads = stream::iter(spans(&references)).map(|span| read_span(log, span)).buffered(READS_IN_FLIGHT_MAX);
     let mut is_file_missing = false;
-    while let Some((reference, read)) = reads.next().await {
+    'reads: while let Some(batches) = reads.next().await {
         let mut log = log.borrow_mut();
-        // Every later checkpoint covers the replayed records.
-        log.direct.note(reference, WalSequence::ZERO);
-        match read {
-            Ok(batch) => log.fill_in(reference.index, batch),
-            Err(error) if error.is_damage() => {
-                is_file_missing |=
-                    matches!(&error, StorageError::Io { source, .. } if source.kind() == ErrorKind::NotFound);
-                log.direct.last_placeholder = reference.index;
-                log.note_damage(&error);
+        for (reference, read) in batches {
+            let is_confirmed = reference.index < first_unconfirmed;
+            // Every later checkpoint covers the replayed records.
+            log.direct.referenced.insert(reference.segment, WalSequence::ZERO);
+            match read {
+                Ok(batch) => log.fill_in(reference.index, batch),
+                Err(error) if !is_confirmed && log.is_torn(reference, &error) => {
+                    tracing::info!(group = %log.group, index = %reference.index, "dropping a torn direct append");
+                    log.direct.last_torn = log.last_index();
+                    log.truncate(reference.index);
+                    break 'reads;
+                }
+                Err(error) if error.is_damage() => {
+                    is_file_missing |=
+                        matches!(&error, StorageError::Io { source, .. } if source.kind() == ErrorKind::NotFound);
+                    log.direct.last_placeholder = reference.index;
+                    log.note_damage(&error);
+                }
+                Err(error) => return Err(error),
             }
-            Err(error) => return Err(error),
+            log.note_ahead(reference, is_confirmed);
         }
     }
     if is_file_missing {
         // The batches between the referenced ones were in that file, too.
         log.borrow_mut().direct.distrust_files();
     }
-    Ok(references.iter().map(|reference| reference.size_bytes() as u64).sum())
+    let is_intact =
+        |it: &&BatchReference| it.index <= log.borrow().last_index() && log.borrow().unread(it.index).is_none();
+    let intact: Vec<_> = unconfirmed.iter().filter(is_intact).cloned().collect();
+    for span in spans(&intact) {
+        write_back(log, span).await?;
+    }
+    Ok(confirmed.iter().chain(&intact).map(|reference| reference.size_bytes() as u64).sum())
 }
 
-async fn read(log: &LogRef, reference: &BatchReference) -> Result<Bytes, StorageError> {
-    log.borrow().check_drive()?;
-    let shared = Rc::clone(&log.borrow().shared);
-    let path = file_path(&log.borrow().descriptor.dir, reference.segment, FileKind::Log);
-    let file = shared.files.open(shared.disk.as_ref(), &path).await.map_err(StorageError::io("open", &path))?;
-    let range = reference.in_file();
-    let found = file.read_at(range.start, (range.end - range.start) as usize).await;
-    let batch = reference.join(&found.map_err(StorageError::io("read", &path))?);
-    batch.map_err(|error| StorageError::SegmentDamaged {
-        file: path,
-        position: range.start,
-        problem: error.to_string(),
+fn spans(references: &[BatchReference]) -> impl Iterator<Item = &[BatchReference]> {
+    references.chunk_by(|one, next| {
+        let is_adjacent = one.segment == next.segment && one.in_file().end == next.position;
+        is_adjacent && one.position / SPAN_BYTES == next.position / SPAN_BYTES
     })
+}
+
+fn bytes_of(span: &[BatchReference]) -> Range<u64> {
+    span.first().map_or(0, |first| first.position)..span.last().map_or(0, |last| last.in_file().end)
+}
+
+async fn open(log: &LogRef, span: &[BatchReference]) -> Result<(Rc<dyn DiskFile>, PathBuf), StorageError> {
+    log.borrow().check_drive()?;
+    let (shared, segment) = (Rc::clone(&log.borrow().shared), span.first().map(|first| first.segment));
+    let path = file_path(&log.borrow().descriptor.dir, segment.unwrap_or_default(), FileKind::Log);
+    let file = shared.files.open(shared.disk.as_ref(), &path).await.map_err(StorageError::io("open", &path))?;
+    Ok((file, path))
+}
+
+async fn read(log: &LogRef, span: &[BatchReference]) -> Result<(Bytes, PathBuf), StorageError> {
+    let ((file, path), range) = (open(log, span).await?, bytes_of(span));
+    let found = file.read_at(range.start, (range.end - range.start) as usize).await;
+    Ok((found.map_err(StorageError::io("read", &path))?, path))
+}
+
+/// After an I/O error the batches are read one by one, because the drive may fail only some of them.
+async fn read_span<'a>(
+    log: &LogRef,
+    span: &'a [BatchReference],
+) -> Vec<(&'a BatchReference, Result<Bytes, StorageError>)> {
+    let join = |reference: &BatchReference, found: &[u8], file: &PathBuf| {
+        let found = found.get(..(reference.in_file().end - reference.position) as usize).unwrap_or(found);
+        reference.join(found).map_err(|error| StorageError::SegmentDamaged {
+            file: file.clone(),
+            position: reference.position,
+            problem: error.to_string(),
+        })
+    };
+    let (whole, start, mut batches) = (read(log, span).await, bytes_of(span).start, Vec::new());
+    for reference in span {
+        let batch = match &whole {
+            Ok((found, path)) => {
+                join(reference, found.get((reference.position - start) as usize..).unwrap_or_default(), path)
+            }
+            Err(_) => read(log, std::slice::from_ref(reference))
+                .await
+                .and_then(|(found, path)| join(reference, &found, &path)),
+        };
+        batches.push((reference, batch));
+    }
+    batches
+}
+
+/// Makes intact but unconfirmed batches durable, because the replica will acknowledge them. They may be only in the
+/// drive's cache. A sync is not enough, because Linux reports its failure only once.
+async fn write_back(log: &LogRef, span: &[BatchReference]) -> Result<(), StorageError> {
+    let ((file, path), range) = (open(log, span).await?, bytes_of(span));
+    let position = whole_blocks(range.start);
+    let len = ((range.end - position) as usize).next_multiple_of(BLOCK_SIZE_BYTES);
+    let found = file.read_at(position, len).await.map_err(StorageError::io("read", &path))?;
+    let mut buffer = log.borrow().shared.disk.allocate(len);
+    let (blocks, padding) = buffer.as_mut_slice().split_at_mut(found.len());
+    blocks.copy_from_slice(&found);
+    padding.fill(0);
+    file.write_urgently(position, buffer).await.map_err(StorageError::io("write", &path))?;
+    file.fdatasync().await.map_err(StorageError::sync(&path))
 }
 
 impl PartitionLog {
     /// The entry was appended as [`BatchReference::placeholder`].
     pub(crate) fn note_unread(&mut self, reference: BatchReference) {
         self.direct.unread.insert(reference.index, reference);
+    }
+
+    /// Like [`Self::note_unread`], for a batch whose write may not have finished.
+    pub(crate) fn note_unconfirmed(&mut self, reference: BatchReference) {
+        if !self.shared.disk.has_planted(PlantedBug::ConfirmedReferences) {
+            self.direct.unconfirmed.get_or_insert(reference.index);
+        }
+        self.note_unread(reference);
+    }
+
+    /// Whether an unconfirmed batch failed to load because its write did not finish. A commit hint proves that it did.
+    fn is_torn(&self, reference: &BatchReference, error: &StorageError) -> bool {
+        matches!(error, StorageError::SegmentDamaged { .. }) && !self.disk_state.lost && reference.index > self.commit
+    }
+
+    /// Only a confirmed reference proves that the blocks before its batch are valid.
+    fn note_ahead(&mut self, reference: &BatchReference, is_confirmed: bool) {
+        let BatchReference { index, segment, .. } = *reference;
+        let file_bytes =
+            if is_confirmed { whole_blocks(reference.in_file().end) } else { self.direct.file_bytes(segment) };
+        self.direct.ahead.push_back(Ahead { index, segment, file_bytes });
     }
 
     fn fill_in(&mut self, index: RaftIndex, batch: Bytes) {
@@ -116,6 +219,11 @@ impl PartitionLog {
     /// The reference of an entry whose batch could not be read back. Such an entry must not be sent to another replica.
     pub fn unread(&self, index: RaftIndex) -> Option<&BatchReference> {
         self.direct.unread.get(&index)
+    }
+
+    /// The last entry that recovery dropped with a torn direct append, or zero.
+    pub fn last_torn(&self) -> RaftIndex {
+        self.direct.last_torn
     }
 
     pub fn last_unread(&self) -> Option<(RaftIndex, Term)> {

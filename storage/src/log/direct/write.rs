@@ -1,4 +1,4 @@
-//! Writing held batches to the active segment.
+//! Writes a log's unlogged entries to the active segment, as one run.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -7,77 +7,144 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use thalweg_protocol::KafkaOffset;
 
+use super::{Ahead, Waiter, whole_blocks};
 use crate::error::StorageError;
+use crate::io::DiskFile;
 use crate::log::flush::{file_for_writing, sync_files, write_staged};
 use crate::log::segment::block_tail::Staged;
 use crate::log::{FileKind, LogRef, PartitionLog};
-use crate::types::{RaftIndex, WalSequence};
-use crate::wal::BatchReference;
+use crate::wal::{BatchReference, Wal, WalRecord};
 
-/// Limits the stall of the core's write-ahead log: an index rebuild can hold a log's gate for seconds.
+/// Limits the stall of the log's producers: an index rebuild can hold its gate for seconds.
 const GATE_WAIT_MAX: Duration = Duration::from_millis(50);
-
-/// An entry, and its record in the write-ahead log's queue.
-#[derive(Clone, Copy)]
-pub(crate) struct Held {
-    pub(crate) index: RaftIndex,
-    pub(crate) sequence: WalSequence,
-}
-
-type References = Vec<(WalSequence, BatchReference)>;
+/// Space is allocated ahead for this many more runs, or for this part of the file's length if that is more.
+const RUNS_AHEAD: u64 = 4;
+const LENGTH_SHARE_AHEAD: u64 = 4;
 
 struct Plan {
     segment: KafkaOffset,
     staged: Staged,
-    references: References,
+    /// One for each unlogged entry.
+    records: Vec<WalRecord>,
+    ahead: Vec<Ahead>,
+    referenced_bytes: u64,
 }
 
-/// Makes durable the held entries that belong in the active segment, and returns their references. The other entries go
-/// into the write-ahead log in full.
+/// A run that is durable in its segment.
+pub(crate) struct Written {
+    pub(crate) referenced_bytes: u64,
+    pub(crate) waiter: Option<Waiter>,
+}
+
+/// Writes and syncs the unlogged entries, while the write-ahead log writes their references. Entries past the last whole
+/// block or past the segment's end go into the write-ahead log in full. Up to `ahead_max_bytes` of space are allocated
+/// for later runs.
+///
+/// After `None` or an error, the caller must log the entries in full.
 ///
 /// # Errors
-/// When the disk fails or is full. Any bytes already written stay unreferenced.
-pub(crate) async fn write_direct(log: &LogRef, held: &[Held]) -> Result<References, StorageError> {
+/// When the disk fails or is full.
+pub(crate) async fn write_direct(
+    log: &LogRef,
+    wal: &Wal,
+    ahead_max_bytes: u64,
+) -> Result<Option<Written>, StorageError> {
     let (gate, shared) = (log.borrow().writing.clone(), Rc::clone(&log.borrow().shared));
     let _guard = match select(pin!(gate.pass()), shared.disk.sleep(GATE_WAIT_MAX)).await {
         Either::Left((guard, _)) => guard,
-        Either::Right(_) => return Ok(Vec::new()),
+        Either::Right(_) => return Ok(None),
     };
-    let plan = log.borrow().plan_direct(held);
-    let Some(Plan { segment, mut staged, references }) = plan else {
+    let file = open_active(log, ahead_max_bytes).await?;
+    let plan = file.as_ref().and_then(|_| log.borrow().plan_run());
+    let Some((file, mut plan)) = file.zip(plan) else {
         // A flush creates the segment for these entries.
         shared.want_flush(log.borrow().group);
-        return Ok(Vec::new());
+        return Ok(None);
     };
-    let file = file_for_writing(log, FileKind::Log).await?;
-    write_staged(log, FileKind::Log, &file, &mut staged).await?;
-    log.borrow_mut().disk_state.unsynced.note(segment);
+    plan.records.drain(..).for_each(|record| _ = wal.append(&record));
+    let (sequence, last) = (wal.last_required(), log.borrow().last_index());
+    log.borrow_mut().unlogged.begin_run(last, sequence);
+    wal.flush();
+
+    write_staged(log, FileKind::Log, &file, &mut plan.staged).await?;
+    log.borrow_mut().disk_state.unsynced.note(plan.segment);
     sync_files(log).await?;
+
     let mut log = log.borrow_mut();
-    // The entries or the whole log may have been replaced during the write.
-    if !log.takes_direct_appends() {
-        return Ok(Vec::new());
+    if log.unlogged.run.is_none() || !log.takes_direct_appends() {
+        return Ok(None);
     }
-    references.iter().for_each(|(sequence, reference)| log.direct.note(reference, *sequence));
-    Ok(references)
+    log.direct.ahead.extend(plan.ahead);
+    log.direct.referenced.insert(plan.segment, sequence);
+    wal.append_hint(&WalRecord::Confirmed { group: log.group });
+    Ok(Some(Written { referenced_bytes: plan.referenced_bytes, waiter: log.unlogged.end_run() }))
+}
+
+/// Opens the active segment's file, with a durable name and with space for the run.
+async fn open_active(log: &LogRef, ahead_max_bytes: u64) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
+    if !log.borrow().takes_direct_appends() || log.borrow().active_segment().is_none() {
+        return Ok(None);
+    }
+    let file = file_for_writing(log, FileKind::Log).await?;
+    // Recovery takes a reference to a missing file for damage.
+    if log.borrow().disk_state.unsynced.names {
+        sync_files(log).await?;
+    }
+    let wanted = log.borrow().wanted_allocation(ahead_max_bytes);
+    if let Some((segment, len)) = wanted {
+        log.borrow_mut().direct.allocated = (segment, len);
+        if let Err(error) = file.allocate(len).await {
+            tracing::debug!(group = %log.borrow().group, %error, "cannot allocate space ahead");
+        }
+    }
+    Ok(Some(file))
 }
 
 impl PartitionLog {
-    /// Lays the unflushed batches out as a flush will, up to the last held one or the segment's end.
-    fn plan_direct(&self, held: &[Held]) -> Option<Plan> {
-        let last = held.last().filter(|_| self.takes_direct_appends())?.index;
-        let mut layout = self.lay_out_active()?;
-        let (segment, mut references) = (layout.base_offset(), Vec::new());
-        let unflushed = self.tail.from(self.flushed.index.next()).filter(|entry| entry.is_batch());
-        for entry in unflushed.map(|entry| &entry.entry).take_while(|entry| entry.index <= last) {
+    /// The length to which the active segment's file should grow before the next run, unless it has room for that run.
+    fn wanted_allocation(&self, ahead_max_bytes: u64) -> Option<(KafkaOffset, u64)> {
+        let (segment, run_bytes) = (self.active_segment()?, self.unlogged.waiting.bytes as u64);
+        let written = self.direct.file_bytes(segment.base_offset).max(segment.content.size_bytes);
+        let needed = written + run_bytes;
+        let ahead = (run_bytes * RUNS_AHEAD).max(needed / LENGTH_SHARE_AHEAD).min(ahead_max_bytes);
+        let len = whole_blocks((needed + ahead).min(self.config.segment_bytes));
+        let is_short = self.direct.allocated < (segment.base_offset, needed);
+        (is_short && len > needed + run_bytes).then_some((segment.base_offset, len))
+    }
+
+    /// Lays the unflushed batches out as a flush will, up to the segment's end.
+    fn plan_run(&self) -> Option<Plan> {
+        let first = self.unlogged.first.filter(|_| self.takes_direct_appends())?;
+        let (mut layout, mut positions) = (self.lay_out_active()?, Vec::new());
+        for held in self.tail.from(self.flushed.index.next()).filter(|held| held.is_batch()) {
             let position = layout.size_bytes();
-            if !layout.add(entry, self) {
+            if !layout.add(&held.entry, self) {
                 break;
             }
-            let found = held.binary_search_by_key(&entry.index, |held| held.index).ok().and_then(|at| held.get(at));
-            references
-                .extend(found.and_then(|held| Some((held.sequence, BatchReference::to(entry, segment, position)?))));
+            positions.extend((held.entry.index >= first).then_some(position));
         }
-        (!references.is_empty()).then(|| Plan { segment, staged: layout.stage_log(self), references })
+        let (group, segment, file_bytes) = (self.group, layout.base_offset(), whole_blocks(layout.size_bytes()));
+        let mut positions = positions.into_iter().take_while(|position| *position < file_bytes);
+        let (mut records, mut ahead, mut referenced_bytes) = (Vec::new(), Vec::new(), 0);
+        for held in self.tail.from(first) {
+            let (entry, position) = (&held.entry, held.is_batch().then(|| positions.next()).flatten());
+            ahead.extend(position.map(|position| Ahead {
+                index: entry.index,
+                segment,
+                file_bytes: whole_blocks(position + entry.data.len() as u64),
+            }));
+            records.push(
+                match position.and_then(|position| BatchReference::to(entry, segment, position, file_bytes)) {
+                    Some(reference) => {
+                        referenced_bytes += reference.size_bytes() as u64;
+                        WalRecord::Unconfirmed { group, reference }
+                    }
+                    None => WalRecord::Entry { group, entry: entry.clone() },
+                },
+            );
+        }
+        let mut staged = (referenced_bytes > 0).then(|| layout.stage_log(self))?;
+        staged.is_urgent = true;
+        Some(Plan { segment, staged, records, ahead, referenced_bytes })
     }
 }

@@ -200,7 +200,7 @@ impl PartitionLog {
         })
     }
 
-    fn active_segment(&self) -> Option<&Segment> {
+    pub(super) fn active_segment(&self) -> Option<&Segment> {
         self.segments.back().filter(|segment| segment.active.is_some())
     }
 
@@ -253,6 +253,7 @@ impl PartitionLog {
             .map(|entry| entry.size_bytes())
             .sum();
         subtract(&self.shared.memory.unflushed_bytes, moved);
+        subtract(&self.shared.memory.committed_bytes, moved);
         add(&self.shared.memory.cached_bytes, moved);
         self.flushed = piece.flushed;
         self.direct.flushed(self.flushed.index);

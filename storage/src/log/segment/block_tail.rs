@@ -30,6 +30,8 @@ pub(in crate::log) struct Staged {
     pub(in crate::log) next: BlockTail,
     /// The exact length that the file gets after the writes, when the last block was padded.
     truncate_to: Option<u64>,
+    /// A producer waits for the writes.
+    pub(in crate::log) is_urgent: bool,
 }
 
 impl BlockTail {
@@ -52,14 +54,14 @@ impl BlockTail {
         source.skip(skipped as usize);
         let writes = buffers(disk, self.written + skipped, whole - skipped as usize, &mut source);
         let written = self.written + whole as u64;
-        Staged { writes, next: BlockTail { written, fragment: source.rest() }, truncate_to: None }
+        Staged { writes, next: BlockTail { written, fragment: source.rest() }, truncate_to: None, is_urgent: false }
     }
 
     /// Stages the fragment as a padded block, followed by a truncation to the exact length.
     pub(in crate::log) fn stage_fragment(&self, disk: &dyn Disk) -> Staged {
         let mut source = Source { parts: [self.fragment.clone()].into() };
         let writes = buffers(disk, self.written, self.fragment.len().next_multiple_of(BLOCK_SIZE_BYTES), &mut source);
-        Staged { writes, next: self.clone(), truncate_to: Some(self.len()) }
+        Staged { writes, next: self.clone(), truncate_to: Some(self.len()), is_urgent: false }
     }
 }
 
@@ -71,8 +73,12 @@ impl Staged {
     /// Issues all writes concurrently.
     pub(in crate::log) async fn write(&mut self, file: &Rc<dyn DiskFile>) -> io::Result<()> {
         let writes = std::mem::take(&mut self.writes);
+        let write = |(position, buffer)| match self.is_urgent {
+            true => file.write_urgently(position, buffer),
+            false => file.write_at(position, buffer),
+        };
         // Await every write even if one fails: an abandoned write could overwrite a later one.
-        let written = join_all(writes.into_iter().map(|(position, buffer)| file.write_at(position, buffer))).await;
+        let written = join_all(writes.into_iter().map(write)).await;
         written.into_iter().collect::<io::Result<()>>()?;
         match self.truncate_to {
             Some(len) => file.truncate(len).await,

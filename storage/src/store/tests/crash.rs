@@ -111,7 +111,8 @@ fn step(running: &mut Running, model: &mut Model, random: &mut SimRandom, term: 
 }
 
 fn append(running: &mut Running, model: &mut Model, group: GroupId, entry: LogEntry) {
-    let sequence = running.store.persist_entry(group, entry.clone());
+    running.store.persist_entry(group, entry.clone());
+    let sequence = running.store.wal().last_appended();
     running.store.wal().flush();
     model.appended.push((sequence, group, entry));
 }

@@ -6,6 +6,7 @@ use crate::log::{DirectAppends, MemoryRead, read};
 
 mod crash;
 mod guards;
+mod runs;
 
 const GROUP: GroupId = GroupId(1);
 const SEGMENT: &str = "/more/t-1/00000000000000000000.log";
@@ -132,13 +133,22 @@ fn references_are_followed_when_the_number_of_cores_changes() {
 #[test]
 fn a_reference_has_these_bytes() {
     let entry = batch_at(RaftIndex(3), KafkaOffset(7), 4, 1, 100);
-    let reference = crate::wal::BatchReference::to(&entry, KafkaOffset(5), 4000).unwrap();
+    let reference = crate::wal::BatchReference::to(&entry, KafkaOffset(5), 4000, 4096).unwrap();
     let record = WalRecord::Reference { group: GroupId(2), reference };
     let numbers = [2, 3, 4, 5, 4000].map(u64::to_le_bytes).concat();
     let bytes = Bytes::from([&[10], &numbers[..], &entry.data[..61], &entry.data[96..]].concat());
     assert_eq!(record.encode(), bytes);
     assert_eq!(WalRecord::decode(bytes.clone()), Ok(record));
     assert!((0..bytes.len()).all(|len| WalRecord::decode(bytes.slice(..len)).is_err()));
+
+    let reference = crate::wal::BatchReference::to(&entry, KafkaOffset(5), 4000, 8192).unwrap();
+    let unconfirmed =
+        (WalRecord::Unconfirmed { group: GroupId(2), reference }, [&[13], &numbers[..], &entry.data[..61]].concat());
+    for (record, bytes) in [unconfirmed, (WalRecord::Confirmed { group: GroupId(2) }, [&[14], &numbers[..8]].concat())]
+    {
+        assert_eq!(record.encode(), bytes);
+        assert_eq!(WalRecord::decode(bytes.into()), Ok(record));
+    }
 }
 
 /// Recovery would look for them in the old directory.

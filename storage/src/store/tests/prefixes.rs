@@ -64,7 +64,7 @@ impl History {
         let (state, commit) = (log.borrow().hard_state, log.borrow().commit);
         let uncommitted = log.borrow().last_index().0 - commit.0;
         match self.random.below(40) {
-            0..10 if state.term > Term::ZERO => drop(store.persist_entry(group, batch(&log, state.term.0, 3, 10))),
+            0..10 if state.term > Term::ZERO => store.persist_entry(group, batch(&log, state.term.0, 3, 10)),
             10..12 if state.term > Term::ZERO => {
                 store.persist_entry(group, LogEntry { kind: EntryKind::Membership, ..noop(&log, state.term.0) });
             }

@@ -77,7 +77,7 @@ fn a_hole_that_was_never_acknowledged_is_cut_and_stays_cut() {
     let writes: Vec<_> = (2..=3)
         .map(|number| {
             let mut state = wal.shared.state.borrow_mut();
-            state.gather.push(&record(number, 100), false);
+            state.gather.push(&record(number, 100));
             state.flush_wanted = true;
             state.next_write(&*wal.shared.disk, &wal.shared.config).unwrap()
         })

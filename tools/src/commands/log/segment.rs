@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use thalweg_protocol::records::{BatchHeader, RecordError};
+use thalweg_protocol::records::{BatchHeader, BatchView, RecordError};
+use thalweg_storage::io::BLOCK_SIZE_BYTES;
 
 use super::files::{DataFile, unreadable};
 use crate::failure::Failure;
@@ -16,6 +18,7 @@ pub(super) struct Reader {
     file: BufReader<File>,
     pub(super) position: u64,
     size_bytes: u64,
+    written_bytes: u64,
 }
 
 /// One whole batch, with where it lies.
@@ -44,6 +47,19 @@ pub(super) enum Next {
     Damaged(RecordError),
 }
 
+/// The file's length without the blocks of zeros at its end, which a broker allocates ahead of its writes.
+fn written_bytes(file: &File, size_bytes: u64) -> io::Result<u64> {
+    let (mut block, mut end) = ([0; BLOCK_SIZE_BYTES], size_bytes);
+    while end > 0 && end.is_multiple_of(BLOCK_SIZE_BYTES as u64) {
+        file.read_exact_at(&mut block, end - BLOCK_SIZE_BYTES as u64)?;
+        if block.iter().any(|byte| *byte != 0) {
+            break;
+        }
+        end -= BLOCK_SIZE_BYTES as u64;
+    }
+    Ok(end)
+}
+
 impl Reader {
     pub(super) fn open(file: &DataFile) -> Result<Self, Failure> {
         Self::new(&file.path).map_err(|error| unreadable(&file.path, &error))
@@ -52,7 +68,8 @@ impl Reader {
     fn new(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let size_bytes = file.metadata()?.len();
-        Ok(Self { file: BufReader::with_capacity(BUFFER_SIZE_BYTES, file), position: 0, size_bytes })
+        let written_bytes = written_bytes(&file, size_bytes)?;
+        Ok(Self { file: BufReader::with_capacity(BUFFER_SIZE_BYTES, file), position: 0, size_bytes, written_bytes })
     }
 
     pub(super) fn next(&mut self) -> io::Result<Next> {
@@ -68,6 +85,9 @@ impl Reader {
         let header = match BatchHeader::parse(&bytes) {
             Ok(header) => header,
             Err(RecordError::Truncated { .. }) => return Ok(Next::Cut { bytes: left }),
+            Err(_) if self.position + BatchHeader::LEN as u64 > self.written_bytes => {
+                return Ok(Next::Cut { bytes: left });
+            }
             Err(error) => return Ok(Next::Damaged(error)),
         };
         let size_bytes = header.size_bytes() as u64;
@@ -75,7 +95,9 @@ impl Reader {
             return Ok(Next::Cut { bytes: left });
         }
         self.fill(&mut bytes, size_bytes - BatchHeader::LEN as u64)?;
-        if (bytes.len() as u64) < size_bytes {
+        let is_unfinished = self.position + size_bytes > self.written_bytes
+            && BatchView::first(&bytes).and_then(|batch| batch.check_crc()).is_err();
+        if (bytes.len() as u64) < size_bytes || is_unfinished {
             return Ok(Next::Cut { bytes: left });
         }
         let position = self.position;

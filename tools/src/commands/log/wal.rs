@@ -84,7 +84,8 @@ fn describe(record: &WalRecord) -> String {
         WalRecord::Entry { entry, .. } => {
             format!("entry {} of term {}, {:?}, {} B", entry.index.0, entry.term.0, entry.kind, entry.data.len())
         }
-        WalRecord::Reference { reference, .. } => format!(
+        WalRecord::Confirmed { .. } => "direct appends confirmed".to_owned(),
+        WalRecord::Reference { reference, .. } | WalRecord::Unconfirmed { reference, .. } => format!(
             "entry {} of term {}, Batch, {} B at byte {} of segment {}",
             reference.index.0,
             reference.term.0,

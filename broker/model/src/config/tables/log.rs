@@ -69,11 +69,11 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Index size at which a segment is rolled."
     "log.preallocate": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::PREALLOCATE);
         "Whether segment files are preallocated."
-    "log.flush.interval.messages": Long = Differs { ours: Some("1"), kafka: Some("9223372036854775807"), why: reasons::WHY_DURABLE }, AtLeast(1), High, ClusterWide, NoEffect(reasons::FLUSH);
-        "Number of records after which Kafka flushes a partition."
-    "log.flush.interval.ms": Long = Unset, Any, High, ClusterWide, NoEffect(reasons::FLUSH);
-        "Maximum time for which Kafka leaves a record unflushed."
-    "log.flush.scheduler.interval.ms": Long = Is("9223372036854775807"), Any, High, ReadOnly, NoEffect(reasons::FLUSH);
+    "log.flush.interval.messages": Long = Differs { ours: Some("1"), kafka: Some("9223372036854775807"), why: reasons::WHY_DURABLE }, AtLeast(1), High, ClusterWide, Used;
+        "Default of `flush.messages`."
+    "log.flush.interval.ms": Long = Unset, Any, High, ClusterWide, Used;
+        "Default of `flush.ms`."
+    "log.flush.scheduler.interval.ms": Long = Is("9223372036854775807"), Any, High, ReadOnly, Used;
         "Fallback for `log.flush.interval.ms`."
     "log.flush.offset.checkpoint.interval.ms": Int = Is("60000"), AtLeast(0), High, ReadOnly, NoEffect(reasons::CHECKPOINT);
         "How often Kafka writes its recovery points."

@@ -58,6 +58,11 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          migrates from a busy core to the idlest. 0 disables migration."
     "thalweg.migration.busy.percent": Int = Is("70"), Between(0, 100), Low, ReadOnly, Used;
         "CPU usage that a core must reach before replicas migrate away from it."
+    "thalweg.write.caching": Boolean = Is("false"), Any, High, ClusterWide, Used;
+        "Default of the topic setting `thalweg.write.caching`."
+    "thalweg.wal.dir": String = Unset, Any, Medium, ReadOnly, Used;
+        "Directory for the write-ahead logs of all cores, usually on a drive of its own. They move at the next start. \
+         If unset, they are in `log.dirs`."
     "thalweg.wal.file.bytes": Long = Is("67108864"), Between(4_194_304, 1_073_741_824), Medium, ReadOnly, Used;
         "Size of one file of a core's write-ahead log, rounded up to whole 4 KiB blocks."
     "thalweg.wal.files.max": Int = Is("8"), Between(3, 1024), Medium, ReadOnly, Used;
@@ -78,10 +83,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          ignored."
     "thalweg.segment.flush.bytes": Int = Is("1048576"), Between(4_096, 67_108_864), Medium, ReadOnly, Used;
         "Bytes that a partition buffers in memory before it writes them to its segment. They are already in the \
-         write-ahead log."
+         write-ahead log, unless their topic has write caching."
     "thalweg.segment.direct.min.bytes": Int = Is("60000"), AtLeast(0), Medium, ReadOnly, Used;
-        "Batches of at least this size are written once, directly to their segment, with a reference in the \
-         write-ahead log. 0 sends every batch through the write-ahead log."
+        "A partition's pending batches are written once, directly to their segment, if they have this size \
+         together. The write-ahead log gets references. 0 sends every batch through the write-ahead log."
     "thalweg.read.cache.bytes": Long = Unset, AtLeast(0), High, ReadOnly, Used;
         "Size of the cache for segment data read by lagging consumers, across all cores and in addition to \
          `thalweg.memory.bytes`. Reads use direct I/O and bypass the page cache. If unset, an eighth of the \

@@ -78,12 +78,14 @@ topic_settings! {
         "Delay between removing a segment from the log and deleting its file."
         defaults &[same("log.segment.delete.delay.ms")];
         field file_delete_delay_ms: i64;
-    "flush.messages": Long = Differs { ours: Some("1"), kafka: Some("9223372036854775807"), why: reasons::WHY_DURABLE }, AtLeast(1), Medium, ClusterWide, NoEffect(reasons::FLUSH);
-        "Number of records after which Kafka flushes a partition."
+    "flush.messages": Long = Differs { ours: Some("1"), kafka: Some("9223372036854775807"), why: reasons::WHY_DURABLE }, AtLeast(1), Medium, ClusterWide, Used;
+        "With `thalweg.write.caching`: a batch is acknowledged only once it is durable if the partition would otherwise \
+         have this many records that are not. With write caching the default is no limit."
         defaults &[same("log.flush.interval.messages")];
         field flush_messages: i64;
-    "flush.ms": Long = Is("9223372036854775807"), AtLeast(0), Medium, ClusterWide, NoEffect(reasons::FLUSH);
-        "Maximum time for which Kafka leaves a record unflushed."
+    "flush.ms": Long = Is("9223372036854775807"), AtLeast(0), Medium, ClusterWide, Used;
+        "With `thalweg.write.caching`: batches are acknowledged only once they are durable while an earlier one has \
+         not been for this long. A write starts after half of this time, and after 100 ms at the latest."
         defaults &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")];
         field flush_ms: i64;
     "follower.replication.throttled.replicas": List = Is(""), ThrottledReplicas, Medium, ClusterWide, Used;
@@ -179,6 +181,11 @@ topic_settings! {
         "Age at which a segment is rolled even if it is not full."
         defaults &[same("log.roll.ms"), hours("log.roll.hours")];
         field segment_ms: i64;
+    "thalweg.write.caching": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether a batch is acknowledged as soon as all replicas have it in memory. It is lost if most of them crash \
+         before they have written it. Transactions and internal topics stay durable."
+        defaults &[same("thalweg.write.caching")];
+        field write_caching: bool;
     "unclean.leader.election.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a partition that lost the majority of its replicas recovers automatically from a surviving one. \
          Records held only by the lost replicas are lost."

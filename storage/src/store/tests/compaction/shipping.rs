@@ -73,7 +73,7 @@ impl Pair {
         if low < high {
             let entries = self.leader.run(crate::log::read_entries(&from, low, high, usize::MAX)).unwrap();
             assert_eq!(entries.first().map(|entry| entry.index), Some(low));
-            entries.into_iter().for_each(|entry| _ = self.follower.store.persist_entry(GroupId(1), entry));
+            entries.into_iter().for_each(|entry| self.follower.store.persist_entry(GroupId(1), entry));
         }
         self.follower.settle();
         let last = to.borrow().last_index();

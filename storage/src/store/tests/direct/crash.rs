@@ -14,8 +14,10 @@ struct Model {
     term: u64,
     committed: u64,
     written: BTreeMap<(RaftIndex, Term), LogEntry>,
-    /// The log, with each entry's record.
-    entries: Vec<(WalSequence, LogEntry)>,
+    /// The log, with each entry's token. Tokens increase.
+    entries: Vec<(u64, LogEntry)>,
+    /// The last token that was reported durable.
+    durable: u64,
 }
 
 fn next_offset(entry: &LogEntry) -> KafkaOffset {
@@ -23,8 +25,11 @@ fn next_offset(entry: &LogEntry) -> KafkaOffset {
 }
 
 impl Model {
-    fn durable(&self, store: &Store) -> usize {
-        self.entries.partition_point(|(sequence, _)| *sequence <= store.wal().durable())
+    fn durable(&mut self, store: &Store) -> usize {
+        while let Some((_, token)) = store.take_durable(store.wal().durable()) {
+            self.durable = self.durable.max(token);
+        }
+        self.entries.partition_point(|(token, _)| *token <= self.durable)
     }
 
     fn append(&mut self, store: &Store) {
@@ -33,7 +38,11 @@ impl Model {
         let (index, len) = (RaftIndex(self.entries.len() as u64 + 1), self.random.below(len_max) as usize);
         let entry = batch_at(index, base, self.term, 1, len);
         self.written.insert((index, entry.term), entry.clone());
-        self.entries.push((store.persist_entry(GROUP, entry.clone()), entry));
+        let urgency = if self.random.one_in(3) { Urgency::Deferred } else { Urgency::Now };
+        store.try_persist_entry(GROUP, entry.clone(), urgency).unwrap();
+        let token = self.written.len() as u64;
+        store.await_durable(&store.log(GROUP).unwrap(), token);
+        self.entries.push((token, entry));
         store.wal().flush();
     }
 
@@ -44,7 +53,12 @@ impl Model {
 
     fn log_config(&mut self) -> LogConfig {
         let retention_bytes = if self.random.one_in(3) { 20_000 } else { -1 };
-        LogConfig { segment_bytes: 20_000 + self.random.below(100_000), retention_bytes, ..log_config() }
+        LogConfig {
+            segment_bytes: 20_000 + self.random.below(100_000),
+            write_delay_ms: 100,
+            retention_bytes,
+            ..log_config()
+        }
     }
 
     fn step(&mut self, running: &mut Running, log: &LogRef) {
@@ -85,9 +99,9 @@ impl Model {
         assert!(last.0 >= self.entries.len() as u64, "the log ends at {last}");
         for index in (self.entries.len() as u64 + 1..=last.0).map(RaftIndex) {
             let term = log.borrow().term_at(index).unwrap();
-            self.entries.push((WalSequence::ZERO, self.written[&(index, term)].clone()));
+            self.entries.push((0, self.written[&(index, term)].clone()));
         }
-        self.entries.iter_mut().for_each(|(sequence, _)| *sequence = WalSequence::ZERO);
+        self.entries.iter_mut().for_each(|(token, _)| *token = 0);
         let found = running.run(crate::log::read_entries(log, first, last.next(), usize::MAX)).unwrap();
         let expected = self.entries.iter().skip(first.previous().0 as usize).map(|(_, entry)| entry);
         assert!(found.iter().eq(expected), "entries {first} to {last}");
@@ -97,8 +111,14 @@ impl Model {
 /// Returns the bytes of direct appends that recoveries read back.
 fn simulate(seed: u64) -> u64 {
     let sim = SimDisk::new(seed);
-    let mut model =
-        Model { random: SimRandom::new(!seed), term: 0, committed: 0, written: BTreeMap::new(), entries: Vec::new() };
+    let mut model = Model {
+        random: SimRandom::new(!seed),
+        term: 0,
+        committed: 0,
+        written: BTreeMap::new(),
+        entries: Vec::new(),
+        durable: 0,
+    };
     let mut recovered_bytes = 0;
     for _ in 0..8 {
         let write_delay_polls_max = model.random.below(12);
@@ -117,7 +137,8 @@ fn simulate(seed: u64) -> u64 {
         }
         assert!(running.store.damaged().is_empty(), "{:?}", running.store.damaged());
         model.committed = log.borrow().commit_index().0;
-        model.entries.truncate(model.durable(&running.store));
+        let durable = model.durable(&running.store);
+        model.entries.truncate(durable);
         drop(running);
         if model.random.one_in(2) { sim.power_cut() } else { sim.kill() }
     }

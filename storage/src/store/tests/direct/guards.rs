@@ -12,8 +12,9 @@ const LARGE_BYTES: usize = 20_000;
 /// Appends a large batch, and returns whether it became a direct append. It stays uncommitted.
 fn goes_direct(running: &mut Running, log: &LogRef, value_len: usize) -> bool {
     let (store, before) = (running.store.clone(), running.store.direct_bytes());
-    let sequence = store.persist_entry(GROUP, batch(log, 1, 1, value_len));
-    running.run(store.inner.wait_durable(sequence)).unwrap();
+    store.persist_entry(GROUP, batch(log, 1, 1, value_len));
+    running.begin(200, async {});
+    running.run(store.sync()).unwrap();
     store.direct_bytes() > before
 }
 
@@ -50,7 +51,7 @@ fn compacted_moving_and_damaged_logs_take_no_direct_appends() {
 fn a_marker_has_no_reference() {
     let data = control::marker_batch(Marker::Abort, 0, ProducerId(1), ProducerEpoch(0), NOW).unwrap();
     let entry = LogEntry { index: RaftIndex(1), term: Term(1), kind: EntryKind::Batch, data };
-    assert!((0..4096).all(|position| BatchReference::to(&entry, KafkaOffset::ZERO, position).is_none()));
+    assert!((0..4096).all(|position| BatchReference::to(&entry, KafkaOffset::ZERO, position, 4096).is_none()));
 }
 
 #[test]
@@ -77,29 +78,30 @@ fn the_first_large_batches_of_a_log_make_a_flush_create_its_segment() {
 }
 
 #[test]
-fn a_failed_sync_ends_the_writer_and_leaves_no_record_held() {
+fn a_failed_sync_ends_the_writer_and_leaves_no_entry_unlogged() {
     let sim = SimDisk::new(1);
     begin(&sim, DirectAppends::OnAnyDrive).0.close();
     let mut pool = LocalPool::new();
     let (store, _) = pool.run_until(Store::open(sim.disk(), direct_config())).unwrap();
     let (wal, writer, log) = (store.wal().clone(), store.clone(), store.log(GROUP).unwrap());
     pool.spawner().spawn_local(async move { wal.run().await.unwrap() }).unwrap();
-    let ended = pool.spawner().spawn_local_with_handle(async move { writer.run_direct_appends().await }).unwrap();
+    let ended = pool.spawner().spawn_local_with_handle(async move { writer.run_appends().await }).unwrap();
     pool.run_until_stalled();
     log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
     sim.change_faults(|faults| faults.syncs_until_loss = Some(0));
     for when in ["during the failure", "after the failure"] {
-        let sequence = store.persist_entry(GROUP, batch(&log, 1, 1, LARGE_BYTES));
+        store.persist_entry(GROUP, batch(&log, 1, 1, LARGE_BYTES));
+        store.await_durable(&log, 7);
         store.wal().flush();
         pool.run_until_stalled();
-        assert_eq!((store.wal().durable(), store.direct_bytes()), (sequence, 0), "{when}");
+        assert_eq!((store.take_durable(store.wal().durable()), store.direct_bytes()), (Some((GROUP, 7)), 0), "{when}");
     }
     assert!(matches!(ended.now_or_never(), Some(Err(StorageError::SyncFailed { .. }))));
 }
 
-/// Entry 3 is held when entry 2 is replaced. The replacement's record waits for it, so recovery still needs entry 2.
+/// Entry 3 is unlogged when entry 2 is replaced. Recovery needs entry 2 until the replacement's record is durable.
 #[test]
-fn a_held_entry_does_not_overwrite_a_batch_that_is_being_replaced() {
+fn an_unlogged_entry_does_not_overwrite_a_batch_that_is_being_replaced() {
     for turns in 0..30 {
         let sim = SimDisk::new(turns);
         let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);

@@ -33,7 +33,7 @@ fn a_batch_within_a_record_is_not_taken_for_the_next_batch() {
         let mut builder = BatchBuilder::new().with_leader_epoch(LeaderEpoch(0));
         builder.push(NOW, None, Some(&forged), &[]).unwrap();
         store.persist_entry(GROUP, LogEntry { data: builder.build().unwrap().freeze(), ..batch(&log, 1, 1, 1) });
-        (0..9).for_each(|_| _ = store.persist_entry(GROUP, batch(&log, 1, 1, 1000)));
+        (0..9).for_each(|_| store.persist_entry(GROUP, batch(&log, 1, 1, 1000)));
         replica.commit_all();
         replica.restart();
     }
@@ -187,7 +187,7 @@ fn a_range_is_repaired_from_a_peer_that_has_deleted_its_start() {
 #[test]
 fn a_lagging_peer_gives_only_what_it_has_committed() {
     let (mut victim, mut peer) = (replica(1), Replica::filled(2, 12, 48 << 10));
-    (0..5).for_each(|_| _ = peer.store().persist_entry(GROUP, batch(&peer.log(), 1, 2, 500)));
+    (0..5).for_each(|_| peer.store().persist_entry(GROUP, batch(&peer.log(), 1, 2, 500)));
     victim.rot(0, 10..15);
     victim.scrub();
     assert!(!victim.heal(&mut [&mut peer]));

@@ -1,0 +1,146 @@
+//! The part of a Produce request that runs on the core that owns its partitions: admission, the appends, and the wait
+//! for their acknowledgements.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use futures::future::Either;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::records::ProduceRejection;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{spawn, within};
+
+use super::k00_produce::Item;
+use super::timing::{Stopwatch, Timing};
+use crate::cores::Core;
+use crate::partition::{Admitted, Appended, Completion, Produced, Sent};
+
+/// The response waits for the commit.
+const ACKS_ALL: i16 = -1;
+/// The response waits for the leader's write only.
+const ACKS_LEADER: i16 = 1;
+/// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
+const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
+
+/// The owner's result for an item.
+pub(super) struct Outcome {
+    pub(super) slot: (usize, usize),
+    pub(super) result: Result<Appended, ProduceRejection>,
+}
+
+/// The results of one owner.
+pub(super) struct Part {
+    pub(super) outcomes: Vec<Outcome>,
+    /// The partition of the first item.
+    pub(super) group: Option<GroupId>,
+    /// `None` if all batches were rejected.
+    pub(super) timing: Option<Timing>,
+}
+
+/// Appends, or queues for memory, before returning. The future resolves once `acks` is satisfied for all batches.
+pub(super) fn execute(
+    core: Rc<Core>,
+    items: Vec<Item>,
+    acks: i16,
+    timeout: Duration,
+    admitted: Admitted,
+) -> impl Future<Output = Part> {
+    if core.replicas.admission.is_open(&core.store) {
+        return Either::Left(append(core, items, acks, timeout, admitted));
+    }
+    let (began, (sender, part)) = (Instant::now(), oneshot::channel());
+    // A task of its own, because the connection polls a request only after it has answered the earlier ones.
+    let queued = async move {
+        let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN)).await;
+        let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
+        let appended = append(core, items, acks, timeout.saturating_sub(began.elapsed()), admitted);
+        drop(turn);
+        let _ = sender.send(appended.await);
+    };
+    spawn(queued).detach();
+    // Only the end of the reactor drops the task, and this future with it.
+    Either::Right(async { if let Ok(part) = part.await { part } else { std::future::pending().await } })
+}
+
+fn append(
+    core: Rc<Core>,
+    items: Vec<Item>,
+    acks: i16,
+    timeout: Duration,
+    admitted: Admitted,
+) -> impl Future<Output = Part> {
+    let (now, durable) = (core.wall_clock(), Completion::default());
+    let (group, commits) = (items.first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
+    let mut pending = Vec::with_capacity(items.len());
+    for Item { slot, group, records, guard, checked, .. } in items {
+        let produced = core.with_partition(group, |partition| {
+            let produced = partition.produce(&core, Sent { records: &records, acks, guard, checked, admitted }, now);
+            if let Produced::Pending(..) = &produced {
+                commits.iter().for_each(|commits| partition.time_commit(commits));
+                if !partition.config.write_caching && partition.log.borrow().has_unlogged() {
+                    partition.time_write(&durable);
+                }
+            }
+            produced
+        });
+        pending.push((slot, produced.ok_or_else(|| core.why_missing(group))));
+    }
+    let appended = Instant::now();
+    let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
+        // Start the write now, so that it overlaps with Raft's turn and with building the response.
+        core.store.wal().flush();
+        core.time_write(&durable);
+        Stopwatch { appended, durable, committed: commits }
+    });
+    async move {
+        let mut outcomes = Vec::with_capacity(pending.len());
+        let deadline = appended + timeout;
+        for (slot, produced) in pending {
+            let result = match produced {
+                Err(code) => Err(rejection(code)),
+                Ok(Produced::Rejected(rejection)) => Err(rejection),
+                Ok(Produced::Pending(appended, commit)) => {
+                    committed(commit, deadline).await.map(|()| appended).map_err(rejection)
+                }
+            };
+            outcomes.push(Outcome { slot, result });
+        }
+        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core)) }
+    }
+}
+
+/// Appends one of the broker's own batches on the partition's owner; resolves once it is committed.
+pub(super) async fn append_own(
+    core: &Rc<Core>,
+    group: GroupId,
+    records: Bytes,
+    timeout: Duration,
+) -> Result<Appended, ProduceRejection> {
+    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
+    let execute = move |core| execute(core, vec![item], ACKS_ALL, timeout, Admitted::FromBroker);
+    let outcome = core.on(core.owner(group), execute).await.ok().and_then(|mut part| part.outcomes.pop());
+    outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
+}
+
+/// Waits for a commit until the request's timeout.
+async fn committed(mut commit: oneshot::Receiver<Result<(), ErrorCode>>, deadline: Instant) -> Result<(), ErrorCode> {
+    // The batches of a request usually share a write, so only the first needs a timer.
+    if let Ok(Some(result)) = commit.try_recv() {
+        return result;
+    }
+    let left = deadline.saturating_duration_since(Instant::now());
+    if left.is_zero() {
+        return Err(ErrorCode::RequestTimedOut);
+    }
+    match within(left, commit).await {
+        Some(Ok(result)) => result,
+        Some(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
+        None => Err(ErrorCode::RequestTimedOut),
+    }
+}
+
+fn rejection(code: ErrorCode) -> ProduceRejection {
+    ProduceRejection { code, message: code.to_string(), record_errors: Vec::new() }
+}
