@@ -179,7 +179,7 @@ struct Inner {
     compactor: Compactor,
     scrubber: Scrubber,
     closing: Cell<bool>,
-    /// Wakes the clock when the store closes.
+    /// Wakes the tasks that otherwise wait only for ticks.
     closed: Signal,
     /// Bytes appended since the write-ahead log's usage was last checked.
     unchecked_bytes: Cell<usize>,
@@ -191,6 +191,8 @@ struct Inner {
     room_bytes: Cell<u64>,
     space_check_interval_bytes: Cell<u64>,
     space_check_wanted: Signal,
+    /// No replica leaves a full drive before this time.
+    relief_due: Cell<TimestampMs>,
     producer_id_expiration_ms: Cell<i64>,
     /// The times of the next producer expiration and the next retention check.
     producers_due: Cell<TimestampMs>,

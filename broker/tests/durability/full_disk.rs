@@ -18,6 +18,31 @@ const DISK: &str = "size=300m";
 const TOPIC: i8 = 2;
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
+#[test]
+fn a_full_drive_hands_a_replica_to_a_drive_with_room() {
+    if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
+        return;
+    }
+    let (small, large) = (thalweg_testkit::scratch_dir(), thalweg_testkit::scratch_dir());
+    let _mounted = [SmallDisk::mount(small.path(), "size=60m"), SmallDisk::mount(large.path(), DISK)];
+    let dirs = [large.path().join("data"), small.path().join("data")];
+    let log_dirs = format!("{},{}", dirs[0].display(), dirs[1].display());
+    let options =
+        Options::default().cores(1).property("log.dirs", log_dirs).property("thalweg.wal.file.bytes", 4 << 20);
+    let broker = Broker::start(options);
+    let mut client = Client::connect(broker.bootstrap());
+    let is_on_small = |topic: &&str| create(&mut client, topic) == 0 && dirs[1].join(format!("{topic}-0")).exists();
+    let topic = ["a", "b", "c"].into_iter().find(is_on_small).unwrap();
+    let (records, deadline) = (batch(&vec![7; 900_000]), Instant::now() + 2 * PATIENCE);
+    for _ in 0..80 {
+        while produced(&mut client, topic, records.clone()).0 != 0 {
+            assert!(Instant::now() < deadline, "the node stays full:\n{}", broker.log_tail());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+    assert_eq!(dirs.map(|dir| dir.join(format!("{topic}-0")).exists()), [true, false]);
+}
+
 pub(crate) fn run() {
     if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
         return;

@@ -35,7 +35,7 @@ impl Store {
             self.run_space_checks(),
             self.run_tidying(),
             self.run_compaction(),
-            self.resume_moves(),
+            self.run_moves(),
             scrub
         )
         .map(|_| ())
@@ -70,6 +70,17 @@ impl Store {
         let mut ticks = pin!(ticks(inner));
         while next(inner, &inner.space_check_wanted, ticks.as_mut()).await.is_some() {
             inner.check_free_space().await?;
+        }
+        Ok(())
+    }
+
+    /// Resumes interrupted moves, and then moves replicas off full drives.
+    async fn run_moves(&self) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        self.resume_moves().await?;
+        let mut ticks = pin!(ticks(inner));
+        while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
+            self.relieve_full_drive(inner.shared.disk.wall_clock()).await?;
         }
         Ok(())
     }
@@ -144,7 +155,12 @@ async fn next(inner: &Inner, wanted: &Signal, mut ticks: Pin<&mut impl Stream<It
         let wanted = pin!(wanted.wait());
         matches!(select(wanted, ticks.next()).await, Either::Right(_))
     };
-    (!inner.closing.get()).then_some(ticked)
+    if inner.closing.get() {
+        // Another task may wait for the same signal.
+        wanted.raise();
+        return None;
+    }
+    Some(ticked)
 }
 
 impl Inner {

@@ -127,8 +127,7 @@ impl Store {
             // The shutdown's checkpoint records the new directory, and the next start removes the old one.
             return Ok(true);
         }
-        inner.tolerate_full_disk(inner.checkpoint().await)?;
-        if !inner.shared.is_disk_full() {
+        if inner.try_checkpoint().await? {
             inner.deleter.remove_directory(inner, &old, group).await?;
         }
         Ok(true)

@@ -63,6 +63,7 @@ impl Store {
             room_bytes: Cell::new(u64::MAX),
             space_check_interval_bytes: Cell::new(0),
             space_check_wanted: Signal::default(),
+            relief_due: Cell::new(now),
             producer_id_expiration_ms: Cell::new(config.producer_id_expiration_ms),
             producers_due: Cell::new(after(now, config.producer_id_expiration_check_interval_ms)),
             retention_due: Cell::new(after(now, config.initial_task_delay_ms)),

@@ -1,9 +1,16 @@
 //! Checks the free space on the drives. Writes are refused before a drive is full, because freeing space also needs
-//! writes.
+//! writes. A full drive hands replicas to the node's drives that have room.
 
-use super::Inner;
+use std::path::Path;
+
+use thalweg_protocol::TimestampMs;
+
+use super::open::after;
+use super::{Inner, MoveAsked, Store};
 use crate::error::StorageError;
 use crate::io::DiskSpace;
+use crate::log::PartitionLog;
+use crate::types::GroupId;
 
 /// One part in this many of a drive is reserved for the store: flushes of accepted entries, checkpoints, and the log
 /// starts that retention records.
@@ -14,11 +21,66 @@ const RESERVE_MAX_BYTES: u64 = 256 << 20;
 /// twice: to the write-ahead log and to a segment.
 const CHECKS_PER_RESERVE: u64 = 8;
 
+/// A drive that takes replicas from a full one keeps this many times its reserve.
+const RELIEF_RESERVES: u64 = 4;
+/// The pause after an attempt that moved no replica.
+const RELIEF_PAUSE_MS: i64 = 10_000;
+
 pub(super) fn reserve_bytes(space: DiskSpace) -> u64 {
     (space.total_bytes / RESERVE_SHARE).min(RESERVE_MAX_BYTES)
 }
 
+impl Store {
+    /// Moves one replica from a full drive to the drive with the most room: the largest that fits this core's share.
+    /// One full drive would otherwise stop the writes of a node whose other drives are empty.
+    ///
+    /// # Errors
+    /// As [`Store::run`].
+    pub(super) async fn relieve_full_drive(&self, now: TimestampMs) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        if !inner.is_low_on_space.get() || inner.config.log_dirs.len() < 2 || now < inner.relief_due.get() {
+            return Ok(());
+        }
+        let mut has_moved = false;
+        if let Some((group, to)) = inner.choose_relief().await?
+            && let MoveAsked::Begun(token) = self.ask_move(group, to)
+        {
+            tracing::warn!(%group, to = %to.display(), "a drive is full: moving a replica to another one");
+            has_moved = self.execute_move(group, token).await?;
+        }
+        inner.relief_due.set(if has_moved { now } else { after(now, RELIEF_PAUSE_MS) });
+        Ok(())
+    }
+}
+
 impl Inner {
+    async fn choose_relief(&self) -> Result<Option<(GroupId, &Path)>, StorageError> {
+        let (mut full, mut roomiest) = (Vec::new(), (0, Path::new("")));
+        for dir in &self.config.log_dirs {
+            let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
+            // Half of the target's margin, so that no replica moves back.
+            if space.free_bytes < RELIEF_RESERVES / 2 * reserve_bytes(space) + self.owed_bytes() {
+                full.push(dir.as_path());
+            }
+            let room = space.free_bytes.saturating_sub(RELIEF_RESERVES * reserve_bytes(space) + self.owed_bytes());
+            roomiest = roomiest.max((room / self.config.cores.max(1) as u64, dir.as_path()));
+        }
+        let may_move = |log: &PartitionLog| {
+            let is_on_full_drive = log.descriptor().dir.parent().is_some_and(|dir| full.contains(&dir));
+            is_on_full_drive && log.moving().is_none() && log.group() != GroupId::CONTROLLER
+        };
+        let logs = self.logs.borrow();
+        let movable = logs.values().map(|log| log.borrow()).filter(|log| may_move(log));
+        let fitting =
+            movable.map(|log| (log.size_bytes(), log.group())).filter(|(size, _)| (1..roomiest.0).contains(size));
+        Ok(fitting.max().map(|(_, group)| (group, roomiest.1)))
+    }
+
+    /// The space still needed to zero the write-ahead log's files and to flush the accepted entries.
+    fn owed_bytes(&self) -> u64 {
+        self.wal.claimed_bytes() + self.shared.memory.unflushed_bytes.get() as u64
+    }
+
     /// Whether enough was appended since the last check to require another.
     pub(super) fn wants_space_check(&self) -> bool {
         self.bytes_since_space_check.get() >= self.space_check_interval_bytes.get()
@@ -30,8 +92,7 @@ impl Inner {
         self.bytes_since_space_check.set(0);
         let was_full = self.shared.is_disk_full();
         let cores = self.config.cores.max(1) as u64;
-        // The space still needed to zero the write-ahead log's files and to flush the accepted entries.
-        let owed_bytes = self.wal.claimed_bytes() + self.shared.memory.unflushed_bytes.get() as u64;
+        let owed_bytes = self.owed_bytes();
         // Each core may start one more write-ahead log file before the next check.
         let wal_files = cores * self.config.wal.file_size_bytes;
         let (mut is_low, mut has_room_for_wal, mut look_after, mut room) = (false, true, u64::MAX, u64::MAX);
