@@ -33,6 +33,8 @@ impl ClusterLevel {
     /// - log start entries, and producers in Raft snapshots;
     /// - the repair of damaged ranges, and the flag by which a follower reports damage;
     /// - version 4 of the checkpoint, and version 2 of a shipment's contents.
+    ///
+    /// It also adds receipts for write caching (ADR 0034), and unconfirmed references (ADR 0025).
     pub const INCARNATIONS: Self = Self(5);
 }
 
