@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod durability;
 mod expected;
+mod fetches;
 mod host;
 mod metrics;
 mod placement;

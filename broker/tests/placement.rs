@@ -96,7 +96,7 @@ fn clients_of_one_partition_are_moved_to_its_core() {
 }
 
 /// Of the process so far.
-fn cpu_time(broker: &Broker) -> Duration {
+pub(crate) fn cpu_time(broker: &Broker) -> Duration {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", broker.pid())).unwrap();
     let ticks =
         stat.rsplit(") ").next().unwrap().split(' ').skip(11).take(2).map(|ticks| ticks.parse::<u64>().unwrap());

@@ -21,6 +21,7 @@ pub mod request;
 pub mod response;
 mod response_errors;
 pub mod scram;
+mod share_fetch_layout;
 pub mod throttle;
 pub mod transaction;
 pub mod types;
@@ -37,6 +38,7 @@ pub use newer::messages;
 pub use request::{DecodeError, decode_request};
 pub use response::{EncodeError, encode_response, encode_small_response};
 pub use response_errors::ErrorCodes;
+pub use share_fetch_layout::share_fetch_pieces;
 pub use throttle::set_throttle_time;
 pub use types::{
     KafkaOffset, LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, parse_uuid, uuid_text,

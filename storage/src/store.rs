@@ -28,6 +28,7 @@ mod cores;
 mod damage;
 mod deleter;
 mod direct;
+mod eviction;
 mod flusher;
 mod migrate;
 mod move_log;

@@ -112,6 +112,15 @@ impl Broker {
         values.iter().sum()
     }
 
+    /// Waits until [`Self::metric`] has this value.
+    pub fn await_metric(&self, name: &str, value: u64) {
+        let deadline = Instant::now() + self.options.ready_within;
+        while self.metric(name) != value {
+            assert!(Instant::now() < deadline, "{name} is {}, not {value}", self.metric(name));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
     /// Waits until it knows so many brokers of its cluster, itself included: a node is ready before it has heard of those that came last.
     pub fn await_brokers(&self, count: usize) {
         let deadline = Instant::now() + self.options.ready_within;

@@ -23,7 +23,7 @@ pub(crate) struct Budgets {
     pub(crate) decoded: Budget,
     /// Requests that wait for records, or for other members of a group.
     pub(crate) waiting: Budget,
-    /// Fetch responses that their clients have not read yet.
+    /// Records of fetch responses, from before they are read until they are sent.
     pub(crate) fetches: FetchMemory,
     /// TLS handshakes on worker threads.
     pub(crate) handshakes: Budget,

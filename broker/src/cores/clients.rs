@@ -8,8 +8,8 @@ use std::sync::Arc;
 use thalweg_model::CoreId;
 
 use super::Shared;
-use crate::handlers::fetch::read::Watch;
 use crate::handlers::fetch::session::FetchSessions;
+use crate::handlers::fetch::watch::Watch;
 use crate::handlers::share::session::ShareSessions;
 use crate::net::Connections;
 use crate::quota::Quotas;
@@ -21,7 +21,7 @@ pub(crate) struct Clients {
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The sessions of the members that hash to this core.
     pub(crate) share_sessions: RefCell<ShareSessions>,
-    /// Fetches of other cores that wait here, so that those cores can cancel them.
+    /// Fetches that wait here, so that their cores or a shutdown can cancel them.
     pub(crate) watches: RefCell<HashMap<(CoreId, u64), Rc<Watch>>>,
     pub(crate) next_watch: Cell<u64>,
 }

@@ -144,7 +144,7 @@ impl Core {
         self.replicas.with(group, act)
     }
 
-    /// A unique id for a fetch that waits on another core.
+    /// A unique id for a fetch that waits.
     pub fn next_watch(&self) -> (CoreId, u64) {
         let id = self.clients.next_watch.get();
         self.clients.next_watch.set(id + 1);

@@ -207,6 +207,7 @@ impl Core {
         self.in_background(replication::repair::run(Rc::clone(self)));
         self.in_background(replication::recovery::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_peer_events());
+        self.in_background(crate::handlers::fetch::watch::run_log_starts(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_samples());
         self.in_background(Rc::clone(self).run_housekeeping());
     }

@@ -23,7 +23,7 @@ impl Core {
     pub(super) async fn stop(self: &Rc<Self>) {
         let began = Instant::now();
         while self.clients.connections.requests_in_flight() > 0 && began.elapsed() < DRAIN_TIME_MAX {
-            self.wake_all_watches();
+            crate::handlers::fetch::watch::call_off_all(self);
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
         if self.id == thalweg_model::CoreId::FIRST {

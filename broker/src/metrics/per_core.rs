@@ -84,11 +84,13 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
     let (budgets, store) = (&core.budgets, &core.store);
     let of_requests = budgets.of_requests().map(|(name, budget)| (name, budget.used_bytes(), budget.total_bytes()));
     series.add(Metric::request_memory_bytes, id, of_requests.iter().map(|(_, used, _)| used).sum::<usize>());
+    // Tails borrow from the read cache's budget.
+    let lent_bytes = store.cached_bytes().saturating_sub(store.limits().tail_cache_bytes);
     let others = [
         ("fetches", budgets.fetches.held_bytes(), budgets.fetches.total_bytes()),
         ("unwritten", store.unflushed_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
-        ("tail_cache", store.cached_bytes(), store.limits().tail_cache_bytes),
-        ("read_cache", store.read_cache_bytes(), store.limits().read_cache_bytes),
+        ("tail_cache", store.cached_bytes() - lent_bytes, store.limits().tail_cache_bytes),
+        ("read_cache", store.read_cache_bytes() + lent_bytes, store.limits().read_cache_bytes),
     ];
     for (name, used_bytes, limit_bytes) in of_requests.into_iter().chain(others) {
         let labels = &[id[0].clone(), name.into()];

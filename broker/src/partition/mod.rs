@@ -20,10 +20,11 @@ mod stamp;
 mod transaction;
 mod turned_away;
 mod verification;
+mod watchers;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
 
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
@@ -40,9 +41,9 @@ use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
 use thalweg_raft::Membership;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
-use thalweg_reactor::Signal;
 use thalweg_storage::log::{DirectAppends, LogRef};
 pub use verification::Beginning;
+pub use watchers::{Changes, Watchers};
 
 use crate::settings;
 
@@ -78,8 +79,9 @@ pub struct Partition {
     acks: VecDeque<Ack>,
     /// Writes that wait only for local durability (acks=1), in append order.
     written_acks: VecDeque<WrittenAck>,
-    /// Fetches that wait for new records.
-    watchers: Vec<Weak<Signal>>,
+    /// Fetches to notify when the high watermark, the last stable offset, the log start or the role changes. An idle
+    /// session learns of a change in no other way.
+    pub watchers: Watchers,
     /// The byte count and request count of clients' reads and writes.
     traffic: (u64, u64),
     /// See [`Self::take_work`].
@@ -141,7 +143,7 @@ impl Partition {
             announced_start: KafkaOffset::ZERO,
             acks: VecDeque::new(),
             written_acks: VecDeque::new(),
-            watchers: Vec::new(),
+            watchers: Watchers::default(),
             traffic: (0, 0),
             work: 0,
             verifications: verification::Verifications::default(),
@@ -294,19 +296,8 @@ impl Partition {
         self.log.borrow().last_stable_offset()
     }
 
-    /// Raises `signal` when the high watermark next moves or the role changes.
-    pub fn watch(&mut self, signal: &Rc<Signal>) {
-        // Most watchers are stale by now: their fetch found data elsewhere or timed out.
-        if self.watchers.len() == self.watchers.capacity() {
-            self.watchers.retain(|watcher| watcher.strong_count() > 0);
-        }
-        self.watchers.push(Rc::downgrade(signal));
-    }
-
     fn wake_watchers(&mut self) {
-        for signal in self.watchers.drain(..).filter_map(|watcher| watcher.upgrade()) {
-            signal.raise();
-        }
+        self.watchers.wake();
     }
 
     /// Replaces the log after a snapshot was installed.

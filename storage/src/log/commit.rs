@@ -4,7 +4,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::PartitionLog;
 use super::producers::ProducerState;
-use super::shared::{add, subtract};
+use super::shared::add;
 use crate::types::RaftIndex;
 
 /// Why the log cannot start at an offset.
@@ -69,6 +69,7 @@ impl PartitionLog {
         let offset = offset.min(self.high_watermark);
         self.replicated_start = self.replicated_start.max(offset);
         self.log_start = self.log_start.max(offset);
+        self.shared.start_moved(self.group);
         self.disk_state.incomplete = true;
         if self.has_garbage() {
             self.shared.want_retention(self.group);
@@ -98,6 +99,7 @@ impl PartitionLog {
             return Ok(false);
         }
         self.log_start = offset;
+        self.shared.start_moved(self.group);
         self.disk_state.incomplete = true;
         Ok(true)
     }
@@ -114,32 +116,5 @@ impl PartitionLog {
         let uncommitted: Vec<_> = self.tail.from(self.commit.next()).filter_map(|entry| entry.undo.clone()).collect();
         uncommitted.into_iter().rev().for_each(|undo| producers.undo(undo));
         producers
-    }
-
-    /// Evicts flushed entries from memory, oldest first, until `bytes` are freed. Returns the number of bytes freed.
-    pub(crate) fn evict(&mut self, bytes: usize) -> usize {
-        let mut freed = 0;
-        while freed < bytes && self.tail.front().is_some_and(|entry| entry.entry.index <= self.flushed.index) {
-            freed += self.tail.pop_front().map_or(0, |entry| entry.size_bytes());
-        }
-        self.tail.shrink();
-        subtract(&self.shared.memory.cached_bytes, freed);
-        freed
-    }
-
-    /// Evicts the flushed entries up to `index`, so that readers get the segments' version of them.
-    pub(super) fn evict_up_to(&mut self, index: RaftIndex) {
-        let evictable = index.min(self.flushed.index);
-        let mut freed = 0;
-        while self.tail.front().is_some_and(|entry| entry.entry.index <= evictable) {
-            freed += self.tail.pop_front().map_or(0, |entry| entry.size_bytes());
-        }
-        self.tail.shrink();
-        subtract(&self.shared.memory.cached_bytes, freed);
-    }
-
-    /// Whether there is anything that [`Self::evict`] could free.
-    pub(crate) fn has_cache(&self) -> bool {
-        self.tail.front().is_some_and(|entry| entry.entry.index <= self.flushed.index)
     }
 }

@@ -51,6 +51,7 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
     log.drop_segments(count);
     let new_start = log.segments.front().map_or(log.flushed.next_offset, |segment| segment.base_offset);
     log.log_start = before.max(new_start);
+    log.shared.start_moved(log.group);
     log.assert_order();
     Ok(Some(log.log_start))
 }

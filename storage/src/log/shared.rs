@@ -9,7 +9,8 @@ use thalweg_protocol::TimestampMs;
 
 use super::damage::Damages;
 use super::index::cache::IndexCache;
-use super::read::cache::ReadCache;
+use super::read::cache::{ReadCache, Window};
+use super::read::flushes::{Flush, Flushes};
 use super::segment::files::FileCache;
 use crate::error::StorageError;
 use crate::event::Signal;
@@ -27,7 +28,7 @@ pub struct CoreLimits {
     pub unflushed_bytes: usize,
     /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
-    /// Memory for data read from segments.
+    /// Memory for data read from segments. Tails borrow the unused part.
     pub read_cache_bytes: usize,
     /// Memory for recently searched segment indexes.
     pub index_cache_bytes: usize,
@@ -82,7 +83,7 @@ pub(crate) struct CoreShared {
     pub(crate) windows: ReadCache,
     pub(crate) memory: MemoryUse,
     pub(crate) upkeep: RefCell<UpkeepStats>,
-    /// Wakes the background task, for example to flush a log or to evict cached entries.
+    /// Wakes the background task, for example to flush a log.
     pub(crate) work: Signal,
     /// Wakes the store's owner after a change that no write of the write-ahead log announces.
     pub(crate) changed: Signal,
@@ -93,8 +94,11 @@ pub(crate) struct CoreShared {
     retention_wanted: RefCell<BTreeSet<GroupId>>,
     /// Log starts move through Raft entries, so retention only reports what has expired.
     pub(crate) replicates_log_starts: Cell<bool>,
-    /// Logs in the order in which their caches were filled, oldest first. May include removed logs.
-    cached: RefCell<VecDeque<GroupId>>,
+    pub(crate) flushes: Flushes,
+    pub(crate) eviction_wanted: Signal,
+    /// The logs whose start has moved since the broker last asked.
+    moved_starts: RefCell<BTreeSet<GroupId>>,
+    start_has_moved: Signal,
     evictable: RefCell<Vec<(GroupId, RaftIndex)>>,
     now: Cell<TimestampMs>,
     /// The rate limit for copying a log to another directory, in bytes per second.
@@ -142,7 +146,10 @@ impl CoreShared {
             unflushed: RefCell::default(),
             retention_wanted: RefCell::default(),
             replicates_log_starts: Cell::new(false),
-            cached: RefCell::default(),
+            flushes: Flushes::default(),
+            eviction_wanted: Signal::default(),
+            moved_starts: RefCell::default(),
+            start_has_moved: Signal::default(),
             evictable: RefCell::default(),
             now: Cell::new(disk.wall_clock()),
             move_rate: Cell::new(f64::MAX),
@@ -210,21 +217,38 @@ impl CoreShared {
     pub(super) fn flushed(&self, group: GroupId, index: RaftIndex) {
         self.evictable.borrow_mut().push((group, index));
         self.changed.raise();
-        self.cached.borrow_mut().push_back(group);
-        if self.memory.cached_bytes.get() > self.limits.tail_cache_bytes {
-            self.work.raise();
-        }
+        self.flushes.push(Flush { group, index, at: self.windows.last_use() });
+        self.eviction_wanted.raise();
     }
 
     pub(crate) fn take_evictable(&self) -> Vec<(GroupId, RaftIndex)> {
         self.evictable.take()
     }
 
-    pub(crate) fn next_cached(&self) -> Option<GroupId> {
-        self.cached.borrow_mut().pop_front()
+    /// The memory of the flushed entries in all tails.
+    pub(crate) fn tail_bytes(&self) -> usize {
+        self.memory.cached_bytes.get() + self.flushes.size_bytes()
     }
 
-    pub(crate) fn keep_cached_longest(&self, group: GroupId) {
-        self.cached.borrow_mut().push_front(group);
+    pub(crate) fn is_above_cache_budgets(&self) -> bool {
+        let budgets = self.limits.tail_cache_bytes.saturating_add(self.limits.read_cache_bytes);
+        self.tail_bytes() + self.windows.used_bytes() > budgets
+    }
+
+    pub(super) fn keep_window(&self, window: Window) {
+        self.windows.put(window, self.tail_bytes().saturating_sub(self.limits.tail_cache_bytes));
+        if self.is_above_cache_budgets() {
+            self.eviction_wanted.raise();
+        }
+    }
+
+    pub(super) fn start_moved(&self, group: GroupId) {
+        self.moved_starts.borrow_mut().insert(group);
+        self.start_has_moved.raise();
+    }
+
+    pub(crate) async fn moved_starts(&self) -> BTreeSet<GroupId> {
+        self.start_has_moved.wait().await;
+        self.moved_starts.take()
     }
 }

@@ -25,9 +25,16 @@ impl TailEntry {
         self.entry.kind == EntryKind::Batch
     }
 
-    /// The approximate memory that the entry uses.
+    pub(super) fn batch_bytes(&self) -> usize {
+        if self.is_batch() { self.entry.data.len() } else { 0 }
+    }
+
+    /// The approximate memory that the entry uses, with the queue's spare capacity and the allocator's rounding.
     pub(super) fn size_bytes(&self) -> usize {
-        size_of::<Self>() + self.entry.data.len()
+        let len = self.entry.data.len();
+        // mimalloc has four size classes for each doubling, and gives large objects whole slices of 64 KiB.
+        let step = (len.next_power_of_two() / 8).clamp(8, 64 << 10);
+        2 * size_of::<Self>() + len.next_multiple_of(step)
     }
 }
 
@@ -35,6 +42,8 @@ impl TailEntry {
 #[derive(Default)]
 pub(super) struct Tail {
     entries: VecDeque<TailEntry>,
+    /// For each entry, a running total of the batches' bytes up to its end. Differences measure a range without a walk.
+    totals: VecDeque<u64>,
 }
 
 impl Tail {
@@ -84,14 +93,17 @@ impl Tail {
     }
 
     pub(super) fn push(&mut self, entry: TailEntry) {
+        self.totals.push_back(self.totals.back().unwrap_or(&0) + entry.batch_bytes() as u64);
         self.entries.push_back(entry);
     }
 
     pub(super) fn pop_back(&mut self) -> Option<TailEntry> {
+        self.totals.pop_back();
         self.entries.pop_back()
     }
 
     pub(super) fn pop_front(&mut self) -> Option<TailEntry> {
+        self.totals.pop_front();
         self.entries.pop_front()
     }
 
@@ -99,6 +111,7 @@ impl Tail {
     pub(super) fn shrink(&mut self) {
         if self.entries.capacity() > 16 && self.entries.len() * 4 < self.entries.capacity() {
             self.entries.shrink_to(self.entries.len() * 2);
+            self.totals.shrink_to(self.entries.len() * 2);
         }
     }
 
@@ -106,6 +119,14 @@ impl Tail {
     pub(super) fn covers(&self, offset: KafkaOffset) -> bool {
         self.front().is_some_and(|front| front.base_offset <= offset)
             && self.back().is_some_and(|back| offset < back.next_offset)
+    }
+
+    /// The size of the first batch that [`Self::read`] returns, and of all that it returns without a size limit.
+    pub(super) fn measure(&self, from: KafkaOffset, up_to: KafkaOffset) -> Option<(usize, usize)> {
+        let first = self.entries.partition_point(|entry| entry.next_offset <= from);
+        let last = self.entries.partition_point(|entry| entry.next_offset <= up_to).checked_sub(1)?;
+        let first_bytes = self.entries.get(first).filter(|_| first <= last)?.batch_bytes();
+        Some((first_bytes, first_bytes + (self.totals.get(last)? - self.totals.get(first)?) as usize))
     }
 
     /// Returns whole batches, from the one that contains `from` until `up_to`. The first batch may exceed

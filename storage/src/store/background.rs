@@ -1,4 +1,4 @@
-//! The store's background tasks: flushes, checkpoints, retention, deletion and cache eviction.
+//! The store's background tasks: flushes, checkpoints, retention and deletion.
 
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -35,6 +35,7 @@ impl Store {
             self.run_space_checks(),
             self.run_tidying(),
             self.run_compaction(),
+            self.run_eviction(),
             self.run_moves(),
             scrub
         )
@@ -188,24 +189,6 @@ impl Inner {
                 Ok(())
             }
             result => result,
-        }
-    }
-
-    /// Evicts cached entries above the budget, starting with the logs whose caches were filled first.
-    pub(super) fn evict(&self) {
-        let memory = &self.shared.memory;
-        while let Some(excess) = memory.cached_bytes.get().checked_sub(self.shared.limits.tail_cache_bytes) {
-            if excess == 0 {
-                return;
-            }
-            let Some(group) = self.shared.next_cached() else { return };
-            let log = self.logs.borrow().get(&group).cloned();
-            let Some(log) = log else { continue };
-            log.borrow_mut().evict(excess);
-            if log.borrow().has_cache() {
-                self.shared.keep_cached_longest(group);
-                return;
-            }
         }
     }
 }

@@ -26,6 +26,7 @@ impl Store {
         inner.checkpoint_wanted.raise();
         inner.writer.wanted.raise();
         inner.log_all_in_full();
+        inner.shared.eviction_wanted.raise();
         inner.removals.raise();
         inner.space_check_wanted.raise();
         inner.compactor.wake();

@@ -29,11 +29,10 @@ pub(super) enum Until {
 }
 
 impl Inner {
-    /// Flushes logs and evicts cached entries. It never waits for the write-ahead log.
+    /// Flushes logs. This task never waits for the write-ahead log.
     pub(super) async fn run_flushes(&self, until: Until) -> Result<(), StorageError> {
         let (in_flight, mut flushes) = (InFlight::default(), FuturesUnordered::new());
         loop {
-            self.evict();
             let next = std::iter::from_fn(|| self.next_to_flush(&in_flight));
             flushes.extend(next.take(IN_FLIGHT_MAX - flushes.len()).map(|log| self.flush_one(log, &in_flight)));
             let flushed = match until {

@@ -6,6 +6,7 @@ use super::Store;
 use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::{LogRef, contain, enforce_retention};
+use crate::types::GroupId;
 use crate::wal::WalRecord;
 
 impl Store {
@@ -28,6 +29,11 @@ impl Store {
     /// Lets the log start move only through Raft entries. All nodes must know that kind of entry.
     pub fn replicate_log_starts(&self) {
         self.inner.shared.replicates_log_starts.set(true);
+    }
+
+    /// Waits until the start of any log moves, and returns those logs. For one caller at a time.
+    pub async fn moved_starts(&self) -> impl Iterator<Item = GroupId> + use<> {
+        self.inner.shared.moved_starts().await.into_iter()
     }
 
     /// Deletes the segments that committed entries have left below their log's start.

@@ -15,6 +15,7 @@ use crate::io::sim::{SimDisk, SimFaults, SimRandom};
 use crate::io::yield_now;
 use crate::types::{EntryKind, Term};
 
+mod caching;
 mod compaction;
 mod crash;
 mod damage;

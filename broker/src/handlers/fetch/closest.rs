@@ -11,7 +11,7 @@ use crate::cores::Core;
 use crate::partition::Partition;
 
 /// The sender of a fetch.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Reader {
     /// True for consumers from v11 on. Older consumers and replicas read only from leaders.
     pub takes_any_replica: bool,

@@ -1,41 +1,78 @@
-//! The budget for fetch responses. It limits the unsent bytes of all connections of a core.
+//! The budget for fetch responses. It covers the records of all connections of a core, from before they are read until
+//! they are sent.
 //!
 //! A connection builds a response only after the previous one is sent, and a response gets at most a quarter of the
-//! budget. One stalled client therefore cannot block the others. A fetch waits for memory as long as it would wait for
-//! data, and then returns less data or none.
+//! budget. One stalled client therefore cannot block the others. Large fetches queue for seven eighths of the budget,
+//! as long as they would wait for data. Small ones pass them, so consumers at the log's end do not wait for those that
+//! lag.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 
 use bytes::Bytes;
-use thalweg_reactor::sleep;
 
-use super::read::Read;
 use crate::dispatch::Answer;
 
-/// One response may use the core's budget divided by this.
-const ANSWER_SHARE: usize = 4;
+// Parts of the budget, as divisors.
+/// The limit on one response.
+const RESPONSE_SHARE: usize = 4;
+/// The part that only small fetches use. A larger batch is admitted once this much is free, and overdraws the rest.
+const RESERVED_SHARE: usize = 8;
+/// The smallest cut of a large fetch. Without it, the grants would shrink to single batches under pressure.
+const CUT_SHARE: usize = 32;
+/// The limit on a small fetch.
+const SMALL_SHARE: usize = 64;
 
-/// The polling interval of a fetch that waits for memory.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
-
-/// Owned by one core. The count is atomic because any thread may drop the last reference to the bytes.
+/// Owned by one core. The state is behind a lock because any thread may drop the last reference to a response.
 pub struct FetchMemory {
     total: usize,
-    held: Arc<AtomicUsize>,
+    state: Arc<Mutex<State>>,
 }
 
-/// The reservation of one response in flight. Dropping it returns the bytes to the budget.
+#[derive(Default, Debug)]
+struct State {
+    held: usize,
+    /// The waiting fetches by ticket. Only the first one is woken.
+    queue: BTreeMap<u64, Waker>,
+    next_ticket: u64,
+}
+
+impl State {
+    fn wake_first(&self) {
+        self.queue.values().next().inspect(|waker| waker.wake_by_ref());
+    }
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The reservation of one response. Dropping it returns the bytes to the budget.
 #[derive(Debug)]
 pub struct Held {
-    count: Arc<AtomicUsize>,
+    state: Arc<Mutex<State>>,
     bytes: usize,
+}
+
+/// A place in the queue, until this is dropped.
+struct Ticket<'a> {
+    state: &'a Mutex<State>,
+    number: u64,
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        let mut state = lock(self.state);
+        state.queue.remove(&self.number);
+        state.wake_first();
+    }
 }
 
 impl FetchMemory {
     pub fn new(total: usize) -> Self {
-        Self { total, held: Arc::default() }
+        Self { total, state: Arc::default() }
     }
 
     pub fn total_bytes(&self) -> usize {
@@ -43,57 +80,94 @@ impl FetchMemory {
     }
 
     pub fn held_bytes(&self) -> usize {
-        self.held.load(Ordering::Relaxed)
+        lock(&self.state).held
+    }
+
+    pub fn response_max_bytes(&self) -> usize {
+        self.total / RESPONSE_SHARE
     }
 
     /// Whether a lack of memory currently reduces the size of responses.
     pub fn is_short(&self) -> bool {
-        self.allowance() < self.total / ANSWER_SHARE
+        self.free_for_large(&lock(&self.state)) < self.response_max_bytes()
     }
 
-    /// The current size limit for a response; 0 if the budget is exhausted.
-    fn allowance(&self) -> usize {
-        self.total.saturating_sub(self.held_bytes()).min(self.total / ANSWER_SHARE)
+    /// Reserves the budget divided by `share`, for a fetch that does not know its size yet. Does not wait.
+    pub fn try_take_share(&self, share: usize) -> Option<Held> {
+        self.try_take(self.total / share, self.total / share)
     }
 
-    /// Returns the allowance once it is above 0, or at the deadline.
-    pub async fn wait(&self, deadline: Instant) -> usize {
-        while self.allowance() == 0 && Instant::now() < deadline {
-            sleep(LOOK_AGAIN).await;
+    /// Reserves `most` bytes, or fewer down to `least` if memory is short. `least` is the need of the first batch.
+    pub async fn take(&self, least: usize, most: usize) -> Held {
+        let most = most.max(least);
+        if let Some(held) = self.try_take(least, most) {
+            return held;
         }
-        self.allowance()
+        let ticket = self.next_ticket();
+        poll_fn(|context| {
+            let mut state = lock(&self.state);
+            state.queue.insert(ticket.number, context.waker().clone());
+            let is_first = state.queue.keys().next() == Some(&ticket.number);
+            is_first.then(|| self.grant(&mut state, least, most)).flatten().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
     }
 
-    /// Reserves memory for the records, or discards them if the budget is exhausted. The last reservation may exceed
-    /// the budget, so that a batch larger than the remainder is still delivered.
-    pub fn hold(&self, reads: &mut [Option<Read>]) -> Option<Held> {
-        let bytes: usize = reads.iter().flatten().map(|read| read.bytes).sum();
-        if bytes == 0 {
-            return None;
-        }
-        if self.allowance() == 0 {
-            for read in reads.iter_mut().flatten() {
-                read.records = Vec::new();
-                read.bytes = 0;
-            }
-            return None;
-        }
-        self.hold_bytes(bytes)
+    fn next_ticket(&self) -> Ticket<'_> {
+        let mut state = lock(&self.state);
+        state.next_ticket += 1;
+        Ticket { state: &self.state, number: state.next_ticket }
     }
 
-    /// Reserves memory unconditionally, for a response that must be sent.
-    pub fn hold_bytes(&self, bytes: usize) -> Option<Held> {
-        if bytes == 0 {
-            return None;
+    fn try_take(&self, least: usize, most: usize) -> Option<Held> {
+        let mut state = lock(&self.state);
+        if most <= self.total / SMALL_SHARE && state.held + most <= self.total {
+            return Some(self.hold(&mut state, most));
         }
-        self.held.fetch_add(bytes, Ordering::Relaxed);
-        Some(Held { count: Arc::clone(&self.held), bytes })
+        state.queue.is_empty().then(|| self.grant(&mut state, least, most))?
+    }
+
+    fn grant(&self, state: &mut State, least: usize, most: usize) -> Option<Held> {
+        let free = self.free_for_large(state);
+        let needed = least.max(most.min(self.total / CUT_SHARE)).min(self.total / RESERVED_SHARE);
+        (free >= needed).then(|| self.hold(state, most.min(free).max(least)))
+    }
+
+    fn free_for_large(&self, state: &State) -> usize {
+        (self.total - self.total / RESERVED_SHARE).saturating_sub(state.held)
+    }
+
+    fn hold(&self, state: &mut State, bytes: usize) -> Held {
+        state.held += bytes;
+        Held { state: Arc::clone(&self.state), bytes }
+    }
+}
+
+impl Held {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Corrects the reservation to the memory that the records turned out to hold. `None` if they hold none.
+    pub fn settle(mut self, bytes: usize) -> Option<Self> {
+        self.set(bytes);
+        (bytes > 0).then_some(self)
+    }
+
+    fn set(&mut self, bytes: usize) {
+        if bytes == self.bytes {
+            return;
+        }
+        let mut state = lock(&self.state);
+        state.held = state.held - self.bytes + bytes;
+        self.bytes = bytes;
+        state.wake_first();
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.count.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.set(0);
     }
 }
 
@@ -124,28 +198,20 @@ pub fn until_sent(answer: Answer, held: Option<Held>) -> Answer {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
-    use thalweg_protocol::error::ErrorCode;
+    use futures::FutureExt as _;
 
     use super::*;
-    use crate::handlers::fetch::read::refused;
 
-    fn read(bytes: usize) -> [Option<Read>; 2] {
-        let mut read = refused(0, ErrorCode::None);
-        read.records = vec![Bytes::from(vec![7; bytes])];
-        read.bytes = bytes;
-        [Some(read), None]
-    }
-
-    fn send(pieces: &[&'static [u8]]) -> Answer {
-        Answer::Send(pieces.iter().map(|piece| Bytes::from_static(piece)).collect())
+    fn at_once(memory: &FetchMemory, least: usize, most: usize) -> Option<Held> {
+        memory.take(least, most).now_or_never()
     }
 
     #[test]
     fn memory_is_held_until_the_last_piece_is_gone() {
         let memory = FetchMemory::new(1000);
-        let held = memory.hold(&mut read(100));
-        let Answer::Send(mut pieces) = until_sent(send(&[b"head", b"records"]), held) else { panic!("sent") };
-        assert_eq!(memory.held_bytes(), 100);
+        let held = at_once(&memory, 1, 250).unwrap().settle(100);
+        let answer = Answer::Send(vec![Bytes::from_static(b"head"), Bytes::from_static(b"records")]);
+        let Answer::Send(mut pieces) = until_sent(answer, held) else { panic!("sent") };
         let last = pieces.pop().unwrap();
         assert_eq!((&pieces.concat()[..], &last[..]), (&b"head"[..], &b"records"[..]));
         drop(pieces);
@@ -155,30 +221,32 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_takes_more_than_its_share_and_the_last_is_empty() {
-        let memory = FetchMemory::new(1000);
-        let mut held = Vec::new();
-        for left in [250, 250, 250, 250, 240] {
-            assert_eq!(memory.allowance(), left);
-            held.extend(memory.hold(&mut read(190)));
-        }
-        assert_eq!(memory.allowance(), 50);
-        // A single batch may be larger than what is left.
-        held.extend(memory.hold(&mut read(400)));
-        assert_eq!((memory.allowance(), memory.held_bytes()), (0, 1350));
-        let mut refused = read(1);
-        assert!(memory.hold(&mut refused).is_none());
-        let [Some(refused), None] = refused else { panic!("one read") };
-        assert!(refused.records.is_empty() && refused.bytes == 0);
-        held.clear();
-        assert_eq!(memory.allowance(), 250);
+    fn large_fetches_are_served_in_order_and_small_ones_pass_them() {
+        let memory = FetchMemory::new(6400);
+        let mut held: Vec<Held> = (0..4).map(|_| at_once(&memory, 100, 1600).unwrap()).collect();
+        assert_eq!(held.iter().map(Held::bytes).collect::<Vec<_>>(), [1600, 1600, 1600, 800]);
+        let (mut first, mut second) = (Box::pin(memory.take(100, 1600)), Box::pin(memory.take(100, 1600)));
+        assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
+        assert_eq!(at_once(&memory, 100, 100).unwrap().bytes(), 100);
+        held.pop();
+        assert!(at_once(&memory, 100, 200).is_none() && (&mut second).now_or_never().is_none());
+        drop(first);
+        assert_eq!(second.now_or_never().unwrap().bytes(), 800, "the first one gave up");
+    }
+
+    #[test]
+    fn one_batch_at_a_time_overdraws_the_budget() {
+        let memory = FetchMemory::new(800);
+        let _stalled = at_once(&memory, 1, 200);
+        let large = at_once(&memory, 5000, 200).unwrap();
+        assert_eq!(large.bytes(), 5000);
+        assert!(memory.is_short() && at_once(&memory, 5000, 200).is_none() && at_once(&memory, 1, 1).is_none());
     }
 
     #[test]
     fn a_closed_connection_gives_its_memory_back() {
         let memory = FetchMemory::new(1000);
-        let held = memory.hold(&mut read(100));
-        drop(until_sent(Answer::Close("the layout failed".to_owned()), held));
+        drop(until_sent(Answer::Close("the layout failed".to_owned()), at_once(&memory, 100, 100)));
         assert_eq!(memory.held_bytes(), 0);
     }
 }

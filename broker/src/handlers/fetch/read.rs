@@ -1,241 +1,254 @@
-//! The owner's part of a fetch: reads the available records and waits for more until the client's deadline.
+//! The owner's part of a fetch: looks at partitions, leaves a watch on each, and reads those that have an allotment.
+//! It never waits for records or for memory.
 
-use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
-use thalweg_model::CoreId;
+use futures::StreamExt as _;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Signal, within};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{AbortedTransaction, LogRef, aborted_transactions};
+use thalweg_storage::log::{
+    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, aborted_transactions, read_ahead, read_within,
+};
 
 use super::closest::{Reader, closer_replica};
-use super::session::Wanted;
+use super::partition_set::Wanted;
+use super::room::{Allotment, Room};
 use crate::cores::Core;
 use crate::errors;
-use crate::partition::EpochCheck;
+use crate::partition::{Changes, EpochCheck};
 use crate::timeline::Spent;
 
-/// One partition to read.
+/// The limit on one order's reads in flight. Each may also load a segment's index.
+const READS_AT_ONCE_MAX: usize = 16;
+
+/// One partition to look at.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
-    /// The partition's position in the response.
+    /// The partition's slot in its [`super::partition_set::PartitionSet`].
     pub slot: usize,
     pub group: GroupId,
     pub wanted: Wanted,
+    pub allotment: Option<Allotment>,
 }
 
-/// One owner's part of a fetch.
-#[derive(Clone, Debug)]
+/// One owner's part of a round.
+#[derive(Debug)]
 pub struct Order {
-    /// Shared between the connection's core and the owner.
-    pub items: Arc<[Item]>,
-    pub size_min_bytes: usize,
-    pub size_max_bytes: usize,
+    pub items: Vec<Item>,
     pub read_committed: bool,
     pub reader: Reader,
-    pub deadline: Instant,
-    /// The key that the connection's core uses to cancel the wait.
-    pub watch: (CoreId, u64),
+    pub changes: Arc<Changes>,
+    /// Reserved in advance. If all records are in tails and fit here, the owner reads them without allotments.
+    pub spare: Option<Room>,
 }
 
 /// The result for one partition.
-#[derive(Clone, Debug)]
-pub struct Read {
+#[derive(Debug)]
+pub struct Look {
     pub slot: usize,
-    /// `None` after an error.
-    pub group: Option<GroupId>,
-    pub error: ErrorCode,
+    pub offsets: Offsets,
+    pub outcome: Outcome,
+}
+
+/// The offsets that a response reports for a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Offsets {
     pub high_watermark: i64,
     pub last_stable_offset: i64,
     pub log_start_offset: i64,
-    pub divergence: Option<(LeaderEpoch, KafkaOffset)>,
-    /// The preferred read replica. If it is set, no records were read.
-    pub closer: Option<NodeId>,
-    pub records: Vec<Bytes>,
-    pub bytes: usize,
-    /// More records exist but exceed the partition's or the response's size limit, so the fetch does not wait.
-    pub is_full: bool,
+}
+
+impl Offsets {
+    pub const UNKNOWN: Self = Self { high_watermark: -1, last_stable_offset: -1, log_start_offset: -1 };
+}
+
+#[derive(Debug)]
+pub enum Outcome {
+    /// The client has all records.
+    AtEnd,
+    /// Records exist, and were not read.
+    Available(Extent),
+    Records(Records),
+    Failed(ErrorCode),
+    /// The last epoch that the client and the log share, and its end.
+    Diverged(LeaderEpoch, KafkaOffset),
+    /// The preferred read replica.
+    Redirected(NodeId),
+}
+
+#[derive(Debug)]
+pub struct Records {
+    pub group: GroupId,
+    pub chunks: Vec<Bytes>,
+    pub size_bytes: usize,
+    /// The memory that the chunks keep allocated.
+    pub held_bytes: usize,
+    /// The high watermark or the last stable offset that limited the read.
+    pub end: KafkaOffset,
     /// The transactions whose records a `read_committed` consumer must skip.
     pub aborted: Vec<AbortedTransaction>,
 }
 
-impl Read {
-    /// Whether waiting for more would be of no use.
-    pub fn is_settled(&self) -> bool {
-        self.is_full || self.error != ErrorCode::None || self.divergence.is_some() || self.closer.is_some()
-    }
-
+impl Records {
     /// The number of records, without transaction markers.
-    pub fn record_count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         let headers =
-            self.records.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok)).map(|batch| batch.header);
+            self.chunks.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok)).map(|batch| batch.header);
         headers.filter(|it| !it.attributes.is_control()).map(|it| u64::from(it.records_count.unsigned_abs())).sum()
     }
 }
 
-/// A cancellable wait.
-#[derive(Default)]
-pub struct Watch {
-    pub signal: Rc<Signal>,
-    called_off: Cell<bool>,
-}
-
-impl Watch {
-    pub fn is_called_off(&self) -> bool {
-        self.called_off.get()
-    }
-
-    pub fn call_off(&self) {
-        self.called_off.set(true);
-        self.signal.raise();
+impl Look {
+    pub fn failed(slot: usize, code: ErrorCode) -> Self {
+        Self { slot, offsets: Offsets::UNKNOWN, outcome: Outcome::Failed(code) }
     }
 }
 
-/// One request's waits on other cores. Dropping this cancels them, so a disconnected client leaks no waits.
-pub struct Waits {
-    core: Rc<Core>,
-    names: Vec<(CoreId, (CoreId, u64))>,
+/// A partition with records for the client.
+struct Source {
+    item: Item,
+    offsets: Offsets,
+    log: LogRef,
+    end: KafkaOffset,
+    extent: Extent,
 }
 
-impl Waits {
-    /// `names` has the waiting core and the key of each wait.
-    pub fn new(core: &Rc<Core>, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
-        Self { core: Rc::clone(core), names }
+impl Source {
+    fn from(&self) -> KafkaOffset {
+        KafkaOffset(self.item.wanted.fetch_offset)
     }
 
-    pub fn call_off(&mut self) {
-        for (owner, name) in self.names.drain(..) {
-            self.core.tell(owner, move |core| core.call_off(name));
+    fn look(&self, outcome: Outcome) -> Look {
+        Look { slot: self.item.slot, offsets: self.offsets, outcome }
+    }
+}
+
+pub(super) async fn execute(core: Rc<Core>, order: Order) -> (Vec<Look>, Spent) {
+    let (mut looks, mut sources) = (Vec::with_capacity(order.items.len()), Vec::new());
+    for item in &order.items {
+        match look_at(&core, item, &order) {
+            Ok(Found::Records(source)) => sources.push(source),
+            Ok(Found::None(offsets, outcome)) => looks.push(Look { slot: item.slot, offsets, outcome }),
+            Err(code) => looks.push(Look::failed(item.slot, code)),
         }
     }
-
-    /// Skips the cancellation after all owners have responded.
-    pub fn are_over(mut self) {
-        self.names.clear();
+    if let Some(room) = order.spare {
+        allot_spare(&mut sources, room);
     }
-}
-
-impl Drop for Waits {
-    fn drop(&mut self) {
-        self.call_off();
-    }
-}
-
-/// Reads until there is enough data, an error occurs or the deadline passes. The watch is registered before this
-/// function returns, so a cancellation may follow at once.
-pub(super) fn execute(core: Rc<Core>, order: Order) -> impl Future<Output = (Vec<Read>, Spent)> {
-    let may_wait = order.size_min_bytes > 0 && Instant::now() < order.deadline;
-    let watch = may_wait.then(Rc::<Watch>::default);
-    if let Some(watch) = &watch {
-        core.clients.watches.borrow_mut().insert(order.watch, Rc::clone(watch));
-    }
-    async move {
-        let mut spent = Spent::default();
-        let Some(watch) = watch else { return (read_all(&core, &order, &mut spent).await, spent) };
-        let reads = wait_and_read(&core, &order, &watch, &mut spent).await;
-        core.clients.watches.borrow_mut().remove(&order.watch);
-        (reads, spent)
-    }
-}
-
-async fn wait_and_read(core: &Rc<Core>, order: &Order, watch: &Watch, spent: &mut Spent) -> Vec<Read> {
-    loop {
-        // Watch before reading, so that records that arrive in between are not missed.
-        let seen = watch.signal.count();
-        for item in order.items.iter() {
-            core.with_partition(item.group, |partition| partition.watch(&watch.signal));
+    let mut slow = Vec::new();
+    for source in sources {
+        match source.item.allotment {
+            None => looks.push(source.look(Outcome::Available(source.extent))),
+            Some(allotment) => match read_tail(&source, allotment).filter(|_| !order.read_committed) {
+                Some(result) => looks.push(source.look(deliver(&core, &source, allotment, result))),
+                None => slow.push((source, allotment)),
+            },
         }
-        let reads = read_all(core, order, spent).await;
-        let bytes: usize = reads.iter().map(|read| read.bytes).sum();
-        let settled = reads.iter().any(|read| read.is_settled());
-        let now = Instant::now();
-        let left = order.deadline.saturating_duration_since(now);
-        if bytes >= order.size_min_bytes
-            || settled
-            || left.is_zero()
-            || watch.is_called_off()
-            || core.shared.is_stopping()
-        {
-            return reads;
+    }
+    let spent = read_concurrently(&core, slow, order.read_committed, &mut looks).await;
+    (looks, spent)
+}
+
+fn allot_spare(sources: &mut [Source], mut room: Room) {
+    let needed_bytes: usize = sources.iter().map(|source| source.extent.memory_bytes()).sum();
+    if needed_bytes <= room.memory_bytes() && sources.iter().all(|source| source.extent.window_bytes == 0) {
+        for Source { item, extent, .. } in sources {
+            item.allotment = room.allot(extent, item.wanted.size_max_bytes()).ok();
         }
-        // The wait may be long, and the next round reads the records again.
-        drop(reads);
-        // A timeout is not an error: the next round reads once more and returns.
-        let _ = within(left, watch.signal.wait(seen)).await;
-        spent.waited += now.elapsed();
     }
 }
 
-async fn read_all(core: &Rc<Core>, order: &Order, spent: &mut Spent) -> Vec<Read> {
-    let mut room = order.size_max_bytes;
-    let mut reads = Vec::with_capacity(order.items.len());
-    let mut first = true;
-    for item in order.items.iter() {
-        let read = timed_if_pending(pin!(read_one(core, item, order, room, first)), &mut spent.device).await;
-        room = room.saturating_sub(read.bytes);
-        first = first && read.bytes == 0;
-        reads.push(read);
+fn read_tail(source: &Source, allotment: Allotment) -> Option<ReadResult> {
+    match source.log.borrow().read_from_memory(source.from(), source.end, allotment.size_max_bytes) {
+        MemoryRead::Hit(batches) => Some(ReadResult::of_tail(batches)),
+        MemoryRead::Miss | MemoryRead::OutOfRange => None,
     }
-    reads
 }
 
-/// Adds the time for which a read waits for the drive. A read from memory costs no look at the clock.
-async fn timed_if_pending(mut read: impl Future<Output = Read> + Unpin, time: &mut Duration) -> Read {
-    if let Poll::Ready(read) = futures::poll!(&mut read) {
-        return read;
+/// Returns the time spent waiting for the drive. Reads from memory cost no look at the clock.
+async fn read_concurrently(
+    core: &Rc<Core>,
+    sources: Vec<(Source, Allotment)>,
+    read_committed: bool,
+    looks: &mut Vec<Look>,
+) -> Spent {
+    if sources.is_empty() {
+        return Spent::default();
+    }
+    let reads = sources.into_iter().map(async |(source, allotment)| {
+        match read(core, &source, allotment, read_committed).await {
+            Ok(outcome) => source.look(outcome),
+            Err(error) => Look::failed(source.item.slot, error_code(core, source.item.group, &error)),
+        }
+    });
+    let all = futures::stream::iter(reads).buffer_unordered(READS_AT_ONCE_MAX);
+    let mut all = pin!(all.map(|look| looks.push(look)).count());
+    if futures::poll!(&mut all).is_ready() {
+        return Spent::default();
     }
     let began = Instant::now();
-    let read = read.await;
-    *time += began.elapsed();
-    read
+    all.await;
+    Spent { device: began.elapsed(), ..Spent::default() }
 }
 
-/// Reads one partition. The first partition with data returns at least one batch, however large (KIP-74).
-async fn read_one(core: &Rc<Core>, item: &Item, order: &Order, room: usize, first: bool) -> Read {
-    let read_committed = order.read_committed;
-    let (mut read, plan) = match prepare(core, item, order) {
-        Ok(prepared) => prepared,
-        Err(code) => return failed(item.slot, code),
-    };
-    let Some((log, from, end)) = plan else { return read };
-    let limit = usize::try_from(item.wanted.max_bytes).unwrap_or(0).min(room);
-    if limit == 0 && !first {
-        read.is_full = true;
-        return read;
+async fn read(
+    core: &Rc<Core>,
+    source: &Source,
+    allotment: Allotment,
+    read_committed: bool,
+) -> Result<Outcome, StorageError> {
+    let (log, from) = (&source.log, source.from());
+    let result = read_within(log, from, source.end, allotment.size_max_bytes, allotment.memory_bytes).await?;
+    begin_read_ahead(core, log, &result);
+    let mut outcome = deliver(core, source, allotment, result);
+    if let Outcome::Records(records) = &mut outcome
+        && let Some(after) = read_committed.then(|| end_of(&records.chunks)).flatten()
+    {
+        records.aborted = aborted_transactions(log, from, after.min(source.end)).await?;
     }
-    let found = async {
-        let result = thalweg_storage::log::read(&log, from, end, limit).await?;
-        let bytes = result.size_bytes();
-        if bytes <= limit || first {
-            if read_committed && let Some(behind) = end_of(&result.batches) {
-                read.aborted = aborted_transactions(&log, from, behind.min(end)).await?;
-            }
-            // The flag matters only below the minimum size.
-            read.is_full = bytes < order.size_min_bytes && end_of(&result.batches).is_some_and(|behind| behind < end);
-            (read.bytes, read.records) = (bytes, result.batches);
-            core.with_partition(item.group, |partition| partition.note_traffic(bytes));
-        } else {
-            read.is_full = true;
-        }
-        Ok::<_, StorageError>(())
-    };
-    match found.await {
-        Ok(()) => read,
-        Err(error) => {
-            let others = core.with_partition(item.group, |partition| partition.replicas().len() > 1);
-            let code = if others == Some(true) { errors::of_storage(&error) } else { errors::of_last_copy(&error) };
-            failed(item.slot, code)
-        }
+    Ok(outcome)
+}
+
+/// Loads the window after `result` in the background, if its reader is about to need it.
+pub(crate) fn begin_read_ahead(core: &Core, log: &LogRef, result: &ReadResult) {
+    if let Some(read) = result.ahead.filter(|_| !core.shared.is_stopping()).and_then(|next| read_ahead(log, next)) {
+        thalweg_reactor::spawn(read).detach();
     }
+}
+
+fn deliver(core: &Core, source: &Source, allotment: Allotment, result: ReadResult) -> Outcome {
+    let size_bytes = result.size_bytes();
+    // A read exceeds its limit only with a single batch.
+    let unfit_bytes = (size_bytes > allotment.size_max_bytes && !allotment.is_first).then_some(size_bytes);
+    if let Some(first_batch_bytes) = result.oversized_bytes.or(unfit_bytes) {
+        return Outcome::Available(Extent { first_batch_bytes, is_cut: true, ..source.extent });
+    }
+    // Compaction has removed the rest, or the log start has moved. The latter also fires the watch.
+    if size_bytes == 0 {
+        return Outcome::AtEnd;
+    }
+    let (group, held_bytes) = (source.item.group, result.held_bytes);
+    core.with_partition(group, |partition| partition.note_traffic(size_bytes));
+    Outcome::Records(Records {
+        group,
+        chunks: result.batches,
+        size_bytes,
+        held_bytes,
+        end: source.end,
+        aborted: Vec::new(),
+    })
+}
+
+fn error_code(core: &Core, group: GroupId, error: &StorageError) -> ErrorCode {
+    let has_others = core.with_partition(group, |partition| partition.replicas().len() > 1);
+    if has_others == Some(true) { errors::of_storage(error) } else { errors::of_last_copy(error) }
 }
 
 /// The offset after the last of these batches.
@@ -248,13 +261,16 @@ fn end_of(batches: &[Bytes]) -> Option<KafkaOffset> {
     behind
 }
 
-type Plan = Option<(LogRef, KafkaOffset, KafkaOffset)>;
+enum Found {
+    Records(Source),
+    None(Offsets, Outcome),
+}
 
-/// Validates the client's epochs and offset. Returns the range to read, if any.
-fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), ErrorCode> {
+/// Validates the client's epochs and offset. The watch is set in the same step, so no later change is missed.
+fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> {
     let partition = core.partition_here(item.group)?;
-    let partition = partition.borrow();
-    let wanted = &item.wanted;
+    partition.borrow_mut().watchers.add(&order.changes, item.slot);
+    let (partition, wanted) = (partition.borrow(), &item.wanted);
     let believed = EpochCheck(LeaderEpoch(wanted.current_leader_epoch));
     if order.reader.takes_any_replica {
         partition.check_replica(believed)?;
@@ -262,74 +278,24 @@ fn prepare(core: &Core, item: &Item, order: &Order) -> Result<(Read, Plan), Erro
         partition.check_leader(believed)?;
     }
     let (high_watermark, stable) = (partition.high_watermark(), partition.last_stable_offset());
-    let mut read = Read {
-        slot: item.slot,
-        group: Some(item.group),
-        error: ErrorCode::None,
+    let offsets = Offsets {
         high_watermark: high_watermark.0,
         last_stable_offset: stable.0,
         log_start_offset: partition.log_start_offset().0,
-        divergence: None,
-        closer: None,
-        records: Vec::new(),
-        bytes: 0,
-        is_full: false,
-        aborted: Vec::new(),
     };
     let from = KafkaOffset(wanted.fetch_offset);
-    if partition.serves() {
-        read.closer = closer_replica(core, &partition, &order.reader, from);
-    } else {
+    if !partition.serves() {
         // Check the range first, so that a lagging follower does not report a divergence.
         partition.check_offset(from)?;
+    } else if let Some(node) = closer_replica(core, &partition, &order.reader, from) {
+        return Ok(Found::None(offsets, Outcome::Redirected(node)));
     }
-    if read.closer.is_some() {
-        return Ok((read, None));
-    }
-    read.divergence = partition.divergence(LeaderEpoch(wanted.last_fetched_epoch), from);
-    if read.divergence.is_some() {
-        return Ok((read, None));
+    if let Some((epoch, end)) = partition.divergence(LeaderEpoch(wanted.last_fetched_epoch), from) {
+        return Ok(Found::None(offsets, Outcome::Diverged(epoch, end)));
     }
     partition.check_offset(from)?;
     let end = if order.read_committed { stable } else { high_watermark };
-    let plan = (from < end).then(|| (Rc::clone(&partition.log), from, end));
-    Ok((read, plan))
-}
-
-fn failed(slot: usize, code: ErrorCode) -> Read {
-    Read {
-        slot,
-        group: None,
-        error: code,
-        high_watermark: -1,
-        last_stable_offset: -1,
-        log_start_offset: -1,
-        divergence: None,
-        closer: None,
-        records: Vec::new(),
-        bytes: 0,
-        is_full: false,
-        aborted: Vec::new(),
-    }
-}
-
-/// The result for a rejected partition, such as an unknown one.
-pub fn refused(slot: usize, code: ErrorCode) -> Read {
-    failed(slot, code)
-}
-
-impl Core {
-    /// Cancels a wait on behalf of the core that requested it.
-    pub(super) fn call_off(&self, watch: (CoreId, u64)) {
-        if let Some(watch) = self.clients.watches.borrow().get(&watch) {
-            watch.call_off();
-        }
-    }
-
-    /// Cancels all waits at shutdown.
-    pub(crate) fn wake_all_watches(&self) {
-        for watch in self.clients.watches.borrow().values() {
-            watch.call_off();
-        }
-    }
+    let extent = partition.log.borrow().extent(from, end, wanted.size_max_bytes());
+    let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), end, extent };
+    Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
 }

@@ -1,70 +1,55 @@
 //! Builds a fetch response. Records are sent from their existing buffers, without a copy.
 
+use indexmap::IndexMap;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::fetch_response::{FetchBody, FetchLayout, FetchPartition, FetchTopic};
 use thalweg_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData};
-use thalweg_protocol::messages::{BrokerId, ProducerId};
+use thalweg_protocol::messages::{BrokerId, ProducerId, TopicName};
+use uuid::Uuid;
 
-use super::k01_fetch;
-use super::read::Read;
-use super::session::{Given, Key, Mode, Told, Wanted};
+use super::partition_set::{Key, Outcomes, PartitionSet};
+use super::read::{Offsets, Outcome};
+use super::session::Mode;
 use crate::dispatch::{Answer, Context};
 use crate::handlers::topics;
 
 /// A response with only a top-level error.
-pub fn refuse(context: &Context, error: ErrorCode) -> Answer {
+pub(super) fn refuse(context: &Context, error: ErrorCode) -> Answer {
     context.note_error(error);
     send(context, &FetchBody { error, ..FetchBody::default() })
 }
 
 /// A response without partitions.
-pub fn nothing(context: &Context, session_id: i32) -> Answer {
+pub(super) fn nothing(context: &Context, session_id: i32) -> Answer {
     send(context, &FetchBody { session_id, ..FetchBody::default() })
 }
 
-pub fn lay_out(
+pub(super) fn lay_out(
     context: &Context,
     mode: Mode,
-    wanted: &[(Key, Wanted)],
-    reads: Vec<Option<Read>>,
+    partitions: &mut PartitionSet,
+    outcomes: Outcomes,
     read_committed: bool,
 ) -> Answer {
     let session_id = match mode {
         Mode::Full => 0,
         Mode::Created(id) | Mode::Incremental(id) => id,
     };
-    let mut moved = false;
-    let mut laid = Vec::new();
-    for (topic, partitions) in k01_fetch::by_topic(wanted, reads) {
-        let news = partitions.into_iter().filter(|(key, read)| is_news(context, mode, key, read));
-        let partitions: Vec<FetchPartition> = news
-            .map(|(key, read)| {
-                moved |= read.error == ErrorCode::NotLeaderOrFollower;
-                count(context, &read);
-                let mut data = describe(context, &key, &read);
-                // Only `read_committed` consumers receive the aborted transactions.
-                let tells = read_committed && read.error == ErrorCode::None;
-                data.aborted_transactions = tells.then(|| read.aborted.iter().map(tell).collect());
-                FetchPartition { data, records: read.records }
-            })
-            .collect();
-        if !partitions.is_empty() {
-            laid.push(FetchTopic::new(&topic.topic, topic.topic_id, partitions));
+    let (mut moved, mut by_topic) = (false, IndexMap::<(TopicName, Uuid), Vec<FetchPartition>>::new());
+    partitions.tell(outcomes, |key, offsets, outcome| {
+        moved |= matches!(outcome, Outcome::Failed(ErrorCode::NotLeaderOrFollower));
+        let partition = describe(context, key, offsets, outcome, read_committed);
+        match by_topic.last_mut() {
+            Some(((name, id), partitions)) if *id == key.topic_id && *name == key.topic => partitions.push(partition),
+            _ => by_topic.entry((key.topic.clone(), key.topic_id)).or_default().push(partition),
         }
-    }
-    let mut body = FetchBody { session_id, topics: laid, ..FetchBody::default() };
+    });
+    let topics = by_topic.into_iter().map(|((name, id), partitions)| FetchTopic::new(&name, id, partitions)).collect();
+    let mut body = FetchBody { session_id, topics, ..FetchBody::default() };
     if moved {
         body.node_endpoints = topics::endpoints(context).map(Into::into).collect();
     }
     send(context, &body)
-}
-
-fn count(context: &Context, read: &Read) {
-    context.note_error(read.error);
-    if let Some(group) = read.group.filter(|_| read.bytes > 0) {
-        context.core.recorder.note_fetched(group, read.bytes as u64, read.record_count());
-        context.timeline.set_partition(group);
-    }
 }
 
 fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransaction {
@@ -80,35 +65,42 @@ fn send(context: &Context, body: &FetchBody) -> Answer {
     }
 }
 
-fn is_news(context: &Context, mode: Mode, key: &Key, read: &Read) -> bool {
-    let (Mode::Created(id) | Mode::Incremental(id)) = mode else { return true };
-    let told = Told { high_watermark: read.high_watermark, log_start_offset: read.log_start_offset };
-    let given = match read {
-        read if read.is_settled() => Given::Error,
-        read if read.bytes > 0 => Given::Records,
-        read if read.is_full => Given::NoRoom,
-        _ => Given::Nothing,
-    };
-    let news = context.core.clients.fetch_sessions.borrow_mut().is_news(id, key, told, given);
-    news || matches!(mode, Mode::Created(_))
-}
-
-fn describe(context: &Context, key: &Key, read: &Read) -> PartitionData {
+/// Also counts the partition's records or its error.
+fn describe(context: &Context, key: &Key, offsets: Offsets, outcome: Outcome, read_committed: bool) -> FetchPartition {
     let mut data = PartitionData::default()
         .with_partition_index(key.partition)
-        .with_error_code(read.error.code())
-        .with_high_watermark(read.high_watermark)
-        .with_last_stable_offset(read.last_stable_offset)
-        .with_log_start_offset(read.log_start_offset)
-        .with_preferred_read_replica(BrokerId(read.closer.map_or(-1, |node| node.0)));
-    if let Some((epoch, end)) = read.divergence {
-        data.diverging_epoch = EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0);
+        .with_high_watermark(offsets.high_watermark)
+        .with_last_stable_offset(offsets.last_stable_offset)
+        .with_log_start_offset(offsets.log_start_offset)
+        .with_preferred_read_replica(BrokerId(-1))
+        // Only `read_committed` consumers receive the aborted transactions.
+        .with_aborted_transactions(read_committed.then(Vec::new));
+    match outcome {
+        Outcome::AtEnd | Outcome::Available(_) => {}
+        Outcome::Records(records) => {
+            context.core.recorder.note_fetched(records.group, records.size_bytes as u64, records.count());
+            context.timeline.set_partition(records.group);
+            data.aborted_transactions = read_committed.then(|| records.aborted.iter().map(tell).collect());
+            return FetchPartition { data, records: records.chunks };
+        }
+        Outcome::Failed(error) => {
+            context.note_error(error);
+            (data.error_code, data.aborted_transactions) = (error.code(), None);
+            if error == ErrorCode::NotLeaderOrFollower {
+                data.current_leader = current_leader(context, key);
+            }
+        }
+        Outcome::Diverged(epoch, end) => {
+            data.diverging_epoch = EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end.0);
+        }
+        Outcome::Redirected(node) => data.preferred_read_replica = BrokerId(node.0),
     }
-    if read.error == ErrorCode::NotLeaderOrFollower {
-        let leader = topics::leader(context, &key.topic, key.topic_id, key.partition);
-        data.current_leader = LeaderIdAndEpoch::default()
-            .with_leader_id(BrokerId(leader.node.map_or(-1, |node| node.0)))
-            .with_leader_epoch(leader.epoch.0);
-    }
-    data
+    FetchPartition { data, records: Vec::new() }
+}
+
+fn current_leader(context: &Context, key: &Key) -> LeaderIdAndEpoch {
+    let leader = topics::leader(context, &key.topic, key.topic_id, key.partition);
+    LeaderIdAndEpoch::default()
+        .with_leader_id(BrokerId(leader.node.map_or(-1, |node| node.0)))
+        .with_leader_epoch(leader.epoch.0)
 }

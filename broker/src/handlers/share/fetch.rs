@@ -12,11 +12,12 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
-use thalweg_storage::log::{AbortedTransaction, LogRef, aborted_transactions};
+use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, aborted_transactions, read_within};
 
 use crate::cores::Core;
 use crate::errors;
-use crate::handlers::fetch::read::Watch;
+use crate::handlers::fetch::read::begin_read_ahead;
+use crate::handlers::fetch::watch::{Registered, Watch};
 use crate::shards::share_partitions::Hosted;
 
 /// Maximum reads of a partition when other members acquire the records first.
@@ -39,8 +40,28 @@ pub struct Item {
 pub struct Order {
     pub items: Vec<Item>,
     pub member: StrBytes,
+    pub left: Left,
+}
+
+/// The part of a response that is still free.
+#[derive(Clone, Copy, Debug)]
+pub struct Left {
     pub wanted: Wanted,
-    pub size_max_bytes: usize,
+    pub size_bytes: usize,
+    /// Reserved on the connection's core.
+    pub memory_bytes: usize,
+}
+
+impl Left {
+    pub fn is_used_up(&self) -> bool {
+        self.wanted.records_max <= 0 || self.size_bytes == 0
+    }
+
+    pub fn subtract(&mut self, got: &Got) {
+        self.wanted.records_max -= got.record_count();
+        self.size_bytes = if got.unread.is_some() { 0 } else { self.size_bytes.saturating_sub(got.size_bytes()) };
+        self.memory_bytes = self.memory_bytes.saturating_sub(got.held_bytes);
+    }
 }
 
 /// The result for one partition.
@@ -49,7 +70,11 @@ pub struct Got {
     pub slot: usize,
     pub error: Option<ErrorCode>,
     pub records: Vec<Bytes>,
+    /// The memory that `records` keeps allocated.
+    pub held_bytes: usize,
     pub acquired: Vec<Acquired>,
+    /// Records that the reserved memory was too small for. No later partition is read then.
+    pub unread: Option<Extent>,
 }
 
 impl Got {
@@ -68,49 +93,36 @@ impl Got {
 
 /// Acquires available records up to the limits in `order`. Does not wait for more.
 pub async fn acquire(core: Rc<Core>, order: Order) -> Vec<Got> {
-    let (mut records_left, mut bytes_left) = (order.wanted.records_max, order.size_max_bytes);
-    let mut all = Vec::with_capacity(order.items.len());
+    let (mut left, mut all) = (order.left, Vec::with_capacity(order.items.len()));
     for item in &order.items {
-        if records_left <= 0 || bytes_left == 0 {
+        if left.is_used_up() {
             break;
         }
-        let got = match acquire_one(
-            &core,
-            item,
-            &order.member,
-            Wanted { records_max: records_left, ..order.wanted },
-            bytes_left,
-        )
-        .await
-        {
-            Ok(got) => got,
-            Err(code) => Got { slot: item.slot, error: Some(code), ..Got::default() },
-        };
-        records_left -= got.record_count();
-        bytes_left = bytes_left.saturating_sub(got.size_bytes());
+        let got = acquire_one(&core, item, &order.member, left).await;
+        let got = got.unwrap_or_else(|code| Got { slot: item.slot, error: Some(code), ..Got::default() });
+        left.subtract(&got);
         all.push(got);
     }
     all
 }
 
-async fn acquire_one(
-    core: &Rc<Core>,
-    item: &Item,
-    member: &StrBytes,
-    wanted: Wanted,
-    size_max_bytes: usize,
-) -> Result<Got, ErrorCode> {
+async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left) -> Result<Got, ErrorCode> {
     let hosted = core.share_partition(item.group, &item.key).await?;
     let settings = core.share_settings(&item.key.group);
     hosted.with(|share| share.set_limits(settings.limits))?;
     let mut got = Got { slot: item.slot, ..Got::default() };
     for _ in 0..ATTEMPTS_MAX {
-        let Some(found) = read(core, &hosted, settings.read_committed, size_max_bytes).await? else { break };
+        let found = match read(core, &hosted, settings.read_committed, left.size_bytes, left.memory_bytes).await? {
+            Reading::Found(found) => found,
+            Reading::Unread(extent) => return Ok(Got { unread: Some(extent), ..got }),
+            Reading::Nothing => break,
+        };
         let start_before = hosted.with(|share| share.start_offset())?;
-        got.acquired = hosted.with(|share| share.acquire(member, &found.offsets(), wanted, core.now()))?;
+        got.acquired = hosted.with(|share| share.acquire(member, &found.offsets(), left.wanted, core.now()))?;
         core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
             got.records = up_to(found.chunks, KafkaOffset(last.last));
+            got.held_bytes = found.window_bytes.max(got.size_bytes());
             core.recorder.note_fetched(item.group, got.size_bytes() as u64, got.record_count().unsigned_abs());
             break;
         }
@@ -123,7 +135,9 @@ async fn acquire_one(
 pub(super) async fn skip_gaps(core: &Rc<Core>, hosted: &Rc<Hosted>) -> Result<(), ErrorCode> {
     let read_committed = core.share_settings(&hosted.key.group).read_committed;
     for _ in 0..ATTEMPTS_MAX {
-        let Some(found) = read(core, hosted, read_committed, SKIP_READ_BYTES).await? else { break };
+        let Reading::Found(found) = read(core, hosted, read_committed, SKIP_READ_BYTES, usize::MAX).await? else {
+            break;
+        };
         let start_before = hosted.with(|share| share.start_offset())?;
         hosted.with(|share| share.skip_gap(&found.offsets()))?;
         keep_progress(core, hosted, start_before)?;
@@ -142,9 +156,19 @@ fn keep_progress(core: &Rc<Core>, hosted: &Rc<Hosted>, start_before: i64) -> Res
     Ok(())
 }
 
+enum Reading {
+    /// No offset is available.
+    Nothing,
+    /// The first batch needs more memory.
+    Unread(Extent),
+    Found(Found),
+}
+
 /// The batches of one read, which covers the offsets `from..until`.
 struct Found {
     chunks: Vec<Bytes>,
+    /// The memory of the window that the chunks are a slice of; 0 for batches of the tail.
+    window_bytes: usize,
     from: KafkaOffset,
     until: KafkaOffset,
     visible: Vec<(i64, i64)>,
@@ -156,20 +180,36 @@ impl Found {
     }
 }
 
-/// Reads from the first available offset. `None` if there is none.
+/// Reads from the first available offset.
 async fn read(
     core: &Rc<Core>,
     hosted: &Rc<Hosted>,
     read_committed: bool,
     size_max_bytes: usize,
-) -> Result<Option<Found>, ErrorCode> {
-    let Some((log, from, end)) = next_read(core, hosted, read_committed)? else { return Ok(None) };
-    let read = thalweg_storage::log::read(&log, from, end, size_max_bytes).await;
+    memory_bytes: usize,
+) -> Result<Reading, ErrorCode> {
+    let Some((log, from, end)) = next_read(core, hosted, read_committed)? else { return Ok(Reading::Nothing) };
+    let extent = log.borrow().extent(from, end, size_max_bytes).unwrap_or_default();
+    if extent.memory_min_bytes() > memory_bytes {
+        return Ok(Reading::Unread(extent));
+    }
+    let read = read_within(&log, from, end, size_max_bytes.min(memory_bytes), memory_bytes).await;
     let read = read.map_err(|error| errors::of_storage(&error))?;
+    if let Some(first_batch_bytes) = read.oversized_bytes {
+        return Ok(Reading::Unread(Extent { first_batch_bytes, ..extent }));
+    }
     if read.out_of_range {
         // The log start moved during the read. The empty result must not pass for a gap up to the end.
-        return Ok(Some(Found { chunks: Vec::new(), from, until: from, visible: Vec::new() }));
+        return Ok(Reading::Found(Found {
+            chunks: Vec::new(),
+            window_bytes: 0,
+            from,
+            until: from,
+            visible: Vec::new(),
+        }));
     }
+    begin_read_ahead(core, &log, &read);
+    let window_bytes = if extent.window_bytes > 0 { read.held_bytes } else { 0 };
     let batches = headers(&read.batches);
     let until = batches.last().map_or(end, |batch| batch.next_offset().min(end));
     let aborted = if read_committed {
@@ -177,7 +217,7 @@ async fn read(
     } else {
         Vec::new()
     };
-    Ok(Some(Found { chunks: read.batches, from, until, visible: visible(&batches, &aborted) }))
+    Ok(Reading::Found(Found { chunks: read.batches, window_bytes, from, until, visible: visible(&batches, &aborted) }))
 }
 
 /// The range to read, if records may be available.
@@ -255,27 +295,27 @@ fn up_to(chunks: Vec<Bytes>, last: KafkaOffset) -> Vec<Bytes> {
 /// Waits until a partition may have available records, or until the deadline. The watch is registered before this
 /// function returns, so a cancellation may follow at once.
 pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)) -> impl Future<Output = ()> {
-    let watch = Rc::<Watch>::default();
-    core.clients.watches.borrow_mut().insert(name, Rc::clone(&watch));
+    let registered = Registered::new(&core, name);
     async move {
+        let watch = &registered.watch;
         loop {
             // Watch before checking, so that records that arrive in between are not missed.
             let seen = watch.signal.count();
             let left = deadline.saturating_duration_since(Instant::now());
-            let some = items.iter().any(|item| may_give(&core, item, &watch));
+            let some = items.iter().any(|item| may_give(&core, item, watch));
             if some || left.is_zero() || watch.is_called_off() || core.shared.is_stopping() {
                 break;
             }
             let _ = within(left, watch.signal.wait(seen)).await;
         }
-        core.clients.watches.borrow_mut().remove(&name);
+        drop(registered);
     }
 }
 
 fn may_give(core: &Rc<Core>, item: &Item, watch: &Watch) -> bool {
     let read_committed = core.share_settings(&item.key.group).read_committed;
     let end = core.with_partition(item.group, |partition| {
-        partition.watch(&watch.signal);
+        partition.watchers.add_signal(&watch.signal);
         if read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     });
     // A missing partition or share-partition ends the wait. The next read looks it up again and reports any error.

@@ -3,6 +3,7 @@
 //! Behaviour:
 //! - The request's acknowledgements are applied first, and are durable before the response is sent.
 //! - Owners are read in turn until there are enough records. If none has records, all wait until one does.
+//! - Memory is reserved before a read. Records that need more stay unread and unacquired until the fetch has it.
 //! - A member needs a session ([`super::session`]). A session can be opened only for an existing group.
 //!
 //! Version notes:
@@ -11,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _, future};
@@ -23,16 +24,16 @@ use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
 use thalweg_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{StrBytes, VersionRange, share_fetch_pieces};
 use thalweg_reactor::yield_now;
 
 use super::Acknowledged;
-use super::fetch::{Got, Item, Order, acquire, wait};
+use super::fetch::{Got, Item, Left, Order, acquire, wait};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
-use crate::handlers::fetch::memory;
-use crate::handlers::fetch::read::Waits;
+use crate::handlers::fetch::memory::{self, Held};
+use crate::handlers::fetch::watch::{Waits, until};
 use crate::handlers::{coordinators, share};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
@@ -46,6 +47,11 @@ const RECORD_LIMIT: i8 = 1;
 const WAITING_FETCH_BYTES: usize = 8 * 1024;
 const WAITING_PARTITION_BYTES: usize = size_of::<TopicIndex>() + 3 * size_of::<Item>() + 64;
 
+/// A fetch tries its first read with the fetch budget divided by this, if that is free.
+const SPARE_SHARE: usize = 16;
+/// The limit on a fetch's reservations after its deadline. The second is for a batch that proves larger than its window.
+const LATE_RESERVATIONS_MAX: usize = 2;
+
 pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
     match decode::<ShareFetchRequest>(&context, &mut body) {
         Ok(request) => answer(context, request).boxed_local(),
@@ -54,15 +60,11 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
 }
 
 async fn answer(context: Context, request: ShareFetchRequest) -> Answer {
-    let (response, bytes) = match fetch(&context, request).await {
-        Ok(response) => response,
-        Err(code) => (ShareFetchResponse::default().with_error_code(code.code()), 0),
-    };
-    let held = context.core.budgets.fetches.hold_bytes(bytes);
-    memory::until_sent(context.respond(&response), held)
+    let refuse = |code: ErrorCode| context.respond(&ShareFetchResponse::default().with_error_code(code.code()));
+    fetch(&context, request).await.unwrap_or_else(refuse)
 }
 
-async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFetchResponse, usize), ErrorCode> {
+async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, ErrorCode> {
     share::check_enabled(&context.core)?;
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let deadline = Instant::now() + wait.min(context.core.shared.config.connections_max_idle);
@@ -84,7 +86,7 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
     let wanted = open(context, &member, epoch, &asked).await?;
     let acknowledged = share::acknowledge(context, &member, asked.acknowledged).await;
     let mut answers: Answers = IndexMap::new();
-    let mut bytes = 0;
+    let (mut bytes, mut held) = (0, None);
     if epoch == FINAL_EPOCH {
         share::release(&context.core, &member, wanted).await;
     } else if !renews {
@@ -94,10 +96,12 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
         let deadline = if may_wait { deadline } else { Instant::now() };
         // The acknowledgements are applied, so the request's memory can be released.
         context.memory.let_go();
-        let memory = context.core.budgets.fetches.wait(deadline).await;
         let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
-        let size_max_bytes = size_wanted_bytes.min(memory).min(quota_max_bytes);
-        for (partition, got) in gather(context, &member, &wanted, limit, size_max_bytes, deadline).await {
+        let size_bytes = size_wanted_bytes.min(context.core.budgets.fetches.response_max_bytes()).min(quota_max_bytes);
+        let found;
+        (found, held) =
+            gather(context, &member, &wanted, Left { wanted: limit, size_bytes, memory_bytes: 0 }, deadline).await;
+        for (partition, got) in found {
             bytes += got.size_bytes();
             if got.is_news() || epoch == INITIAL_EPOCH {
                 answers.insert(partition, told(partition, got));
@@ -113,12 +117,10 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<(ShareFe
     }
     for (partition, code) in acknowledged {
         let answer = answers.entry(partition).or_insert_with(|| told(partition, Got::default()));
-        answer.acknowledge_error_code = code.code();
+        answer.0.acknowledge_error_code = code.code();
     }
     let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
-    let response =
-        ShareFetchResponse::default().with_acquisition_lock_timeout_ms(lock_ms).with_responses(by_topic(answers));
-    Ok((response, bytes))
+    Ok(memory::until_sent(lay_out(context, lock_ms, answers), held))
 }
 
 /// Whether a request asks for records. A request that renews locks must set all four fields to 0.
@@ -126,7 +128,9 @@ fn reads(request: &ShareFetchRequest) -> bool {
     [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms].iter().any(|wanted| *wanted != 0)
 }
 
-type Answers = IndexMap<TopicIndex, PartitionData>;
+/// A partition's part of the response, with its records kept apart.
+type Told = (PartitionData, Vec<Bytes>);
+type Answers = IndexMap<TopicIndex, Told>;
 
 /// The partition lists of a request.
 struct Asked {
@@ -183,46 +187,69 @@ async fn open(context: &Context, member: &Member, epoch: i32, asked: &Asked) -> 
     opened.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
 }
 
-/// Reads until a partition returns records or an error, or until the deadline.
+/// Reads until a partition returns records or an error, or until the deadline. Also returns the records' reservation.
 async fn gather(
     context: &Context,
     member: &Member,
     wanted: &[TopicIndex],
-    limit: Wanted,
-    size_max_bytes: usize,
+    all: Left,
     deadline: Instant,
-) -> Vec<(TopicIndex, Got)> {
+) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
     let (by_owner, mut refused) = plan(context, member, wanted);
     loop {
-        let mut found = Vec::new();
-        let (mut records_left, mut bytes_left) = (limit.records_max, size_max_bytes);
-        for (owner, items) in &by_owner {
-            if records_left <= 0 || bytes_left == 0 {
-                break;
-            }
-            let order = Order {
-                items: items.clone(),
-                member: member.id.clone(),
-                wanted: Wanted { records_max: records_left, ..limit },
-                size_max_bytes: bytes_left,
-            };
-            let got = context.core.on(*owner, move |core| acquire(core, order)).await.unwrap_or_default();
-            records_left -= got.iter().map(Got::record_count).sum::<i64>();
-            bytes_left = bytes_left.saturating_sub(got.iter().map(Got::size_bytes).sum());
-            found.extend(got);
-        }
+        let (mut found, held) = acquire_admitted(context, member, &by_owner, all, deadline).await;
         let settled = !refused.is_empty() || found.iter().any(Got::is_news);
         // Waiting is useless if the response cannot hold any records.
-        let none_asked = by_owner.is_empty() || limit.records_max <= 0 || size_max_bytes == 0;
+        let none_asked = by_owner.is_empty() || all.is_used_up();
         if settled || none_asked || Instant::now() >= deadline || context.core.shared.is_stopping() {
             found.append(&mut refused);
             let named = found.into_iter().filter_map(|got| Some((*wanted.get(got.slot)?, got)));
-            return named.collect();
+            return (named.collect(), held);
         }
         context.timeline.waiting(wait_for_any(context, &by_owner, deadline)).await;
         // Another member may acquire the records first. Yield, so that this loop cannot starve the core's other tasks.
         yield_now().await;
     }
+}
+
+/// Acquires the available records. Waits for memory if the first of them does not fit the spare reservation.
+async fn acquire_admitted(
+    context: &Context,
+    member: &Member,
+    by_owner: &ByOwner,
+    all: Left,
+    deadline: Instant,
+) -> (Vec<Got>, Option<Held>) {
+    let memory = &context.core.budgets.fetches;
+    // An owner may first wait for a share-partition's state, so spare reservations must leave room for other fetches.
+    let mut held = if memory.is_short() { None } else { memory.try_take_share(SPARE_SHARE) };
+    let mut late_reservations = 0;
+    loop {
+        let left = Left { memory_bytes: held.as_ref().map_or(0, Held::bytes), ..all };
+        let found = acquire_in_turn(context, member, by_owner, left).await;
+        held = held.and_then(|held| held.settle(found.iter().map(|got| got.held_bytes).sum()));
+        let unread = found.last().and_then(|got| got.unread).filter(|_| held.is_none());
+        let Some(unread) = unread.filter(|_| late_reservations < LATE_RESERVATIONS_MAX) else { return (found, held) };
+        late_reservations += usize::from(Instant::now() >= deadline);
+        held = until(&context.core, deadline, memory.take(unread.memory_min_bytes(), unread.memory_bytes())).await;
+        if held.is_none() {
+            return (found, None);
+        }
+    }
+}
+
+async fn acquire_in_turn(context: &Context, member: &Member, by_owner: &ByOwner, mut left: Left) -> Vec<Got> {
+    let mut found = Vec::new();
+    for (owner, items) in by_owner {
+        if left.is_used_up() {
+            break;
+        }
+        let order = Order { items: items.clone(), member: member.id.clone(), left };
+        let got = context.core.on(*owner, move |core| acquire(core, order)).await.unwrap_or_default();
+        got.iter().for_each(|got| left.subtract(got));
+        found.extend(got);
+    }
+    found
 }
 
 type ByOwner = BTreeMap<CoreId, Vec<Item>>;
@@ -257,29 +284,37 @@ async fn wait_for_any(context: &Context, by_owner: &ByOwner, deadline: Instant) 
     while waiting.next().await.is_some() {}
 }
 
-fn told((_, index): TopicIndex, got: Got) -> PartitionData {
+fn told((_, index): TopicIndex, got: Got) -> Told {
     let acquired = got.acquired.iter().map(|acquired| {
         AcquiredRecords::default()
             .with_first_offset(acquired.first)
             .with_last_offset(acquired.last)
             .with_delivery_count(acquired.delivery_count)
     });
-    let acquired = acquired.collect();
-    let mut records = BytesMut::with_capacity(got.size_bytes());
-    got.records.iter().for_each(|chunk| records.extend_from_slice(chunk));
-    PartitionData::default()
+    let data = PartitionData::default()
         .with_partition_index(index)
         .with_error_code(got.error.unwrap_or(ErrorCode::None).code())
         .with_error_message(got.error.map(|code| StrBytes::from_static_str(code.name())))
-        .with_records(Some(records.freeze()))
-        .with_acquired_records(acquired)
+        .with_acquired_records(acquired.collect());
+    (data, got.records)
 }
 
-fn by_topic(answers: Answers) -> Vec<ShareFetchableTopicResponse> {
-    let mut topics: IndexMap<uuid::Uuid, Vec<PartitionData>> = IndexMap::new();
-    for ((topic, _), data) in answers {
-        topics.entry(topic).or_default().push(data);
+/// Records are sent from their existing buffers, without a copy.
+fn lay_out(context: &Context, lock_ms: i32, answers: Answers) -> Answer {
+    let mut by_topic: IndexMap<uuid::Uuid, Vec<Told>> = IndexMap::new();
+    for ((topic, _), told) in answers {
+        by_topic.entry(topic).or_default().push(told);
     }
-    let topic = |(id, partitions)| ShareFetchableTopicResponse::default().with_topic_id(id).with_partitions(partitions);
-    topics.into_iter().map(topic).collect()
+    let (mut response, mut records) =
+        (ShareFetchResponse::default().with_acquisition_lock_timeout_ms(lock_ms), Vec::new());
+    for (id, told) in by_topic {
+        let (partitions, batches): (Vec<_>, Vec<_>) = told.into_iter().unzip();
+        response.responses.push(ShareFetchableTopicResponse::default().with_topic_id(id).with_partitions(partitions));
+        records.extend(batches);
+    }
+    context.note_errors(&response);
+    match share_fetch_pieces(context.correlation_id, &response, records) {
+        Ok(pieces) => Answer::Send(pieces),
+        Err(error) => Answer::Close(format!("a share fetch response could not be encoded: {error}")),
+    }
 }

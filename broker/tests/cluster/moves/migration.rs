@@ -8,6 +8,7 @@ use thalweg_testkit::{Broker, Cluster, Options};
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
 use crate::cluster::losses::damaged::lead;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
+use crate::fetches::consumer::Consumer;
 
 /// Groups 1 to 3: the first and the last are on core 1.
 const TOPICS: [&str; 3] = ["a", "b", "c"];
@@ -40,7 +41,15 @@ fn a_sole_replica_migrates_without_an_error_for_its_producer() {
     let mut node = Broker::start(options());
     TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
     let never_retries = config(node.bootstrap()).set("retries", "0").set("linger.ms", "0").create().unwrap();
-    let values = write_until_migrated(&node, &never_retries);
+    let mut sessions = BUSY.map(|topic| Consumer::new(node.bootstrap(), topic, 1).idle());
+    let mut values = write_until_migrated(&node, &never_retries);
+    for (session, topic) in sessions.iter_mut().zip(BUSY) {
+        session.read_up_to(&[values.len() as i64]);
+        // The session's watch is on the replica's current core.
+        assert_eq!(send(&never_retries, topic, 0, "last"), values.len() as i64);
+        session.read_up_to(&[values.len() as i64 + 1]);
+    }
+    values.push("last".to_owned());
     for cores in [2, 3] {
         node.kill9();
         *node.options_mut() = options().cores(cores);

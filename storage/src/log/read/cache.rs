@@ -4,12 +4,29 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 
+use super::loads::Loads;
 use super::rules::Gaps;
+use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::GroupId;
+
+/// Windows take the budget divided by this back from the tails. With more, a reader that starts before the tails would
+/// evict each of their entries just before it gets there.
+const RECLAIMED_SHARE: usize = 4;
+/// Unused read-aheads may fill the budget divided by this. Tails evict no window from that share.
+const AHEAD_SHARE: usize = 8;
+/// The limit on remembered sizes of large batches.
+const LARGE_BATCHES_MAX: usize = 1024;
+
+/// The memory of a direct read of `len` bytes. It starts at a block, and buffers up to 1 MiB are powers of two.
+pub(super) fn read_memory_bytes(len: usize) -> usize {
+    let bytes = len + BLOCK_SIZE_BYTES;
+    if bytes <= 1 << 20 { bytes.next_power_of_two() } else { bytes }
+}
 
 /// A range of one segment that starts with a whole batch.
 #[derive(Clone)]
@@ -19,6 +36,10 @@ pub(crate) struct Window {
     /// The position of the first byte in the segment.
     pub(crate) position: u64,
     pub(crate) bytes: Bytes,
+    /// The size of the allocation that `bytes` is a slice of.
+    pub(crate) held_bytes: usize,
+    /// The window was read ahead, and no reader has used it yet.
+    pub(crate) is_ahead: bool,
     /// The window holds every batch with an offset in `from..up_to`.
     pub(crate) from: KafkaOffset,
     pub(crate) up_to: KafkaOffset,
@@ -30,6 +51,28 @@ pub(crate) struct Window {
 }
 
 impl Window {
+    /// A window of batches from the tail. Its position is unknown, so the read after it uses the index.
+    pub(in crate::log) fn packed(
+        group: GroupId,
+        segment: KafkaOffset,
+        offsets: Range<KafkaOffset>,
+        bytes: Bytes,
+    ) -> Self {
+        Self {
+            group,
+            segment,
+            position: 0,
+            held_bytes: bytes.len(),
+            bytes,
+            is_ahead: false,
+            from: offsets.start,
+            up_to: offsets.end,
+            next_position: 0,
+            gaps: Gaps::None,
+            gaps_up_to: 0,
+        }
+    }
+
     fn key(&self) -> Key {
         (self.group, self.from)
     }
@@ -39,9 +82,12 @@ impl Window {
 pub(crate) struct ReadCache {
     budget_bytes: usize,
     held: RefCell<Held>,
+    pub(super) loads: Loads,
+    /// The sizes of batches that a read left unread for lack of memory, by the offset that it wanted.
+    large_batches: RefCell<BTreeMap<Key, usize>>,
 }
 
-type Key = (GroupId, KafkaOffset);
+pub(super) type Key = (GroupId, KafkaOffset);
 
 #[derive(Default)]
 struct Held {
@@ -50,48 +96,101 @@ struct Held {
     by_use: BTreeMap<Use, Key>,
     last_use: Use,
     total_bytes: usize,
+    /// The part of `total_bytes` that was read ahead and is unused.
+    ahead_bytes: usize,
 }
 
 /// Counts uses of any window.
-type Use = u64;
+pub(crate) type Use = u64;
 
 impl ReadCache {
     pub(in crate::log) fn new(budget_bytes: usize) -> Self {
-        Self { budget_bytes, held: RefCell::default() }
+        Self { budget_bytes, held: RefCell::default(), loads: Loads::default(), large_batches: RefCell::default() }
     }
 
+    /// The memory of the windows, including those that are being read ahead.
     pub(crate) fn used_bytes(&self) -> usize {
-        self.held.borrow().total_bytes
+        self.held.borrow().total_bytes + self.loads.ahead_bytes()
+    }
+
+    pub(in crate::log) fn last_use(&self) -> Use {
+        self.held.borrow().last_use
+    }
+
+    /// The memory left for read-aheads in flight.
+    pub(super) fn room_ahead(&self) -> usize {
+        (self.budget_bytes / AHEAD_SHARE).saturating_sub(self.held.borrow().ahead_bytes)
     }
 
     pub(in crate::log) fn covering(&self, group: GroupId, offset: KafkaOffset) -> Option<Window> {
-        self.held.borrow_mut().last_from(group, offset, |window| offset < window.up_to)
+        let mut held = self.held.borrow_mut();
+        let key = held.last_from(group, offset, |window| offset < window.up_to)?.key();
+        held.touch(key)
+    }
+
+    /// Like [`Self::covering`], but does not count as a use.
+    pub(crate) fn peek<T>(&self, group: GroupId, offset: KafkaOffset, look: impl FnOnce(&Window) -> T) -> Option<T> {
+        self.held.borrow().last_from(group, offset, |window| offset < window.up_to).map(look)
     }
 
     /// The window that ends at `offset`, which indicates a sequential reader.
     pub(in crate::log) fn ending_at(&self, group: GroupId, offset: KafkaOffset) -> Option<Window> {
-        self.held.borrow_mut().last_from(group, offset, |window| window.up_to == offset)
+        self.held.borrow().last_from(group, offset, |window| window.up_to == offset).cloned()
     }
 
-    pub(in crate::log) fn put(&self, window: Window) {
+    pub(super) fn has_ending_at(&self, group: GroupId, offset: KafkaOffset) -> bool {
+        self.held.borrow().last_from(group, offset, |window| window.up_to == offset).is_some()
+    }
+
+    /// Adds a window. `lent_bytes` of the budget hold entries of tails.
+    pub(in crate::log) fn put(&self, window: Window, lent_bytes: usize) {
+        self.large_batches.borrow_mut().remove(&window.key());
+        self.held.borrow_mut().insert(window);
+        self.trim(lent_bytes);
+    }
+
+    /// Evicts windows above the budget, except the newest one.
+    pub(crate) fn trim(&self, lent_bytes: usize) {
+        let limit = self.budget_bytes.saturating_sub(lent_bytes).max(self.budget_bytes / RECLAIMED_SHARE);
         let mut held = self.held.borrow_mut();
-        held.remove(window.key());
-        held.insert(window);
-        while held.total_bytes > self.budget_bytes && held.windows.len() > 1 {
+        while held.total_bytes + self.loads.ahead_bytes() > limit && held.windows.len() > 1 {
             let Some((_, oldest)) = held.by_use.pop_first() else { break };
             held.remove(oldest);
         }
+    }
+
+    /// Evicts one window in favour of the tails, if it has had no use after `since`.
+    pub(crate) fn evict_unused_since(&self, since: Use) -> bool {
+        let mut held = self.held.borrow_mut();
+        let oldest = held.by_use.first_key_value().filter(|(used, _)| **used <= since).map(|(_, key)| *key);
+        let Some(oldest) = oldest.filter(|_| held.total_bytes > self.budget_bytes / AHEAD_SHARE) else { return false };
+        held.remove(oldest);
+        true
+    }
+
+    pub(super) fn note_large_batch(&self, key: Key, size_bytes: usize) {
+        let mut sizes = self.large_batches.borrow_mut();
+        if sizes.len() >= LARGE_BATCHES_MAX {
+            sizes.clear();
+        }
+        sizes.insert(key, size_bytes);
+    }
+
+    /// The size of the batch at `offset`, or 0 if it is not known to be large.
+    pub(super) fn large_batch(&self, group: GroupId, offset: KafkaOffset) -> usize {
+        self.large_batches.borrow().get(&(group, offset)).copied().unwrap_or(0)
     }
 
     #[cfg(test)]
     pub(crate) fn total_bytes(&self) -> usize {
         let held = self.held.borrow();
         assert_eq!(held.windows.len(), held.by_use.len());
-        assert_eq!(held.total_bytes, held.windows.values().map(|(window, _)| window.bytes.len()).sum::<usize>());
+        assert_eq!(held.total_bytes, held.windows.values().map(|(window, _)| window.held_bytes).sum::<usize>());
         held.total_bytes
     }
 
     pub(crate) fn forget(&self, group: GroupId, gone: impl Fn(KafkaOffset) -> bool) {
+        self.large_batches.borrow_mut().retain(|(of, _), _| *of != group);
         let mut held = self.held.borrow_mut();
         let of_group = held.windows.range((group, KafkaOffset(i64::MIN))..=(group, KafkaOffset(i64::MAX)));
         let of_segments = of_group.filter(|(_, (window, _))| gone(window.segment));
@@ -103,21 +202,31 @@ impl ReadCache {
 }
 
 impl Held {
-    /// Finds the group's last window that starts at or before `offset` and satisfies `wanted`, and marks it as used.
-    fn last_from(&mut self, group: GroupId, offset: KafkaOffset, wanted: impl Fn(&Window) -> bool) -> Option<Window> {
-        let before = self.windows.range_mut((group, KafkaOffset(i64::MIN))..=(group, offset));
+    /// The group's last window that starts at or before `offset` and satisfies `wanted`.
+    fn last_from(&self, group: GroupId, offset: KafkaOffset, wanted: impl Fn(&Window) -> bool) -> Option<&Window> {
+        let before = self.windows.range((group, KafkaOffset(i64::MIN))..=(group, offset));
         // Check two windows: one may start at `offset` while a sequential reader needs the one that ends there.
-        let (key, (window, used)) = before.rev().take(2).find(|(_, (window, _))| wanted(window))?;
+        before.rev().take(2).map(|(_, (window, _))| window).find(|window| wanted(window))
+    }
+
+    /// Marks a window as used, and returns it.
+    fn touch(&mut self, key: Key) -> Option<Window> {
+        let (window, used) = self.windows.get_mut(&key)?;
         self.by_use.remove(used);
         self.last_use += 1;
         *used = self.last_use;
-        self.by_use.insert(self.last_use, *key);
+        self.by_use.insert(self.last_use, key);
+        if std::mem::take(&mut window.is_ahead) {
+            self.ahead_bytes -= window.held_bytes;
+        }
         Some(window.clone())
     }
 
     fn insert(&mut self, window: Window) {
+        self.remove(window.key());
         self.last_use += 1;
-        self.total_bytes += window.bytes.len();
+        self.total_bytes += window.held_bytes;
+        self.ahead_bytes += if window.is_ahead { window.held_bytes } else { 0 };
         self.by_use.insert(self.last_use, window.key());
         self.windows.insert(window.key(), (window, self.last_use));
     }
@@ -125,7 +234,8 @@ impl Held {
     fn remove(&mut self, key: Key) {
         if let Some((window, used)) = self.windows.remove(&key) {
             self.by_use.remove(&used);
-            self.total_bytes -= window.bytes.len();
+            self.total_bytes -= window.held_bytes;
+            self.ahead_bytes -= if window.is_ahead { window.held_bytes } else { 0 };
         }
     }
 }
@@ -135,20 +245,8 @@ mod tests {
     use super::*;
 
     fn window(group: u64, from: i64, up_to: i64, size: usize) -> Window {
-        let bytes = Bytes::from(vec![0; size]);
-        let (from, up_to) = (KafkaOffset(from), KafkaOffset(up_to));
-        let segment = KafkaOffset(from.0 / 100 * 100);
-        Window {
-            group: GroupId(group),
-            segment,
-            position: 0,
-            bytes,
-            from,
-            up_to,
-            next_position: 0,
-            gaps: Gaps::None,
-            gaps_up_to: 0,
-        }
+        let (segment, offsets) = (KafkaOffset(from / 100 * 100), KafkaOffset(from)..KafkaOffset(up_to));
+        Window::packed(GroupId(group), segment, offsets, Bytes::from(vec![0; size]))
     }
 
     fn covers(cache: &ReadCache, group: u64, offset: i64) -> Option<i64> {
@@ -159,7 +257,7 @@ mod tests {
     fn an_offset_is_found_in_its_groups_window_only() {
         let cache = ReadCache::new(1000);
         for (group, from) in [(1, 0), (1, 10), (1, 30), (2, 20)] {
-            cache.put(window(group, from, from + 10, 10));
+            cache.put(window(group, from, from + 10, 10), 0);
         }
         assert_eq!(covers(&cache, 1, 9), Some(0));
         assert_eq!(covers(&cache, 1, 10), Some(10));
@@ -175,20 +273,20 @@ mod tests {
     fn the_least_recently_used_window_is_evicted() {
         let cache = ReadCache::new(30);
         for from in [0, 10, 20] {
-            cache.put(window(1, from, from + 10, 10));
+            cache.put(window(1, from, from + 10, 10), 0);
         }
         assert_eq!(covers(&cache, 1, 0), Some(0));
-        cache.put(window(1, 30, 40, 10));
+        cache.put(window(1, 30, 40, 10), 0);
         assert_eq!([0, 10, 20, 30].map(|offset| covers(&cache, 1, offset).is_some()), [true, false, true, true]);
-        cache.put(window(1, 20, 25, 5));
+        cache.put(window(1, 20, 25, 5), 0);
         assert_eq!(
             (cache.total_bytes(), covers(&cache, 1, 25)),
             (25, None),
             "it replaced the one with the same beginning"
         );
-        cache.put(window(1, 50, 60, 1000));
+        cache.put(window(1, 50, 60, 1000), 0);
         assert_eq!((cache.total_bytes(), covers(&cache, 1, 55)), (1000, Some(50)), "alone, however large");
-        cache.put(window(1, 60, 70, 1));
+        cache.put(window(1, 60, 70, 1), 0);
         assert_eq!(cache.total_bytes(), 1);
     }
 
@@ -196,7 +294,7 @@ mod tests {
     fn windows_of_segments_that_are_gone_are_forgotten() {
         let cache = ReadCache::new(1000);
         for (group, from) in [(1, 0), (1, 90), (1, 100), (2, 0)] {
-            cache.put(window(group, from, from + 10, 10));
+            cache.put(window(group, from, from + 10, 10), 0);
         }
         cache.forget(GroupId(1), |segment| segment == KafkaOffset(0));
         assert_eq!(

@@ -3,8 +3,12 @@
 //! A read returns whole batches, starting with the one that contains the requested offset. The first batch is returned
 //! regardless of its size (`LogSegment.read`, KIP-74). Batches from a segment form one contiguous slice.
 
+pub(super) mod ahead;
 pub(super) mod cache;
 pub(super) mod entries;
+pub(super) mod extent;
+pub(super) mod flushes;
+mod loads;
 pub(super) mod piece;
 pub(super) mod rules;
 pub(super) mod stream;
@@ -14,13 +18,14 @@ use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 
-use self::cache::Window;
+use self::cache::{Window, read_memory_bytes};
 use self::piece::SegmentView;
 use self::rules::{Cursor, Gaps};
 use super::index::lookup::seek;
 use super::scrub::survey_after_failure;
-use super::{LogRef, PartitionLog};
+use super::{CoreLimits, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
+use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::GroupId;
 
 /// The minimum size of a segment read.
@@ -46,9 +51,33 @@ pub struct ReadResult {
     pub batches: Vec<Bytes>,
     /// The offset is before the log's start or past its end. The bounds may have moved after the caller checked them.
     pub out_of_range: bool,
+    /// The memory that the batches keep allocated. A slice keeps its whole window.
+    pub held_bytes: usize,
+    /// The size of a first batch that [`read_within`] left unread.
+    pub oversized_bytes: Option<usize>,
+    /// The start of the next window, if the reader is about to need it: see [`ahead::read_ahead`].
+    pub ahead: Option<KafkaOffset>,
 }
 
 impl ReadResult {
+    pub fn of_tail(batches: Vec<Bytes>) -> Self {
+        Self { held_bytes: batches.iter().map(Bytes::len).sum(), batches, ..Self::default() }
+    }
+
+    fn of_window(window: &Window, wanted: Wanted) -> Self {
+        let batches = carve(window, wanted);
+        if batches.is_empty() {
+            return Self::default();
+        }
+        let is_nearly_read = window.bytes.len() - batches.end <= batches.len();
+        Self {
+            batches: vec![window.bytes.slice(batches)],
+            held_bytes: window.held_bytes,
+            ahead: (is_nearly_read && window.up_to < wanted.up_to).then_some(window.up_to),
+            ..Self::default()
+        }
+    }
+
     pub fn size_bytes(&self) -> usize {
         self.batches.iter().map(Bytes::len).sum()
     }
@@ -72,8 +101,12 @@ impl PartitionLog {
 
     /// The segment that holds `offset`, or the first one after it.
     pub(super) fn segment_for(&self, offset: KafkaOffset) -> Option<SegmentView> {
-        let at = self.segments.partition_point(|segment| segment.content.next_offset <= offset);
-        self.segments.get(at).map(|segment| self.view(segment))
+        self.segment_holding(offset).map(|segment| self.view(segment))
+    }
+
+    /// Like [`Self::segment_for`], without a view.
+    pub(super) fn segment_holding(&self, offset: KafkaOffset) -> Option<&Segment> {
+        self.segments.get(self.segments.partition_point(|segment| segment.content.next_offset <= offset))
     }
 }
 
@@ -86,34 +119,76 @@ pub(super) struct Wanted {
     pub(super) size_max_bytes: usize,
 }
 
+/// The memory that a read from the drive may allocate.
+#[derive(Clone, Copy)]
+struct Allowance {
+    memory_bytes: usize,
+    is_ahead: bool,
+}
+
+impl Allowance {
+    const ANY: Self = Self { memory_bytes: usize::MAX, is_ahead: false };
+}
+
+/// The result of looking for a batch in one segment.
+enum Loaded {
+    Window(Window),
+    /// The batch has this size, which exceeds the allowance.
+    Oversized(usize),
+    /// No batch of the segment reaches the wanted offset.
+    End,
+}
+
 /// Like [`PartitionLog::read_from_memory`], but reads from disk on a miss.
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
 pub async fn read(
     log: &LogRef,
-    mut from: KafkaOffset,
+    from: KafkaOffset,
     up_to: KafkaOffset,
     size_max_bytes: usize,
 ) -> Result<ReadResult, StorageError> {
+    read_within(log, from, up_to, size_max_bytes, usize::MAX).await
+}
+
+/// Like [`read`], but allocates about `memory_bytes` at most. A larger first batch stays on the drive.
+///
+/// # Errors
+/// As [`read`].
+pub async fn read_within(
+    log: &LogRef,
+    mut from: KafkaOffset,
+    up_to: KafkaOffset,
+    size_max_bytes: usize,
+    memory_bytes: usize,
+) -> Result<ReadResult, StorageError> {
+    let key = (log.borrow().group, from);
     loop {
-        let (segment, wanted) = {
+        let wanted = Wanted { group: key.0, from, up_to, size_max_bytes };
+        let (segment, shared) = {
             let log = log.borrow();
             let segment = match log.read_from_memory(from, up_to, size_max_bytes) {
-                MemoryRead::Hit(batches) => return Ok(ReadResult { batches, out_of_range: false }),
+                MemoryRead::Hit(batches) => return Ok(ReadResult::of_tail(batches)),
                 MemoryRead::OutOfRange => None,
                 MemoryRead::Miss => log.check_read(from).map(|()| log.segment_for(from))?,
             };
-            (segment, Wanted { group: log.group, from, up_to, size_max_bytes })
+            (segment, std::rc::Rc::clone(&log.shared))
         };
-        let Some(mut segment) = segment else { return Ok(ReadResult { batches: Vec::new(), out_of_range: true }) };
-        match read_segment(log, &mut segment, wanted).await {
-            Ok(Some(batches)) => {
-                let batches = if batches.is_empty() { Vec::new() } else { vec![batches] };
-                return Ok(ReadResult { batches, out_of_range: false });
+        let Some(mut segment) = segment else { return Ok(ReadResult { out_of_range: true, ..ReadResult::default() }) };
+        if let Some(window) = shared.windows.covering(wanted.group, from) {
+            return Ok(ReadResult::of_window(&window, wanted));
+        }
+        let loading = shared.windows.loads.begin((wanted.group, from));
+        let _turn = loading.turn().await;
+        match load_window(log, &mut segment, wanted, Allowance { memory_bytes, is_ahead: false }).await {
+            Ok(Loaded::Window(window)) => return Ok(ReadResult::of_window(&window, wanted)),
+            Ok(Loaded::Oversized(size_bytes)) => {
+                shared.windows.note_large_batch(key, size_bytes);
+                return Ok(ReadResult { oversized_bytes: Some(size_bytes), ..ReadResult::default() });
             }
             // Compaction removed the rest of this segment. Continue with the next one.
-            Ok(None) => from = from.max(segment.next_offset),
+            Ok(Loaded::End) => from = from.max(segment.next_offset),
             // Retention or compaction removed the segment during the read. Retry.
             Err(StorageError::SegmentReplaced { .. }) => {}
             Err(_) if log.borrow().segment_at(segment.base_offset).is_none() => {}
@@ -123,35 +198,51 @@ pub async fn read(
 }
 
 /// Returns `None` when no batch of the segment reaches the wanted offset.
-///
-/// After a failure the segment is surveyed and the read is repeated once. The cause may be a damaged index, or a
-/// damaged batch near the wanted one.
 pub(super) async fn read_segment(
     log: &LogRef,
     segment: &mut SegmentView,
     wanted: Wanted,
 ) -> Result<Option<Bytes>, StorageError> {
-    match try_read_segment(log, segment, wanted).await {
-        Err(error) if error.is_damage() => survey_after_failure(log, segment, Some(wanted.from), error).await?,
-        read => return read,
-    }
-    try_read_segment(log, segment, wanted).await.inspect_err(|error| log.borrow().note_damage(error))
+    let Loaded::Window(window) = load_window(log, segment, wanted, Allowance::ANY).await? else { return Ok(None) };
+    Ok(Some(window.bytes.slice(carve(&window, wanted))))
 }
 
-async fn try_read_segment(
+/// After a failure the segment is surveyed and the read is repeated once. The cause may be a damaged index, or a
+/// damaged batch near the wanted one.
+async fn load_window(
     log: &LogRef,
     segment: &mut SegmentView,
     wanted: Wanted,
-) -> Result<Option<Bytes>, StorageError> {
+    allowance: Allowance,
+) -> Result<Loaded, StorageError> {
+    match try_load_window(log, segment, wanted, allowance).await {
+        Err(error) if error.is_damage() => survey_after_failure(log, segment, Some(wanted.from), error).await?,
+        read => return read,
+    }
+    try_load_window(log, segment, wanted, allowance).await.inspect_err(|error| log.borrow().note_damage(error))
+}
+
+/// The length of a read from the drive.
+fn window_len(limits: &CoreLimits, size_max_bytes: usize, is_sequential: bool) -> usize {
+    let most = limits.read_ahead_bytes;
+    if is_sequential { most } else { size_max_bytes.clamp(READ_SIZE_MIN_BYTES.min(most), most) }
+}
+
+async fn try_load_window(
+    log: &LogRef,
+    segment: &mut SegmentView,
+    wanted: Wanted,
+    allowance: Allowance,
+) -> Result<Loaded, StorageError> {
     let shared = std::rc::Rc::clone(&log.borrow().shared);
     if let Some(window) = shared.windows.covering(wanted.group, wanted.from) {
-        return Ok(Some(carve(&window, wanted)));
+        return Ok(Loaded::Window(window));
     }
     let previous = shared.windows.ending_at(wanted.group, wanted.from);
     let previous = previous.filter(|window| window.segment == segment.base_offset);
     let read_ahead = shared.limits.read_ahead_bytes;
-    let random_len = wanted.size_max_bytes.clamp(READ_SIZE_MIN_BYTES.min(read_ahead), read_ahead);
-    let len = if previous.is_some() { read_ahead } else { random_len };
+    let len = window_len(&shared.limits, wanted.size_max_bytes, previous.is_some());
+    let len = len.min(allowance.memory_bytes.saturating_sub(BLOCK_SIZE_BYTES).max(BLOCK_SIZE_BYTES));
     let (cursor, gaps_up_to) = match previous.filter(|window| window.next_position + len as u64 <= window.gaps_up_to) {
         Some(window) => {
             let cursor = Cursor::at(window.next_position, window.up_to);
@@ -161,9 +252,9 @@ async fn try_read_segment(
         None => (seek(log, segment, wanted.from).await?, None),
     };
     let intact_up_to = log.borrow().next_damage(segment.base_offset, cursor.position);
-    let window = read_window(segment, cursor, (len, intact_up_to), wanted).await?;
+    let loaded = read_window(segment, cursor, (len, intact_up_to), wanted, allowance).await?;
     segment.check()?;
-    let Some(mut window) = window else { return Ok(None) };
+    let Loaded::Window(mut window) = loaded else { return Ok(loaded) };
     (window.gaps, window.gaps_up_to) = match (&segment.rules.gaps, gaps_up_to) {
         (Gaps::Indexed { first_offset, index }, None) => {
             let positions = window.next_position..window.next_position + WINDOWS_PER_EXCERPT * read_ahead as u64;
@@ -171,9 +262,8 @@ async fn try_read_segment(
         }
         (gaps, up_to) => (gaps.clone(), up_to.unwrap_or(u64::MAX)),
     };
-    let batches = carve(&window, wanted);
-    shared.windows.put(window);
-    Ok(Some(batches))
+    shared.keep_window(Window { is_ahead: allowance.is_ahead, ..window.clone() });
+    Ok(Loaded::Window(window))
 }
 
 /// Reads a window that starts with the batch containing the requested offset, or with the next batch after a compaction
@@ -185,33 +275,40 @@ async fn read_window(
     mut cursor: Cursor,
     (len, intact_up_to): (usize, u64),
     wanted: Wanted,
-) -> Result<Option<Window>, StorageError> {
+    allowance: Allowance,
+) -> Result<Loaded, StorageError> {
     let read = |position: u64, least_bytes: usize| {
         let intact_bytes = usize::try_from(intact_up_to.saturating_sub(position)).unwrap_or(usize::MAX);
         segment.read(position, len.min(intact_bytes).max(least_bytes))
     };
-    let mut bytes = Bytes::new();
+    let (mut bytes, mut read_bytes) = (Bytes::new(), 0);
     while cursor.position < segment.size_bytes {
         if bytes.len() < BatchHeader::LEN {
             bytes = read(cursor.position, BatchHeader::LEN).await?;
+            read_bytes = bytes.len();
         }
         let cut = || segment.damaged(cursor.position, "the segment ends within a batch header".to_owned());
         let header = segment.header(&bytes, cursor)?.ok_or_else(cut)?;
         let (is_wanted, size_bytes) = (header.next_offset() > wanted.from, header.size_bytes());
+        if is_wanted && size_bytes > allowance.memory_bytes {
+            return Ok(Loaded::Oversized(size_bytes));
+        }
         // Without gaps, the next batch's offset verifies a skipped batch's length and last offset.
         if is_wanted || segment.may_have_gaps {
             if bytes.len() < size_bytes {
                 bytes = read(cursor.position, size_bytes).await?;
+                read_bytes = bytes.len();
             }
             segment.check_crc(bytes.get(..size_bytes).unwrap_or_default(), &header, cursor.position)?;
         }
         if is_wanted {
-            return Ok(Some(window(segment, &bytes, (cursor, header), wanted)));
+            let window = window(segment, &bytes, (cursor, header), wanted);
+            return Ok(Loaded::Window(Window { held_bytes: read_memory_bytes(read_bytes), ..window }));
         }
         bytes = bytes.slice(size_bytes.min(bytes.len())..);
         cursor = cursor.after(&header);
     }
-    segment.check_end(cursor, None).map(|()| None)
+    segment.check_end(cursor, None).map(|()| Loaded::End)
 }
 
 /// Builds a window over the whole, intact batches in `bytes`. The first one is already verified.
@@ -229,6 +326,8 @@ fn window(segment: &SegmentView, bytes: &Bytes, (start, first): (Cursor, BatchHe
         segment: segment.base_offset,
         position: start.position,
         bytes: bytes.slice(..at),
+        held_bytes: bytes.len(),
+        is_ahead: false,
         from: wanted.from.min(first.base_offset),
         up_to: cursor.next_offset,
         next_position: cursor.position,
@@ -237,8 +336,8 @@ fn window(segment: &SegmentView, bytes: &Bytes, (start, first): (Cursor, BatchHe
     }
 }
 
-/// The requested slice of the window.
-fn carve(window: &Window, wanted: Wanted) -> Bytes {
+/// The requested part of the window.
+fn carve(window: &Window, wanted: Wanted) -> std::ops::Range<usize> {
     let (mut start, mut at) = (None, 0);
     while let Ok(header) = BatchHeader::parse(window.bytes.get(at..).unwrap_or_default()) {
         let end = at + header.size_bytes();
@@ -251,13 +350,14 @@ fn carve(window: &Window, wanted: Wanted) -> Bytes {
         }
         at = end;
     }
-    window.bytes.slice(start.unwrap_or(at)..at)
+    start.unwrap_or(at)..at
 }
 
 /// The position of the batch that starts at `offset`, in a segment without gaps.
 pub(super) async fn position_of(log: &LogRef, segment: &mut SegmentView, offset: KafkaOffset) -> Option<u64> {
     let wanted = Wanted { group: log.borrow().group, from: offset, up_to: offset, size_max_bytes: 0 };
     let cursor = seek(log, segment, offset).await.ok()?;
-    let window = read_window(segment, cursor, (crate::io::BLOCK_SIZE_BYTES, u64::MAX), wanted).await.ok()??;
+    let loaded = read_window(segment, cursor, (BLOCK_SIZE_BYTES, u64::MAX), wanted, Allowance::ANY).await.ok()?;
+    let Loaded::Window(window) = loaded else { return None };
     (window.from == offset).then_some(window.position)
 }

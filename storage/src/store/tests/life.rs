@@ -126,7 +126,7 @@ fn cached_entries_are_evicted_above_the_budget() {
     let store = running.store.clone();
     running.run(store.checkpoint()).unwrap();
     running.run(store.work()).unwrap();
-    assert!(store.cached_bytes() <= CoreLimits::test_min().tail_cache_bytes);
+    assert!(store.cached_bytes() <= CoreLimits::test_min().tail_cache_bytes + CoreLimits::test_min().read_cache_bytes);
     assert!(store.open_files() <= CoreLimits::test_min().open_files_max);
     assert_eq!(store.unflushed_bytes(), 0);
     assert_eq!(logs[0].borrow().entries_in_memory().count(), 0, "the least recently flushed log is evicted");

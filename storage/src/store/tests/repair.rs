@@ -101,7 +101,7 @@ impl Replica {
         shared.windows.forget(GROUP, |_| true);
         shared.indexes.forget(GROUP, |_| true);
         shared.files.close_matching(|_| true);
-        self.log().borrow_mut().evict(usize::MAX);
+        self.log().borrow_mut().evict_all();
     }
 
     fn bases(&self) -> Vec<KafkaOffset> {

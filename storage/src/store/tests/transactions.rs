@@ -201,7 +201,7 @@ impl Harness {
                 self.running.run(store.checkpoint()).unwrap();
             }
             9 => self.log.borrow_mut().expire_producers(TimestampMs(NOW.0 + 1_000_000), 1),
-            10 => drop(self.log.borrow_mut().evict(usize::MAX)),
+            10 => self.log.borrow_mut().evict_all(),
             11..=13 if producer >= FIRST_TRANSACTIONAL => self.end(random, producer),
             _ => self.write(random, producer),
         }

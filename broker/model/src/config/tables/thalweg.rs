@@ -89,8 +89,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          together. The write-ahead log gets references. 0 sends every batch through the write-ahead log."
     "thalweg.read.cache.bytes": Long = Unset, AtLeast(0), High, ReadOnly, Used;
         "Size of the cache for segment data read by lagging consumers, across all cores and in addition to \
-         `thalweg.memory.bytes`. Reads use direct I/O and bypass the page cache. If unset, an eighth of the \
-         memory available to the process."
+         `thalweg.memory.bytes`. Its unused part keeps recently written records. Reads use direct I/O and bypass \
+         the page cache. If unset, an eighth of the memory available to the process."
     "thalweg.read.ahead.bytes": Int = Is("1048576"), Between(4_096, 16_777_216), Medium, ReadOnly, Used;
         "Bytes read from a segment at once for a lagging consumer."
     "thalweg.recovery.bytes.per.second": Long = Is("104857600"), AtLeast(1_048_576), Medium, ClusterWide, Used;

@@ -114,7 +114,7 @@ fn a_reader_continues_across_a_compaction() {
     let log = filled(&mut running, &["a", "b", "a", "c", "b", "d", "e", "f", "a"]);
     log.borrow_mut().set_config(compacted());
     // Evict everything, so that reads use the files.
-    log.borrow_mut().evict(usize::MAX);
+    log.borrow_mut().evict_all();
     let first = running.run(crate::log::read(&log, KafkaOffset(0), KafkaOffset(9), 1)).unwrap();
     assert_eq!(first.batches.len(), 1);
     compact_at(&mut running, 0);

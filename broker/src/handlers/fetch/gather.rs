@@ -1,0 +1,214 @@
+//! The connection's part of a fetch: rounds to the owners, the wait for changes, and admission.
+//!
+//! 1. The owners look at the changed partitions, and report the extents of their records.
+//! 2. With too little data, the fetch waits for the next change and starts again.
+//! 3. The fetch reserves the memory for the partitions that fit its response, and the owners read those.
+//!
+//! A consumer at the log's end usually needs only the first step, which carries a small reservation. A waiting fetch
+//! holds no records and no reservation.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use thalweg_model::CoreId;
+use thalweg_model::metadata::Topic;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::PartitionIndex;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
+
+use super::closest::Reader;
+use super::memory::Held;
+use super::partition_set::{Key, Outcomes, PartitionSet};
+use super::read::{Item, Look, Order, Outcome, execute};
+use super::room::{Allotment, Room};
+use super::watch::until;
+use crate::dispatch::Context;
+use crate::handlers::topics;
+use crate::timeline::Spent;
+
+/// The first step reserves the fetch budget divided by this.
+const SPARE_SHARE: usize = 256;
+
+/// Parameters that apply to the whole request.
+pub(super) struct Limits {
+    pub(super) size_min_bytes: usize,
+    pub(super) size_max_bytes: usize,
+    pub(super) read_committed: bool,
+    pub(super) reader: Reader,
+    pub(super) deadline: Instant,
+}
+
+/// The result of a fetch, apart from the offsets in its [`PartitionSet`].
+#[derive(Default)]
+pub(super) struct Gathered {
+    pub(super) outcomes: Outcomes,
+    /// The size of all records.
+    pub(super) size_bytes: usize,
+    pub(super) held: Option<Held>,
+    /// The cores that were asked.
+    pub(super) owners: BTreeSet<CoreId>,
+}
+
+struct Gathering<'a> {
+    context: &'a Context,
+    limits: &'a Limits,
+    partitions: &'a RefCell<PartitionSet>,
+    gathered: Gathered,
+}
+
+type ByOwner = BTreeMap<CoreId, Vec<Item>>;
+
+/// Returns when there is enough data or an error, or at the deadline.
+pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefCell<PartitionSet>) -> Gathered {
+    let mut gathering = Gathering { context, limits, partitions, gathered: Gathered::default() };
+    let changes = Arc::clone(partitions.borrow().changes());
+    let mut is_late = limits.size_min_bytes == 0 || partitions.borrow().count() == 0;
+    loop {
+        gathering.look().await;
+        is_late = is_late || !gathering.gathered.outcomes.is_empty() || Instant::now() >= limits.deadline;
+        if is_late || partitions.borrow().has_backlog(limits.size_min_bytes) {
+            is_late |= !gathering.read().await;
+        }
+        if is_late || !gathering.gathered.outcomes.is_empty() {
+            return gathering.gathered;
+        }
+        is_late = context.timeline.waiting(until(&context.core, limits.deadline, changes.wait())).await.is_none();
+    }
+}
+
+impl Gathering<'_> {
+    async fn look(&mut self) {
+        let changed = self.partitions.borrow_mut().changed();
+        let by_owner = self.plan(changed);
+        // The owner may read at once only if it sees all candidates for the response.
+        let is_alone = by_owner.len() == 1 && !self.partitions.borrow().has_backlog(0);
+        let may_read = is_alone && self.limits.size_min_bytes <= 1;
+        let held = may_read.then(|| self.context.core.budgets.fetches.try_take_share(SPARE_SHARE)).flatten();
+        let spare = held.as_ref().map(|held| Room::new(self.limits.size_max_bytes, held.bytes()));
+        self.round(by_owner, spare, held).await;
+    }
+
+    /// Reads from the backlog until there are records, or until it is empty. Returns false if no memory came in time.
+    async fn read(&mut self) -> bool {
+        let (core, size_max_bytes) = (&self.context.core, self.limits.size_max_bytes);
+        let memory = &core.budgets.fetches;
+        while self.gathered.size_bytes == 0 && self.partitions.borrow().has_backlog(0) {
+            let allot = |memory_bytes| self.partitions.borrow().allot(Room::new(size_max_bytes, memory_bytes));
+            let allotments = allot(memory.response_max_bytes()).into_iter().filter_map(|(_, allotment)| allotment);
+            let most = allotments.map(|allotment| allotment.memory_bytes).sum();
+            let least = self.partitions.borrow().memory_min_bytes();
+            let Some(held) = until(core, self.limits.deadline, memory.take(least, most)).await else { return false };
+            let allotted = allot(held.bytes());
+            let by_owner = self.plan(allotted);
+            self.round(by_owner, None, Some(held)).await;
+        }
+        true
+    }
+
+    /// Sorts the slots by owner. Each round resolves and authorizes its partitions anew, so no records are read under
+    /// an earlier image's ACLs, and a migrated replica is found on its new core.
+    fn plan(&mut self, slots: Vec<(usize, Option<Allotment>)>) -> ByOwner {
+        let (mut partitions, mut by_owner) = (self.partitions.borrow_mut(), ByOwner::new());
+        let mut resolver = Resolver::new(self.context, Some(&self.limits.reader));
+        for (slot, allotment) in slots {
+            let Some((key, wanted)) = partitions.get(slot) else { continue };
+            match resolver.group(key) {
+                Ok(group) => {
+                    let items = by_owner.entry(self.context.core.owner(group)).or_default();
+                    items.push(Item { slot, group, wanted, allotment });
+                }
+                Err(code) => partitions.note(Look::failed(slot, code), &mut self.gathered.outcomes),
+            }
+        }
+        by_owner
+    }
+
+    /// Asks the owners at the same time. `held` covers their reads.
+    async fn round(&mut self, by_owner: ByOwner, spare: Option<Room>, held: Option<Held>) {
+        self.gathered.owners.extend(by_owner.keys());
+        let mut asked = by_owner.into_iter().map(|(owner, items)| self.ask(owner, items, spare));
+        let Some(first) = asked.next() else { return };
+        let replies =
+            if asked.len() == 0 { vec![first.await] } else { join_all([first].into_iter().chain(asked)).await };
+        let (mut partitions, mut longest, mut held_bytes) = (self.partitions.borrow_mut(), Spent::default(), 0);
+        for (looks, spent) in replies {
+            longest = std::cmp::max_by_key(longest, spent, Spent::total);
+            for look in looks {
+                if let Outcome::Records(records) = &look.outcome {
+                    self.gathered.size_bytes += records.size_bytes;
+                    held_bytes += records.held_bytes;
+                }
+                partitions.note(look, &mut self.gathered.outcomes);
+            }
+        }
+        self.context.timeline.add(longest);
+        self.gathered.held = held.and_then(|held| held.settle(held_bytes));
+    }
+
+    fn ask(
+        &self,
+        owner: CoreId,
+        items: Vec<Item>,
+        spare: Option<Room>,
+    ) -> impl Future<Output = (Vec<Look>, Spent)> + use<> {
+        let slots: Vec<usize> = items.iter().map(|item| item.slot).collect();
+        let (reader, changes) = (self.limits.reader.clone(), Arc::clone(self.partitions.borrow().changes()));
+        let order = Order { items, read_committed: self.limits.read_committed, reader, changes, spare };
+        let asked = self.context.core.on(owner, move |core| execute(core, order));
+        async move {
+            let stopping = || slots.iter().map(|slot| Look::failed(*slot, ErrorCode::NotLeaderOrFollower)).collect();
+            asked.await.unwrap_or_else(|_| (stopping(), Spent::default()))
+        }
+    }
+}
+
+/// Removes the watches on partitions that a session has forgotten. An idle partition would keep them uncounted.
+pub(super) fn unwatch(context: &Context, partitions: &PartitionSet, forgotten: &[Key]) {
+    let (mut resolver, mut by_owner) = (Resolver::new(context, None), BTreeMap::<CoreId, Vec<GroupId>>::new());
+    for group in forgotten.iter().filter_map(|key| resolver.group(key).ok()) {
+        by_owner.entry(context.core.owner(group)).or_default().push(group);
+    }
+    for (owner, groups) in by_owner {
+        let changes = Arc::clone(partitions.changes());
+        context.core.tell(owner, move |core| {
+            for group in groups {
+                core.with_partition(group, |partition| partition.watchers.remove(&changes));
+            }
+        });
+    }
+}
+
+/// Finds the Raft groups of partitions. Consecutive partitions of a topic share one lookup.
+struct Resolver<'a> {
+    context: &'a Context,
+    /// The client to authorize, if any.
+    reader: Option<&'a Reader>,
+    last: Option<(Key, Result<Arc<Topic>, ErrorCode>)>,
+}
+
+impl<'a> Resolver<'a> {
+    fn new(context: &'a Context, reader: Option<&'a Reader>) -> Self {
+        Self { context, reader, last: None }
+    }
+
+    fn group(&mut self, key: &Key) -> Result<GroupId, ErrorCode> {
+        let last = self.last.take().filter(|(last, _)| last.topic_id == key.topic_id && last.topic == key.topic);
+        let last = last.unwrap_or_else(|| (key.clone(), self.topic(key)));
+        let topic = self.last.insert(last).1.as_ref().map_err(|code| *code)?;
+        topic.partition(PartitionIndex(key.partition)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+
+    /// A replica needs CLUSTER_ACTION instead of READ on the topic.
+    fn topic(&self, key: &Key) -> Result<Arc<Topic>, ErrorCode> {
+        let context = self.context;
+        if self.reader.is_some_and(|reader| reader.is_replica) {
+            context.check_cluster(Operation::ClusterAction).map_err(|_| ErrorCode::TopicAuthorizationFailed)?;
+        }
+        let needed = self.reader.filter(|reader| !reader.is_replica).map(|_| Operation::Read);
+        topics::find(context, needed, context.version >= 13, &key.topic, key.topic_id)
+    }
+}

@@ -1,0 +1,108 @@
+//! Waits of fetches that a shutdown, or the requesting core, can end early.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Instant;
+
+use futures::future::{Either, select};
+use thalweg_model::CoreId;
+use thalweg_reactor::{Signal, within};
+
+use crate::cores::Core;
+
+/// A cancellable wait.
+#[derive(Default)]
+pub struct Watch {
+    pub signal: Rc<Signal>,
+    called_off: Cell<bool>,
+}
+
+impl Watch {
+    pub fn is_called_off(&self) -> bool {
+        self.called_off.get()
+    }
+
+    pub fn call_off(&self) {
+        self.called_off.set(true);
+        self.signal.raise();
+    }
+}
+
+/// A watch in its core's table, until this is dropped.
+pub struct Registered {
+    core: Rc<Core>,
+    name: (CoreId, u64),
+    pub watch: Rc<Watch>,
+}
+
+impl Registered {
+    pub fn new(core: &Rc<Core>, name: (CoreId, u64)) -> Self {
+        let watch = Rc::<Watch>::default();
+        core.clients.watches.borrow_mut().insert(name, Rc::clone(&watch));
+        Self { core: Rc::clone(core), name, watch }
+    }
+}
+
+impl Drop for Registered {
+    fn drop(&mut self) {
+        self.core.clients.watches.borrow_mut().remove(&self.name);
+    }
+}
+
+/// The future's output, or `None` at the deadline or at shutdown. The future is polled at least once.
+pub async fn until<T>(core: &Rc<Core>, deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+    let mut future = pin!(future);
+    if let Poll::Ready(output) = futures::poll!(future.as_mut()) {
+        return Some(output);
+    }
+    let left = deadline.saturating_duration_since(Instant::now());
+    if left.is_zero() || core.shared.is_stopping() {
+        return None;
+    }
+    let registered = Registered::new(core, core.next_watch());
+    match within(left, select(future, pin!(registered.watch.signal.wait(0)))).await? {
+        Either::Left((output, _)) => Some(output),
+        Either::Right(_) => None,
+    }
+}
+
+/// One request's waits on other cores. Dropping this cancels them, so a disconnected client leaks no waits.
+pub struct Waits {
+    core: Rc<Core>,
+    names: Vec<(CoreId, (CoreId, u64))>,
+}
+
+impl Waits {
+    /// `names` has the waiting core and the key of each wait.
+    pub fn new(core: &Rc<Core>, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
+        Self { core: Rc::clone(core), names }
+    }
+
+    pub fn call_off(&mut self) {
+        for (owner, name) in self.names.drain(..) {
+            self.core.tell(owner, move |core| core.clients.watches.borrow().get(&name).map_or((), |it| it.call_off()));
+        }
+    }
+}
+
+impl Drop for Waits {
+    fn drop(&mut self) {
+        self.call_off();
+    }
+}
+
+/// Cancels all waits at shutdown.
+pub(crate) fn call_off_all(core: &Core) {
+    core.clients.watches.borrow().values().for_each(|watch| watch.call_off());
+}
+
+/// Notifies fetches of moved log starts. Retention moves them within the store, where no partition notices.
+pub(crate) async fn run_log_starts(core: Rc<Core>) {
+    loop {
+        for group in core.store.moved_starts().await {
+            core.with_partition(group, |partition| partition.watchers.wake());
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Keeps a core's flushed entries and read windows within the sum of their two budgets (docs/adr/0010-read-cache.md).
+//!
+//! Tails borrow the part of the read cache's budget that holds no windows. When both budgets are full, the oldest flush
+//! or the least recently used window goes, whichever is older.
+
+use super::{Inner, Store};
+use crate::error::StorageError;
+use crate::log::PartitionLog;
+use crate::types::GroupId;
+
+impl Store {
+    /// A task of its own, because reads also fill the budgets while a checkpoint runs.
+    pub(super) async fn run_eviction(&self) -> Result<(), StorageError> {
+        while !self.inner.closing.get() {
+            self.inner.shared.eviction_wanted.wait().await;
+            self.inner.evict();
+        }
+        Ok(())
+    }
+}
+
+impl Inner {
+    pub(super) fn evict(&self) {
+        let shared = &self.shared;
+        for group in shared.flushes.take_recent() {
+            self.with_log(group, PartitionLog::pack_long_tail);
+        }
+        while shared.is_above_cache_budgets() {
+            let Some(oldest) = shared.flushes.oldest() else { return };
+            let has_borrowed = shared.tail_bytes() > shared.limits.tail_cache_bytes;
+            if !has_borrowed {
+                return shared.windows.trim(0);
+            }
+            if !shared.windows.evict_unused_since(oldest.at) {
+                shared.flushes.forget_oldest();
+                self.with_log(oldest.group, |log| log.evict_up_to(oldest.index));
+            }
+        }
+    }
+
+    fn with_log(&self, group: GroupId, act: impl FnOnce(&mut PartitionLog)) {
+        if let Some(log) = self.logs.borrow().get(&group) {
+            act(&mut log.borrow_mut());
+        }
+    }
+}
