@@ -160,7 +160,7 @@ impl Core {
         let partition = self.partition_here(group)?;
         let (log, start, end) = {
             let partition = partition.borrow();
-            (Rc::clone(&partition.log), partition.log_start_offset(), partition.high_watermark())
+            (Rc::clone(&partition.log), partition.log_start_offset(), partition.committed_offset())
         };
         match reset {
             ShareReset::Earliest => Ok(start.0),

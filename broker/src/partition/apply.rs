@@ -91,7 +91,7 @@ impl Partition {
     /// Advances the high watermark over committed entries, resolves their acks and wakes waiting fetches.
     pub fn apply(&mut self, committed: &[LogEntry]) {
         let Some(last) = committed.last() else { return };
-        let before = self.high_watermark();
+        let (before, committed_before) = (self.high_watermark(), self.committed_offset());
         self.log.borrow_mut().commit(last.index);
         if let Role::Elected(term) = self.role
             && last.term == term
@@ -100,6 +100,10 @@ impl Partition {
         }
         self.expose();
         self.follow_high_watermark(before);
+        if committed_before < before && committed_before < self.committed_offset() {
+            // Share fetches wait for the commit of exposed batches.
+            self.wake_watchers();
+        }
     }
 
     pub(super) fn follow_high_watermark(&mut self, before: KafkaOffset) {

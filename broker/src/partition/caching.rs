@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::RaftIndex;
 
 use super::{Host, Partition};
@@ -84,6 +84,12 @@ impl Partition {
                 self.replication.replicated = self.replication.replicated.max(index);
             }
         }
+    }
+
+    /// Share groups get only committed records. They could not detect a truncation, and would skip the records that
+    /// take the lost offsets.
+    pub(crate) fn end_for_share_groups(&self, read_committed: bool) -> KafkaOffset {
+        if read_committed { self.last_stable_offset().min(self.committed_offset()) } else { self.committed_offset() }
     }
 
     /// Called when the role changes. The next leader decides about the exposed batches.

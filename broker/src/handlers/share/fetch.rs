@@ -229,7 +229,7 @@ fn next_read(
     let partition = core.partition_here(hosted.group)?;
     let (log, start, end) = {
         let partition = partition.borrow();
-        let end = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
+        let end = partition.end_for_share_groups(read_committed);
         (Rc::clone(&partition.log), partition.log_start_offset(), end)
     };
     if let Some(change) = hosted.with(|share| share.log_starts_at(start.0))? {
@@ -316,7 +316,7 @@ fn may_give(core: &Rc<Core>, item: &Item, watch: &Watch) -> bool {
     let read_committed = core.share_settings(&item.key.group).read_committed;
     let end = core.with_partition(item.group, |partition| {
         partition.watchers.add_signal(&watch.signal);
-        if read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
+        partition.end_for_share_groups(read_committed)
     });
     // A missing partition or share-partition ends the wait. The next read looks it up again and reports any error.
     let (Some(end), Some(hosted)) = (end, core.coordination.shares.get(item.group, &item.key.group)) else {
