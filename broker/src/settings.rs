@@ -38,7 +38,7 @@ pub fn store_config(config: &Config, core: usize, cores: usize) -> StoreConfig {
             file_size_bytes: config.wal_file_bytes,
             files_max: config.wal_files_max,
             writes_in_flight_max: config.wal_writes_in_flight,
-            write_interval: config.wal_write_interval,
+            write_interval: config.wal_write_interval.unwrap_or_default(),
             block_size_max_bytes: config.wal_block_bytes,
         },
         tail_cache_bytes: config.memory_bytes / TAIL_CACHE_SHARE / cores.max(1),
@@ -100,6 +100,8 @@ pub fn raft_config(config: &Config, core: usize) -> RaftConfig {
     RaftConfig {
         election_ticks: ELECTION_TICKS,
         heartbeat_ticks: HEARTBEAT_TICKS,
+        // Producers wait for the core's budget before they reach this limit, which would refuse them.
+        uncommitted_size_max_bytes: config.unwritten_bytes_max_per_core() + config.socket_request_max_bytes,
         ..RaftConfig::new(config.node_id, seed)
     }
 }

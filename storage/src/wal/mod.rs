@@ -29,7 +29,6 @@ mod frame;
 mod gather;
 pub mod inspect;
 mod open;
-mod pace;
 pub mod record;
 pub mod recovery;
 mod reference;
@@ -57,8 +56,8 @@ pub struct WalConfig {
     /// The limit on used and spare files together. At the limit, records gather until [`Wal::trim`] frees a file.
     pub files_max: usize,
     pub writes_in_flight_max: usize,
-    /// The minimum time between the starts of two writes. With `None` it adapts to the load and the drive.
-    pub write_interval: Option<Duration>,
+    /// The minimum time between the starts of two writes.
+    pub write_interval: Duration,
     pub block_size_max_bytes: usize,
 }
 
@@ -69,7 +68,7 @@ impl WalConfig {
             file_size_bytes: 64 << 20,
             files_max: 8,
             writes_in_flight_max: 4,
-            write_interval: Some(Duration::ZERO),
+            write_interval: Duration::ZERO,
             block_size_max_bytes: 1 << 20,
         }
     }

@@ -75,7 +75,6 @@ pub(crate) struct BlockWrite {
     pub(crate) file: Rc<WalFile>,
     pub(crate) position: u64,
     pub(crate) buffer: DmaBuffer,
-    pub(crate) payload_len: usize,
 }
 
 /// The result of recovery, and the files for further writes.
@@ -255,7 +254,7 @@ impl State {
         self.current.last_sequence = self.current.last_sequence.max(taken.last_sequence);
         self.in_flight_bytes += buffer.len();
         self.in_flight.push_back(InFlight { block, complete: taken.complete, len: buffer.len(), done: false });
-        BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer, payload_len: taken.payload_len }
+        BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer }
     }
 
     /// Notes a finished write, and advances the durable sequence over all consecutive finished blocks.

@@ -4,19 +4,17 @@ use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
 
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 
 use super::Shared;
-use super::pace::{Pace, Written};
 use super::state::BlockWrite;
 use crate::StorageError;
 
 /// A block's number, and the result of its write.
-type Done = (u64, io::Result<Written>);
+type Done = (u64, io::Result<()>);
 type Writes = FuturesUnordered<LocalBoxFuture<'static, Done>>;
 
 /// The pause after the start of a write. Records gather during it, and share the next write.
@@ -24,29 +22,26 @@ type Pause<'a> = Option<LocalBoxFuture<'a, ()>>;
 
 pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
     let (mut writes, mut pause) = (Writes::new(), None);
-    let (mut pace, mut interval) = (Pace::default(), shared.config.write_interval.unwrap_or_default());
     loop {
-        start_writes(shared, &mut writes, &mut pause, interval);
+        start_writes(shared, &mut writes, &mut pause);
         if writes.is_empty() && finished(shared, &mut writes) {
             shared.filler.ring();
             return Ok(());
         }
         if let Some((block, result)) = next_event(shared, &mut writes, &mut pause).await {
-            if let (Ok(written), None) = (&result, shared.config.write_interval) {
-                interval = pace.note(*written, shared.disk.wall_clock());
-            }
-            acknowledge(shared, block, result.map(|_| ()))?;
+            acknowledge(shared, block, result)?;
         }
     }
 }
 
-fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'a>, interval: Duration) {
+fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'a>) {
+    let interval = shared.config.write_interval;
     let mut state = shared.state.borrow_mut();
     let before = state.current.file.number;
     while (pause.is_none() || state.closed || state.fills_a_block(&shared.config))
         && let Some(write) = state.next_write(&*shared.disk, &shared.config)
     {
-        writes.push(Box::pin(write_block(write, !writes.is_empty())));
+        writes.push(Box::pin(write_block(write)));
         *pause = (!interval.is_zero()).then(|| shared.disk.sleep(interval));
     }
     // On a full disk only flush and trim wake the filler. It would fail at once and wake the writer again.
@@ -64,17 +59,16 @@ fn finished(shared: &Shared, writes: &mut Writes) -> bool {
         return false;
     }
     match state.closing_mark(&*shared.disk, &shared.config) {
-        Some(mark) => writes.push(Box::pin(write_block(mark, false))),
+        Some(mark) => writes.push(Box::pin(write_block(mark))),
         None => return true,
     }
     false
 }
 
-async fn write_block(write: BlockWrite, overlapped: bool) -> Done {
-    let BlockWrite { block, file, position, buffer, payload_len } = write;
-    let (handle, began) = (Rc::clone(&file.handle), Instant::now());
-    let result = handle.write_at(position, buffer).await;
-    (block, result.map(|()| Written { payload_bytes: payload_len as u64, time: began.elapsed(), overlapped }))
+async fn write_block(write: BlockWrite) -> Done {
+    let BlockWrite { block, file, position, buffer } = write;
+    let handle = Rc::clone(&file.handle);
+    (block, handle.write_at(position, buffer).await)
 }
 
 /// Waits for a finished write. Returns `None` when another write may be ready to start.

@@ -73,8 +73,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          `thalweg-bench probe` (see `thalweg.probe.file`), or 4."
     "thalweg.wal.write.interval.us": Int = Unset, Between(0, 100_000), Medium, ReadOnly, Used;
         "Minimum time between the starts of two writes to a core's write-ahead log. Records that arrive in \
-         between share the next write. 0 never waits. If unset, it is up to 1 ms while many small writes overlap \
-         on a drive that takes 100 µs or more per write, and 0 otherwise."
+         between share the next write. If unset or 0, no write waits. About 1000 saves device writes and CPU time under \
+         many small requests, and adds more than half of that to their latency."
     "thalweg.wal.block.bytes": Int = Is("1048576"), Between(65_536, 16_777_216), Medium, ReadOnly, Used;
         "Largest single write to a core's write-ahead log."
     "thalweg.probe.file": String = Unset, Any, Low, ReadOnly, Used;
