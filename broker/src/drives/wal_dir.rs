@@ -51,9 +51,7 @@ pub fn place(config: &Config, before: &Linked) -> Result<(), String> {
         created.map_err(|error| format!("thalweg.wal.dir: cannot create {}: {error}", dir.display()))
     });
     let wanted = wanted.transpose()?;
-    for gone in before.0.difference(&linked(&config.log_dirs)) {
-        remove(gone).map_err(|error| format!("cannot remove {}: {error}", gone.display()))?;
-    }
+    before.0.difference(&linked(&config.log_dirs)).for_each(|gone| discard(gone));
     for core in core_dirs(&config.log_dirs) {
         if link_in(&core).as_deref().and_then(Path::parent) != wanted.as_deref() {
             move_to(&core, wanted.as_deref()).map_err(|error| cannot_move(&core, &error))?;
@@ -124,10 +122,17 @@ fn finish_move(core: &Path) -> io::Result<()> {
     if core.join(NEXT).symlink_metadata().is_err() {
         return Ok(());
     }
-    link_in(core).iter().try_for_each(|old| remove(old))?;
+    link_in(core).iter().for_each(|old| discard(old));
     remove(&core.join(WAL))?;
     fs::rename(core.join(NEXT), core.join(WAL))?;
     sync(core)
+}
+
+/// A service manager may have made the previous drive read-only.
+fn discard(wal: &Path) {
+    if let Err(error) = remove(wal) {
+        tracing::warn!(dir = %wal.display(), %error, "cannot remove a write-ahead log that is no longer used: delete it");
+    }
 }
 
 /// Removes a directory or a link, if it exists.

@@ -15,7 +15,7 @@
     owner: thalweg
     group: thalweg
     mode: "0750"
-  loop: "{{ thalweg_data_dirs }}"
+  loop: "{{ __thalweg_written_dirs }}"
 
 - name: Bring the release to the host
   ansible.builtin.import_tasks: release.yml

@@ -26,6 +26,7 @@ __thalweg_own_properties:
   thalweg.cpu.pin: "{{ thalweg_cpu_pin }}"
 __thalweg_rack_property: "{{ {'broker.rack': thalweg_rack} if thalweg_rack is defined else {} }}"
 __thalweg_admin_property: "{{ {'thalweg.admin.listener': thalweg_rpc_address ~ ':9644'} if thalweg_expose_metrics | bool else {} }}"
+__thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal.dir'] | default('')] | select | list }}"
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
   {{ 'thalweg.rpc.secret.file' not in thalweg_properties
