@@ -1,6 +1,8 @@
 //! The process's allocator.
 
-use libmimalloc_sys::{mi_option_set_default, mi_option_t};
+use std::time::Duration;
+
+use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -14,6 +16,41 @@ const PURGE_DELAY: mi_option_t = 15;
 pub(crate) fn keep_freed_memory() {
     // SAFETY: it takes two numbers, and no other thread reads the options yet.
     unsafe { mi_option_set_default(PURGE_DELAY, 30_000) };
+}
+
+/// The process is assumed to grow no faster than this, which sets the time between two looks at its size.
+const GROWTH_BYTES_PER_MS: usize = 2 << 20;
+const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// Starts a thread that returns freed memory to the kernel at once, while the process is larger than `budgets_bytes`.
+/// Freed pages that do not fit the sizes in demand would otherwise double it.
+pub(crate) fn keep_within(budgets_bytes: usize) -> std::io::Result<()> {
+    let watch = move || {
+        loop {
+            // The read fails while the process has no descriptor left.
+            let resident_bytes = resident_bytes().unwrap_or_default();
+            let room_bytes = budgets_bytes.saturating_sub(resident_bytes);
+            if room_bytes == 0 {
+                #[expect(unsafe_code, reason = "mimalloc's collection has no safe interface")]
+                // SAFETY: it takes a flag, and any thread may call it.
+                unsafe {
+                    mi_collect(true);
+                }
+            }
+            let time = Duration::from_millis((room_bytes / GROWTH_BYTES_PER_MS) as u64);
+            std::thread::sleep(time.clamp(LOOK_INTERVAL_MIN, LOOK_INTERVAL_MAX));
+        }
+    };
+    std::thread::Builder::new().name("memory".to_owned()).spawn(watch).map(drop)
+}
+
+/// The resident memory without the pages of files.
+fn resident_bytes() -> Option<usize> {
+    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let mut pages = statm.split_whitespace().skip(1).map(|field| field.parse::<usize>().ok());
+    let (resident, shared) = (pages.next()??, pages.next()??);
+    Some(resident.saturating_sub(shared) * rustix::param::page_size())
 }
 
 #[cfg(test)]

@@ -59,6 +59,41 @@ fn the_default_budgets_hold_under_a_limit_on_memory() {
 }
 
 #[test]
+fn ordinary_clients_stay_within_1_3_times_the_budgets() {
+    let budgets = [
+        ("thalweg.memory.bytes", 128_u64 << 20),
+        ("thalweg.state.memory.bytes", 16 << 20),
+        ("thalweg.read.cache.bytes", 32 << 20),
+    ];
+    let limit = &(budgets.iter().map(|(_, bytes)| bytes).sum::<u64>() * 13 / 10).to_string();
+    let Ok(group) = ControlGroup::create(("memory.limit_in_bytes", limit), ("memory.max", limit)) else {
+        return skip("control-groups", "without the right to make control groups");
+    };
+    let join = format!("echo $$ > '{}'", group.members_file().display());
+    for is_caching in [false, true] {
+        let options = Options::default().cores(2).after_shell(&join).property("thalweg.write.caching", is_caching);
+        let mut broker =
+            Broker::start(budgets.iter().fold(options, |options, (key, bytes)| options.property(key, bytes)));
+        // No partition of the first load fills a flush of its own, and the second load never waits for a response.
+        let loads = [
+            "--topic many --partitions 500 --size 16000 --catch-up 8",
+            "--topic large --size 500000 --batch-bytes 600000 --acks 0",
+        ];
+        for (load, total_mib) in loads.into_iter().zip([300, 600]) {
+            let has_produced_enough = (0..60).any(|_| {
+                let mut bench = Command::new(Program::Bench.path());
+                bench.args("run --producers 4 --buffer-mib 8 --warmup 0 --duration 2".split(' ')).args(load.split(' '));
+                let output = bench.args(["--bootstrap", broker.bootstrap()]).output().unwrap();
+                assert!(output.status.success(), "{load}: {output:?}\n{}", broker.log_tail());
+                broker.metric("thalweg_produced_bytes_total") > total_mib << 20
+            });
+            assert!(has_produced_enough, "{load}");
+        }
+        broker.stop();
+    }
+}
+
+#[test]
 fn a_quota_of_cpu_time_sets_the_number_of_cores() {
     let Ok(group) = ControlGroup::create(("cpu.cfs_quota_us", "150000"), ("cpu.max", "150000 100000")) else {
         return skip("control-groups", "without the right to make control groups");
