@@ -124,9 +124,11 @@ impl Fault {
     /// The start of the search. Rare faults start at a seed that is known to find them, which saves minutes.
     const fn first_seed(self) -> u64 {
         match self {
-            Self::TrustedSeats | Self::UnstagedOwners | Self::Storage(PlantedBug::UncheckedShipments) => 54,
-            Self::Storage(PlantedBug::UncheckedIndexes) => 23,
-            Self::LateWrites => 309,
+            Self::Storage(PlantedBug::UncheckedIndexes) => 40,
+            Self::Storage(PlantedBug::UncheckedShipments) => 55,
+            Self::UnstagedOwners => 69,
+            Self::TrustedSeats => 91,
+            Self::LateWrites => 361,
             _ => 0,
         }
     }
