@@ -18,17 +18,18 @@ const DISK: &str = "size=300m";
 const TOPIC: i8 = 2;
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
+/// The replica is larger than one core's share of the room.
 #[test]
 fn a_full_drive_hands_a_replica_to_a_drive_with_room() {
     if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
         return;
     }
     let (small, large) = (thalweg_testkit::scratch_dir(), thalweg_testkit::scratch_dir());
-    let _mounted = [SmallDisk::mount(small.path(), "size=60m"), SmallDisk::mount(large.path(), DISK)];
+    let _mounted = [SmallDisk::mount(small.path(), "size=60m"), SmallDisk::mount(large.path(), "size=140m")];
     let dirs = [large.path().join("data"), small.path().join("data")];
     let log_dirs = format!("{},{}", dirs[0].display(), dirs[1].display());
     let options =
-        Options::default().cores(1).property("log.dirs", log_dirs).property("thalweg.wal.file.bytes", 4 << 20);
+        Options::default().cores(3).property("log.dirs", log_dirs).property("thalweg.wal.file.bytes", 4 << 20);
     let broker = Broker::start(options);
     let mut client = Client::connect(broker.bootstrap());
     let is_on_small = |topic: &&str| create(&mut client, topic) == 0 && dirs[1].join(format!("{topic}-0")).exists();

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use thalweg_protocol::TimestampMs;
 
+use super::move_log::FUTURE_SUFFIX;
 use super::open::after;
 use super::{Inner, MoveAsked, Store};
 use crate::error::StorageError;
@@ -23,15 +24,17 @@ const CHECKS_PER_RESERVE: u64 = 8;
 
 /// A drive that takes replicas from a full one keeps this many times its reserve.
 const RELIEF_RESERVES: u64 = 4;
-/// The pause after an attempt that moved no replica.
+/// The pause after a move that failed.
 const RELIEF_PAUSE_MS: i64 = 10_000;
+/// The cores take turns of this length, in which one of them may fill all of a drive's room.
+const RELIEF_TURN_MS: u64 = 2_000;
 
 pub(super) fn reserve_bytes(space: DiskSpace) -> u64 {
     (space.total_bytes / RESERVE_SHARE).min(RESERVE_MAX_BYTES)
 }
 
 impl Store {
-    /// Moves one replica from a full drive to the drive with the most room: the largest that fits this core's share.
+    /// Moves one replica from a full drive to the drive with the most room: the largest that fits.
     /// One full drive would otherwise stop the writes of a node whose other drives are empty.
     ///
     /// # Errors
@@ -41,20 +44,20 @@ impl Store {
         if !inner.is_low_on_space.get() || inner.config.log_dirs.len() < 2 || now < inner.relief_due.get() {
             return Ok(());
         }
-        let mut has_moved = false;
-        if let Some((group, to)) = inner.choose_relief().await?
+        if let Some((group, to)) = inner.choose_relief(now).await?
             && let MoveAsked::Begun(token) = self.ask_move(group, to)
         {
             tracing::warn!(%group, to = %to.display(), "a drive is full: moving a replica to another one");
-            has_moved = self.execute_move(group, token).await?;
+            if !self.execute_move(group, token).await? {
+                inner.relief_due.set(after(now, RELIEF_PAUSE_MS));
+            }
         }
-        inner.relief_due.set(if has_moved { now } else { after(now, RELIEF_PAUSE_MS) });
         Ok(())
     }
 }
 
 impl Inner {
-    async fn choose_relief(&self) -> Result<Option<(GroupId, &Path)>, StorageError> {
+    async fn choose_relief(&self, now: TimestampMs) -> Result<Option<(GroupId, &Path)>, StorageError> {
         let (mut full, mut roomiest) = (Vec::new(), (0, Path::new("")));
         for dir in &self.config.log_dirs {
             let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
@@ -63,17 +66,29 @@ impl Inner {
                 full.push(dir.as_path());
             }
             let room = space.free_bytes.saturating_sub(RELIEF_RESERVES * reserve_bytes(space) + self.owed_bytes());
-            roomiest = roomiest.max((room / self.config.cores.max(1) as u64, dir.as_path()));
+            roomiest = roomiest.max((room, dir.as_path()));
         }
+        let (room, target) = roomiest;
+        if room == 0 {
+            return Ok(None);
+        }
+        let cores = self.config.cores.max(1) as u64;
+        let has_turn = now.0.unsigned_abs() / RELIEF_TURN_MS % cores == self.config.core as u64;
+        let share = if has_turn && !self.receives_a_replica(target).await? { room } else { room / cores };
         let may_move = |log: &PartitionLog| {
             let is_on_full_drive = log.descriptor().dir.parent().is_some_and(|dir| full.contains(&dir));
             is_on_full_drive && log.moving().is_none() && log.group() != GroupId::CONTROLLER
         };
         let logs = self.logs.borrow();
         let movable = logs.values().map(|log| log.borrow()).filter(|log| may_move(log));
-        let fitting =
-            movable.map(|log| (log.size_bytes(), log.group())).filter(|(size, _)| (1..roomiest.0).contains(size));
-        Ok(fitting.max().map(|(_, group)| (group, roomiest.1)))
+        let fitting = movable.map(|log| (log.size_bytes(), log.group())).filter(|(size, _)| (1..share).contains(size));
+        Ok(fitting.max().map(|(_, group)| (group, target)))
+    }
+
+    /// Whether any core is moving a replica to `log_dir`.
+    async fn receives_a_replica(&self, log_dir: &Path) -> Result<bool, StorageError> {
+        let names = self.shared.disk.read_dir(log_dir).await.map_err(StorageError::io("list", log_dir))?;
+        Ok(names.iter().any(|name| name.to_str().is_some_and(|name| name.ends_with(FUTURE_SUFFIX))))
     }
 
     /// The space still needed to zero the write-ahead log's files and to flush the accepted entries.
