@@ -1,8 +1,8 @@
 //! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
-//! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles), `caching`, `read`
-//! (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start` and `transaction` (markers and
-//! verification).
+//! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
+//! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start` and
+//! `transaction` (markers and verification).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.

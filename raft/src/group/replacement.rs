@@ -2,8 +2,8 @@
 //! replica's matched index, and would never resend the entries up to it.
 //!
 //! A replica requests a reset only until it has caught up with its admission (see [`Group::may_lack_entries`]), or
-//! for entries that its recovery dropped as torn. Any
-//! other replica that lacks acknowledged entries has lost data, which must not go unreported.
+//! for entries that its recovery dropped as torn. Any other replica that lacks acknowledged entries has lost data,
+//! which must not go unreported.
 
 use thalweg_raft_types::RaftIndex;
 
