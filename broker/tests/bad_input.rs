@@ -53,6 +53,9 @@ fn no_field_of_any_version_is_trusted() {
 fn mutate_fields(versions: impl Iterator<Item = (thalweg_protocol::messages::ApiKey, i16)> + Send) {
     let options = Options::default()
         .property("thalweg.memory.bytes", MEMORY_BYTES)
+        // The allocator keeps freed memory until the process reaches the sum of its budgets.
+        .property("thalweg.state.memory.bytes", MEMORY_BYTES)
+        .property("thalweg.read.cache.bytes", 16 << 20)
         .property("group.initial.rebalance.delay.ms", 0)
         .property("group.min.session.timeout.ms", 100)
         .property("group.max.session.timeout.ms", 30_000)
