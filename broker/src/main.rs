@@ -105,9 +105,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     }
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
-    let Config { memory_bytes, state_memory_bytes, read_cache_bytes, .. } = shared.config;
-    allocator::keep_within(memory_bytes + state_memory_bytes + read_cache_bytes)
-        .map_err(|error| format!("cannot start a thread: {error}"))?;
+    allocator::keep_within(shared.config.budgets_bytes()).map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     let linked = drives::wal_dir::find(&shared.config)?;
     cores::rehome(&shared)?;

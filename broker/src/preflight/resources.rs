@@ -17,7 +17,7 @@ pub fn report_resources(config: &Config) {
         read_cache_mib = config.read_cache_bytes >> 20,
         "cores and memory budgets"
     );
-    let budgets = config.memory_bytes.saturating_add(config.state_memory_bytes).saturating_add(config.read_cache_bytes);
+    let budgets = config.budgets_bytes();
     if budgets > memory.amount {
         tracing::warn!(
             budgets_mib = budgets >> 20,

@@ -339,4 +339,9 @@ impl Config {
     pub fn unwritten_bytes_max_per_core(&self) -> usize {
         (self.memory_bytes / UNWRITTEN_SHARE / self.cores.max(1)).max(self.wal_block_bytes)
     }
+
+    /// The sum of the three memory budgets.
+    pub const fn budgets_bytes(&self) -> usize {
+        self.memory_bytes.saturating_add(self.state_memory_bytes).saturating_add(self.read_cache_bytes)
+    }
 }
