@@ -25,7 +25,6 @@ The keys are Kafka's; --manual prints a man page with all of them. `thalweg clus
 
 fn main() -> ExitCode {
     let began = Instant::now();
-    allocator::keep_freed_memory();
     drives::note_start();
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
         Ok(Parsed::Run(arguments)) => arguments,
@@ -54,6 +53,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
+    allocator::keep_freed_memory(config.budgets_bytes(), config.machine.resources.memory_bytes.amount);
     logging::start(&config).map_err(|error| format!("cannot start the log: {error}"))?;
     for warning in warnings {
         tracing::warn!("{warning}");
