@@ -1,13 +1,13 @@
 //! The driver: all groups of one core.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 
 use bytes::Bytes;
 use raft::eraftpb;
 use slog::{Discard, Logger, o};
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, GroupMap, LogEntry, RaftIndex, Term};
 
 use crate::admit::Admission;
 use crate::config::{GroupRestore, RaftConfig, raft_id};
@@ -25,8 +25,8 @@ pub struct MultiRaft {
     config: RaftConfig,
     timeouts: ElectionTimeouts,
     logger: Logger,
-    /// Boxed, because the tree moves its values as it grows. Ordered, so that runs are deterministic.
-    groups: BTreeMap<GroupId, Box<Group>>,
+    /// Boxed, because the map moves its values as it grows.
+    groups: GroupMap<Box<Group>>,
     /// Groups with a pending ready, in the order in which they got it.
     dirty: Vec<GroupId>,
     /// Groups that need ticks.
@@ -43,7 +43,7 @@ impl MultiRaft {
             timeouts: ElectionTimeouts::new(config.seed, raft_id(config.node), config.election_ticks),
             config,
             logger: Logger::root(Discard, o!()),
-            groups: BTreeMap::new(),
+            groups: GroupMap::default(),
             dirty: Vec::new(),
             ticking: BTreeSet::new(),
             up: BTreeSet::new(),
@@ -73,8 +73,16 @@ impl MultiRaft {
         self.dirty.retain(|dirty| *dirty != group);
     }
 
-    pub fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
-        self.groups.keys().copied()
+    /// The open groups, in order.
+    pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
+        self.groups_where(|_| true).into_iter()
+    }
+
+    /// Sorted, so that runs are deterministic.
+    fn groups_where(&self, wanted: impl Fn(&Group) -> bool) -> Vec<GroupId> {
+        let mut groups: Vec<GroupId> = self.groups.iter().filter(|(_, it)| wanted(it)).map(|(id, _)| *id).collect();
+        groups.sort_unstable();
+        groups
     }
 
     /// Starts an election. A single voter is leader when this returns.
@@ -371,9 +379,7 @@ impl MultiRaft {
     /// follows this node.
     pub fn messages_lost(&mut self, node: u64) {
         let involves_node = |it: &Group| it.status().leader == Some(node) || it.is_leader() && it.has_member(node);
-        let affected = self.groups.iter().filter(|(_, it)| it.is_quiescent() && involves_node(it));
-        let affected: Vec<GroupId> = affected.map(|(group, _)| *group).collect();
-        for group in affected {
+        for group in self.groups_where(|it| it.is_quiescent() && involves_node(it)) {
             let _open = self.with(group, Group::wake_group);
         }
     }
@@ -382,17 +388,13 @@ impl MultiRaft {
     /// Leaders with a member on it stay awake.
     pub fn node_down(&mut self, node: u64) {
         self.up.remove(&node);
-        let led_here = self.groups.iter().filter(|(_, it)| it.is_leader() && it.has_member(node));
-        let led_here: Vec<GroupId> = led_here.map(|(group, _)| *group).collect();
-        for group in led_here {
+        for group in self.groups_where(|it| it.is_leader() && it.has_member(node)) {
             let _open = self.with(group, |it| {
                 it.forget_receipt(node);
                 it.wake();
             });
         }
-        let led_there = self.groups.iter().filter(|(_, it)| !it.is_leader() && it.status().leader == Some(node));
-        let led_there: Vec<GroupId> = led_there.map(|(group, _)| *group).collect();
-        for group in led_there {
+        for group in self.groups_where(|it| !it.is_leader() && it.status().leader == Some(node)) {
             let _open = self.with(group, Group::leader_down);
         }
     }
