@@ -32,6 +32,9 @@ pub const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// Estimated size of a decoded element of a large request: a struct with a name.
 pub const ELEMENT_SIZE_BYTES: usize = 128;
 
+/// The topics or groups of one request that are served at once, if each serves a list of partitions concurrently.
+pub const NESTED_JOINS_AT_ONCE_MAX: usize = 16;
+
 /// Initial buffer for a frame of known length, sized for a typical Produce request. Its memory is untouched until data
 /// arrives.
 pub const FRAME_ROOM_BYTES: usize = 128 * 1024;

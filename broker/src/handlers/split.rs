@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use futures::FutureExt as _;
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, join_bounded};
 
 use super::topics;
 use crate::cores::Core;
@@ -54,10 +55,9 @@ where
     let parts = by_owner.into_iter().map(|(owner, items)| {
         context.core.on(owner, move |core| async move {
             let running = items.into_iter().map(|(slot, group, question)| {
-                let answer = execute(Rc::clone(&core), group, question);
-                async move { (slot, answer.await) }
+                execute(Rc::clone(&core), group, question).map(move |answer| (slot, answer))
             });
-            join_all(running).await
+            join_bounded(running).await
         })
     });
     for (slot, answer) in join_all(parts).await.into_iter().flatten().flatten() {

@@ -31,7 +31,7 @@ pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};
 pub use self::file::File;
 pub use self::histogram::Histogram;
-pub use self::join::join_all;
+pub use self::join::{join_all, join_at_most, join_bounded};
 pub use self::load::{Load, load};
 pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;

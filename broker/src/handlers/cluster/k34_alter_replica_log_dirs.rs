@@ -16,7 +16,7 @@ use thalweg_protocol::messages::alter_replica_log_dirs_response::{
 use thalweg_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, TopicName};
 use thalweg_protocol::{PartitionIndex, VersionRange};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use super::k35_describe_log_dirs::absolute;
 use crate::dispatch::Context;
@@ -43,7 +43,7 @@ pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest
         return answer(partitions.map(|(_, name, index)| (name, index, code)));
     }
     let moves = partitions.map(|(dir, name, index)| alter(&context, PathBuf::from(dir), name, index));
-    answer(join_all(moves).await)
+    answer(join_bounded(moves).await)
 }
 
 /// Groups the results by topic, in request order.

@@ -16,7 +16,7 @@ use thalweg_protocol::messages::offset_fetch_response::{
 };
 use thalweg_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
 use crate::dispatch::Context;
@@ -45,7 +45,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
             }
         }
     });
-    let mut answers = join_all(answers).await;
+    let mut answers = join_bounded(answers).await;
     let image = context.core.image();
     for (answer, refused) in answers.iter_mut().zip(refused).filter(|(answer, _)| answer.error_code == 0) {
         // A request for all topics omits those that the client may not describe.

@@ -6,7 +6,7 @@ use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::dispatch::Context;
 use crate::handlers::{groups, share};
@@ -15,7 +15,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 
 pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let results = request.groups_names.into_iter().map(|id| delete(&context, id));
-    DeleteGroupsResponse::default().with_results(join_all(results).await.into_iter().flatten().collect())
+    DeleteGroupsResponse::default().with_results(join_bounded(results).await.into_iter().flatten().collect())
 }
 
 async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {

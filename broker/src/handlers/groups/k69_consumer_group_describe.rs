@@ -13,7 +13,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -23,7 +23,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
     let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));
-    let mut described = join_all(described).await;
+    let mut described = join_bounded(described).await;
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);

@@ -8,7 +8,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -18,7 +18,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
     let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));
-    let mut described = join_all(described).await;
+    let mut described = join_bounded(described).await;
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);

@@ -3,10 +3,11 @@
 //! Behaviour: initializes or resets share-partitions. An existing share-partition rejects an older state epoch.
 
 use thalweg_coordinator::share::Ask;
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::initialize_share_group_state_response::{InitializeStateResult, PartitionResult};
 use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
 use crate::dispatch::Context;
@@ -31,7 +32,7 @@ pub(crate) async fn handle(
             let result = PartitionResult::default().with_partition(partition.partition);
             result.with_error_code(code).with_error_message(message)
         });
-        InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+        InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    InitializeShareGroupStateResponse::default().with_results(join_all(results).await)
+    InitializeShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
 }

@@ -5,11 +5,12 @@
 
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_response::{PartitionResult, ReadStateResult, StateBatch};
 use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
 use crate::dispatch::Context;
@@ -27,9 +28,9 @@ pub(crate) async fn handle(context: Context, request: ReadShareGroupStateRequest
             let kept = kept.and_then(|kept| kept.ok_or(ErrorCode::InvalidRequest));
             result(partition.partition, kept)
         });
-        ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+        ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    ReadShareGroupStateResponse::default().with_results(join_all(results).await)
+    ReadShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
 }
 
 fn result(index: i32, kept: Result<KeptState, ErrorCode>) -> PartitionResult {

@@ -7,11 +7,12 @@
 
 use thalweg_coordinator::share::partition::StateChange;
 use thalweg_coordinator::share::{Ask, partition as kept};
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::write_share_group_state_request::StateBatch;
 use thalweg_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use thalweg_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
 use crate::dispatch::Context;
@@ -35,9 +36,9 @@ pub(crate) async fn handle(context: Context, request: WriteShareGroupStateReques
             let result = PartitionResult::default().with_partition(partition.partition);
             result.with_error_code(code).with_error_message(message)
         });
-        WriteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+        WriteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    WriteShareGroupStateResponse::default().with_results(join_all(results).await)
+    WriteShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
 }
 
 fn batch(batch: &StateBatch) -> kept::StateBatch {

@@ -3,10 +3,11 @@
 //! Behaviour: deletes the state of share-partitions. A share-partition without state counts as deleted.
 
 use thalweg_coordinator::share::Ask;
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::delete_share_group_state_response::{DeleteStateResult, PartitionResult};
 use thalweg_protocol::messages::{DeleteShareGroupStateRequest, DeleteShareGroupStateResponse};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
 use crate::dispatch::Context;
@@ -24,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: DeleteShareGroupStateReque
             let result = PartitionResult::default().with_partition(partition.partition);
             result.with_error_code(code).with_error_message(message)
         });
-        DeleteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+        DeleteStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    DeleteShareGroupStateResponse::default().with_results(join_all(results).await)
+    DeleteShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
 }

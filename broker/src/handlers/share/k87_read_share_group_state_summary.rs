@@ -6,11 +6,12 @@
 //! - v1 the count of records after the start offset whose delivery is complete (KIP-1226)
 
 use thalweg_coordinator::share::partition::KeptState;
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_summary_response::{PartitionResult, ReadStateSummaryResult};
 use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
 use crate::dispatch::Context;
@@ -33,9 +34,9 @@ pub(crate) async fn handle(
             let kept = state::summary(&context, &request.group_id, of).await;
             result(partition.partition, kept)
         });
-        ReadStateSummaryResult::default().with_topic_id(topic.topic_id).with_partitions(join_all(partitions).await)
+        ReadStateSummaryResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    ReadShareGroupStateSummaryResponse::default().with_results(join_all(results).await)
+    ReadShareGroupStateSummaryResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
 }
 
 fn result(index: i32, kept: Result<Option<(KeptState, i32)>, ErrorCode>) -> PartitionResult {

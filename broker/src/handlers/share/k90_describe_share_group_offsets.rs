@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -17,7 +18,7 @@ use thalweg_protocol::messages::describe_share_group_offsets_response::{
 };
 use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_at_most;
 
 use super::session::TopicIndex;
 use crate::cluster::share::Kept;
@@ -47,7 +48,7 @@ pub(crate) async fn handle(
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let groups = request.groups.into_iter().map(|group| describe(&context, group));
-    DescribeShareGroupOffsetsResponse::default().with_groups(join_all(groups).await)
+    DescribeShareGroupOffsetsResponse::default().with_groups(join_at_most(NESTED_JOINS_AT_ONCE_MAX, groups).await)
 }
 
 async fn describe(

@@ -4,6 +4,7 @@
 //! group is created, so that its first member starts at the given offsets.
 
 use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_share_group_offsets_response::{
@@ -11,7 +12,7 @@ use thalweg_protocol::messages::alter_share_group_offsets_response::{
 };
 use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
 
 use crate::dispatch::Context;
@@ -33,11 +34,11 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
             let key = StateKey { group: request.group_id.0.clone(), topic, partition: partition.partition_index };
             alter(&context, key, partition.start_offset).await
         });
-        (topic, found.as_ref().ok().map(|found| found.id), join_all(results).await)
+        (topic, found.as_ref().ok().map(|found| found.id), join_bounded(results).await)
     });
     let mut responses = Vec::with_capacity(request.topics.len());
     let mut begun = Vec::new();
-    for (topic, id, results) in join_all(altered).await {
+    for (topic, id, results) in join_at_most(NESTED_JOINS_AT_ONCE_MAX, altered).await {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (partition, result) in topic.partitions.iter().zip(results) {
             let index = partition.partition_index;

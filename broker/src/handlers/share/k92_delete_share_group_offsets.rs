@@ -7,7 +7,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use super::k91_alter_share_group_offsets::check;
 use crate::dispatch::Context;
@@ -45,7 +45,7 @@ pub(crate) async fn handle(
             .with_topic_id(found.unwrap_or_default());
         answer.with_error_code(code.code()).with_error_message(message)
     });
-    response.with_responses(join_all(topics).await)
+    response.with_responses(join_bounded(topics).await)
 }
 
 /// The topic's id, if the group has state for the topic.

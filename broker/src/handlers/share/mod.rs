@@ -37,7 +37,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, TimestampMs};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{join_all, within};
+use thalweg_reactor::{join_all, join_bounded, within};
 
 use self::session::{Member, TopicIndex};
 use super::{coordinators, groups, topics};
@@ -114,7 +114,7 @@ pub async fn acknowledge(
             (partition, result.err().unwrap_or(ErrorCode::None))
         }
     });
-    join_all(answers).await
+    join_bounded(answers).await
 }
 
 async fn acknowledge_here(
@@ -357,5 +357,5 @@ pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
             end.await.ok().flatten().unwrap_or(-1)
         }
     });
-    join_all(ends).await
+    join_bounded(ends).await
 }

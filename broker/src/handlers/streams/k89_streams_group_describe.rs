@@ -11,7 +11,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_describe_response::DescribedGroup;
 use thalweg_protocol::messages::{GroupId, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -22,7 +22,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 pub(crate) async fn handle(context: Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
     let described = |id| describe(&context, id, request.include_topology_description);
     let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(described);
-    let mut described = join_all(described).await;
+    let mut described = join_bounded(described).await;
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);

@@ -19,7 +19,7 @@ use thalweg_protocol::messages::add_partitions_to_txn_response::{
 };
 use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
 use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::dispatch::Context;
 use crate::handlers::{topics, transactions};
@@ -40,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest)
         return AddPartitionsToTxnResponse::default().with_error_code(code.code());
     }
     let results = request.transactions.into_iter().map(|transaction| one(&context, transaction));
-    AddPartitionsToTxnResponse::default().with_results_by_transaction(join_all(results).await)
+    AddPartitionsToTxnResponse::default().with_results_by_transaction(join_bounded(results).await)
 }
 
 async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {

@@ -12,7 +12,7 @@ use thalweg_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
 };
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
 use crate::dispatch::Context;
@@ -22,7 +22,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let described = request.transactional_ids.into_iter().map(|id| one(&context, id));
-    DescribeTransactionsResponse::default().with_transaction_states(join_all(described).await)
+    DescribeTransactionsResponse::default().with_transaction_states(join_bounded(described).await)
 }
 
 async fn one(context: &Context, id: TransactionalId) -> TransactionState {
