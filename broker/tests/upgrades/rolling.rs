@@ -37,6 +37,10 @@ fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
             upgrade(cluster.node(node));
             let health = await_health(&cluster);
             assert_eq!(health.contains("versions differ"), node < 3 && old != new, "{health}");
+            if node == 1 {
+                // The older nodes do not know this setting. They must pass it on, and it takes effect after the upgrade.
+                Release::current().ok(cluster.get(1), "thalweg topic alter verified --set thalweg.write.caching=true");
+            }
             let expected = json!([1, 2, 3].map(|other| if other <= node { new } else { old }));
             for asked in [1, 3] {
                 eventually(|| Some(versions(&cluster, asked)).filter(|it| *it == expected).ok_or(health.clone()));
@@ -44,6 +48,9 @@ fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
         }
         let level = format!("the cluster is at level {}", KnownLevels::OURS.newest);
         cluster.nodes.iter().for_each(|node| node.await_log(&level));
+        let topic = Release::current().ok(cluster.get(3), "thalweg topic describe verified");
+        assert!(topic.contains("thalweg.write.caching"), "{topic}");
+        await_health(&cluster);
         verifier.verdict();
     });
 }
