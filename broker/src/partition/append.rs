@@ -12,10 +12,10 @@ use thalweg_storage::store::Urgency;
 
 use super::{Ack, Completion, Host, Partition, Role, WrittenAck};
 
-/// The wire value of acks=all.
-pub(super) const ALL: i16 = -1;
-/// acks=1: the leader alone.
-const LEADER: i16 = 1;
+/// The wire value of acks=all: the response waits for the commit.
+pub(crate) const ACKS_ALL: i16 = -1;
+/// The response waits for the leader's write only.
+pub(crate) const ACKS_LEADER: i16 = 1;
 
 /// One partition's part of a produce request.
 pub struct Sent<'a> {
@@ -41,7 +41,7 @@ pub enum Admitted {
 impl<'a> Sent<'a> {
     /// A client's batch with acks=all.
     pub const fn new(records: &'a Bytes) -> Self {
-        Self { records, acks: ALL, guard: None, checked: None, admitted: Admitted::FromClient }
+        Self { records, acks: ACKS_ALL, guard: None, checked: None, admitted: Admitted::FromClient }
     }
 }
 
@@ -81,7 +81,7 @@ impl Partition {
         }
         if self.verifications.is_forgotten(guard) {
             let why = "leadership changed during transaction verification";
-            return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, why));
+            return self.turn_away(records, now, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
         let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now)));
         let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now)) {
@@ -92,7 +92,7 @@ impl Partition {
         if !self.knows_producer(&valid.header) {
             if !core.has_room_for_producer() {
                 let why = "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
-                return self.turn_away(records, now, rejection(ErrorCode::ThrottlingQuotaExceeded, why));
+                return self.turn_away(records, now, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
             }
             let first_sequence = self.turned_away.first_sequence(&valid.header, now);
             claim.lowest_sequence = claim.lowest_sequence.into_iter().chain(first_sequence).min();
@@ -115,7 +115,11 @@ impl Partition {
         let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now);
         if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
-            return self.turn_away(records, now, rejection(ErrorCode::NotLeaderOrFollower, &error.to_string()));
+            return self.turn_away(
+                records,
+                now,
+                ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string()),
+            );
         }
         if valid.header.attributes.is_transactional() {
             self.verifications.end(valid.header.producer_id);
@@ -123,12 +127,12 @@ impl Partition {
         self.turned_away.forget(valid.header.producer_id);
         core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
-        if is_cached && acks != ALL {
+        if is_cached && acks != ACKS_ALL {
             let (sender, receiver) = oneshot::channel();
             let _ = sender.send(Ok(()));
             return Produced::Pending(appended, receiver);
         }
-        if acks == LEADER {
+        if acks == ACKS_LEADER {
             return Produced::Pending(appended, self.await_written());
         }
         let end = self.log.borrow().next_offset();
@@ -151,7 +155,7 @@ impl Partition {
 
     /// The reason why this leader currently rejects writes with acks=all or lets them time out, if it does.
     pub fn refusal(&self, core: &impl Host) -> Option<String> {
-        let rejection = self.leads().then(|| self.check_writable(core, ALL))?.err();
+        let rejection = self.leads().then(|| self.check_writable(core, ACKS_ALL))?.err();
         rejection.map(|rejection| rejection.message).or_else(|| self.replication.timeout_reason().map(str::to_owned))
     }
 
@@ -161,18 +165,27 @@ impl Partition {
         // safe: the log is complete, and a batch commits only after that entry. Rejecting writes until then could
         // reject a new producer's first batch and accept its pipelined second one.
         if !self.leads() {
-            return Err(rejection(ErrorCode::NotLeaderOrFollower, "this replica does not lead the partition"));
+            return Err(ProduceRejection::new(
+                ErrorCode::NotLeaderOrFollower,
+                "this replica does not lead the partition",
+            ));
         }
         let in_sync = self.replication.available;
-        if acks == ALL && self.config.min_insync_replicas > in_sync {
+        if acks == ACKS_ALL && self.config.min_insync_replicas > in_sync {
             let message = format!("{in_sync} replica(s) in sync cannot satisfy min.insync.replicas");
-            return Err(rejection(ErrorCode::NotEnoughReplicas, &message));
+            return Err(ProduceRejection::new(ErrorCode::NotEnoughReplicas, message));
         }
         if self.log.borrow().is_unwritable() {
-            return Err(rejection(ErrorCode::KafkaStorageError, "this replica is damaged and rejects writes"));
+            return Err(ProduceRejection::new(
+                ErrorCode::KafkaStorageError,
+                "this replica is damaged and rejects writes",
+            ));
         }
         if core.store().is_disk_full() {
-            return Err(rejection(ErrorCode::KafkaStorageError, "the disk is full; free space or lower retention"));
+            return Err(ProduceRejection::new(
+                ErrorCode::KafkaStorageError,
+                "the disk is full; free space or lower retention",
+            ));
         }
         Ok(())
     }
@@ -180,10 +193,12 @@ impl Partition {
     fn check_memory(&self, core: &impl Host, admitted: Admitted) -> Result<(), ProduceRejection> {
         if core.store().is_stalled(&self.log.borrow()) {
             let why = "the followers have stopped acknowledging, and the leader has no memory for more records";
-            return Err(rejection(ErrorCode::NotEnoughReplicas, why));
+            return Err(ProduceRejection::new(ErrorCode::NotEnoughReplicas, why));
         }
         match admitted {
-            Admitted::Never => Err(rejection(ErrorCode::RequestTimedOut, "the leader has no memory for more records")),
+            Admitted::Never => {
+                Err(ProduceRejection::new(ErrorCode::RequestTimedOut, "the leader has no memory for more records"))
+            }
             Admitted::FromClient | Admitted::FromBroker => Ok(()),
         }
     }
@@ -270,7 +285,7 @@ impl Partition {
     /// As [`Self::await_commit`], for a client's batch that ends at `end`.
     fn await_acks(&mut self, acks: i16, end: KafkaOffset) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let index = self.log.borrow().last_index();
-        self.await_commit(end, (acks == ALL).then_some(index))
+        self.await_commit(end, (acks == ACKS_ALL).then_some(index))
     }
 
     /// A duplicate batch gets its original result once it is committed. acks=1 also waits for the commit, because the
@@ -295,9 +310,5 @@ fn explain(code: ErrorCode) -> &'static str {
 }
 
 fn reject(code: ErrorCode, message: &str) -> Produced {
-    Produced::Rejected(rejection(code, message))
-}
-
-fn rejection(code: ErrorCode, message: &str) -> ProduceRejection {
-    ProduceRejection { code, message: message.to_owned(), record_errors: Vec::new() }
+    Produced::Rejected(ProduceRejection::new(code, message))
 }

@@ -56,7 +56,7 @@ impl Partition {
     /// Whether a client's batch may be acknowledged before it is durable.
     pub(super) fn may_cache(&self, core: &impl Host, header: &BatchHeader, now: TimestampMs) -> bool {
         // Nodes before cluster level 5 know no receipts.
-        if !self.config.write_caching || header.attributes.is_transactional() || !core.store().allows_checksums() {
+        if !self.config.write_caching || header.attributes.is_transactional() || !core.store().has_level_5() {
             return false;
         }
         let log = self.log.borrow();

@@ -27,6 +27,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub(crate) use append::{ACKS_ALL, ACKS_LEADER};
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub use followers::Moment;
 use futures::channel::oneshot;

@@ -8,7 +8,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, Marker, control};
 use thalweg_protocol::transaction::EndRequest;
 
-use super::append::ALL;
+use super::ACKS_ALL;
 use super::verification::Beginning;
 use super::{Host, Partition};
 
@@ -31,7 +31,7 @@ impl Partition {
         marker: Marker,
         now: TimestampMs,
     ) -> Result<oneshot::Receiver<Result<(), ErrorCode>>, ErrorCode> {
-        self.check_writable(core, ALL).map_err(|rejection| rejection.code)?;
+        self.check_writable(core, ACKS_ALL).map_err(|rejection| rejection.code)?;
         self.log.borrow().producers().check_end(end)?;
         let batch = control::marker_batch(marker, end.coordinator_epoch, end.producer, end.epoch, now);
         // One small record fits any batch.
@@ -48,7 +48,7 @@ impl Partition {
         batch: &Bytes,
         guard: Option<Guard>,
     ) -> Result<oneshot::Receiver<Result<(), ErrorCode>>, ErrorCode> {
-        self.check_writable(core, ALL).map_err(|rejection| rejection.code)?;
+        self.check_writable(core, ACKS_ALL).map_err(|rejection| rejection.code)?;
         if self.verifications.is_forgotten(guard) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }

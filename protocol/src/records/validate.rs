@@ -92,7 +92,8 @@ pub struct ProduceRejection {
 }
 
 impl ProduceRejection {
-    fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+    /// A rejection of the whole batch.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), record_errors: Vec::new() }
     }
 }

@@ -18,7 +18,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_reactor::{AlignedBuffer, File, sleep, unblock};
 
 use super::meter::{DriveMeter, Operation};
-use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, blocking};
+use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
 
 /// The largest read in one submission; longer ones are several.
 const READ_SIZE_MAX_BYTES: usize = 4 << 20;
@@ -99,7 +99,7 @@ impl Disk for DirectDisk {
     }
 
     fn allocate(&self, len: usize) -> DmaBuffer {
-        DmaBuffer { inner: Inner::Aligned(AlignedBuffer::for_writing(len)) }
+        aligned(len)
     }
 
     fn space<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<DiskSpace>> {
@@ -114,6 +114,10 @@ impl Disk for DirectDisk {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
+}
+
+fn aligned(len: usize) -> DmaBuffer {
+    DmaBuffer { inner: Inner::Aligned(AlignedBuffer::for_writing(len)) }
 }
 
 fn on_path<T: Send + 'static>(
@@ -164,19 +168,24 @@ impl DirectFile {
 
 impl DiskFile for DirectFile {
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
-        if self.write == Operation::DurableWrite {
-            return self.write_urgently(position, buffer);
-        }
         async move {
-            let _permit = self.meter.queue.admit_background(buffer.len()).await;
+            let queue = &self.meter.queue;
+            let _turn = match self.write {
+                // The write-ahead log has its own bound, and waits for no other write.
+                Operation::DurableWrite => queue.begin_urgent(),
+                _ => queue.admit(buffer.len(), Priority::Background).await,
+            };
             self.write_metered(position, buffer).await
         }
         .boxed_local()
     }
 
-    fn write_urgently(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
+    fn write_parts(&self, position: u64, parts: Vec<Bytes>, priority: Priority) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
-            let _urgent = self.meter.queue.begin_urgent();
+            let len = padded_len(&parts);
+            let _turn = self.meter.queue.admit(len, priority).await;
+            let buffer = aligned(len).filled_with(&parts);
+            drop(parts);
             self.write_metered(position, buffer).await
         }
         .boxed_local()

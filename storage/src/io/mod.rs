@@ -89,9 +89,10 @@ pub enum PlantedBug {
 pub trait DiskFile {
     /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
-    /// Like [`Self::write_at`], for a write that a producer waits for. It does not queue behind background writes.
-    fn write_urgently(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
-        self.write_at(position, buffer)
+    /// Writes `parts`, padded with zeros to whole blocks. They are copied only when the drive's queue admits the write,
+    /// so a write that waits takes no memory.
+    fn write_parts(&self, position: u64, parts: Vec<Bytes>, _: Priority) -> LocalBoxFuture<'_, io::Result<()>> {
+        self.write_at(position, DmaBuffer::heap(padded_len(&parts)).filled_with(&parts))
     }
     /// Grows the file to at least `len` bytes with allocated space, which reads as zeros.
     fn allocate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>>;
@@ -103,6 +104,18 @@ pub trait DiskFile {
     /// so they could overwrite later writes. The file must have no other writer meanwhile.
     fn await_earlier_writes(&self) -> LocalBoxFuture<'_, io::Result<()>>;
     fn len(&self) -> LocalBoxFuture<'_, io::Result<u64>>;
+}
+
+/// A write's class in its drive's queue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Priority {
+    /// A producer waits for it.
+    Urgent,
+    Background,
+}
+
+fn padded_len(parts: &[Bytes]) -> usize {
+    parts.iter().map(Bytes::len).sum::<usize>().next_multiple_of(BLOCK_SIZE_BYTES)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -126,6 +139,18 @@ impl DmaBuffer {
     /// A heap buffer, for disks that need no alignment. It holds a non-zero pattern, to expose code that expects zeros.
     pub(crate) fn heap(len: usize) -> Self {
         Self { inner: Inner::Heap(vec![0xa5; len]) }
+    }
+
+    /// Copies `parts` to the start, and zeroes the rest.
+    fn filled_with(mut self, parts: &[Bytes]) -> Self {
+        let mut rest = self.as_mut_slice();
+        for part in parts {
+            let target;
+            (target, rest) = rest.split_at_mut(part.len());
+            target.copy_from_slice(part);
+        }
+        rest.fill(0);
+        self
     }
 
     pub fn len(&self) -> usize {

@@ -9,7 +9,7 @@ use thalweg_protocol::TimestampMs;
 
 use super::damage::Damages;
 use super::index::cache::IndexCache;
-use super::read::cache::{ReadCache, Window};
+use super::read::cache::{GROWTH_STEP_BYTES, ReadCache, Window};
 use super::read::flushes::{Flush, Flushes};
 use super::segment::files::FileCache;
 use crate::error::StorageError;
@@ -105,8 +105,8 @@ pub(crate) struct CoreShared {
     pub(crate) move_rate: Cell<f64>,
     disk_full: Cell<bool>,
     pub(crate) damages: Damages,
-    /// Whether states are encoded with the checksums of their segments.
-    pub(crate) writes_checksums: Cell<bool>,
+    /// Whether the cluster has level 5. States are then encoded with the checksums of their segments.
+    pub(crate) has_level_5: Cell<bool>,
     /// The first failure after which this core's files can no longer be assumed durable.
     failure: RefCell<Option<StorageError>>,
 }
@@ -155,7 +155,7 @@ impl CoreShared {
             move_rate: Cell::new(f64::MAX),
             disk_full: Cell::new(false),
             damages: Damages::default(),
-            writes_checksums: Cell::new(false),
+            has_level_5: Cell::new(false),
             failure: RefCell::default(),
             disk,
         })
@@ -218,6 +218,7 @@ impl CoreShared {
         self.evictable.borrow_mut().push((group, index));
         self.changed.raise();
         self.flushes.push(Flush { group, index, at: self.windows.last_use() });
+        self.grow_cache_if_full();
         self.eviction_wanted.raise();
     }
 
@@ -231,12 +232,24 @@ impl CoreShared {
     }
 
     pub(crate) fn is_above_cache_budgets(&self) -> bool {
-        let budgets = self.limits.tail_cache_bytes.saturating_add(self.limits.read_cache_bytes);
+        let budgets = self.limits.tail_cache_bytes.saturating_add(self.windows.capacity_bytes());
         self.tail_bytes() + self.windows.used_bytes() > budgets
     }
 
+    /// The part of the read cache that holds entries of tails.
+    fn lent_bytes(&self) -> usize {
+        self.tail_bytes().saturating_sub(self.limits.tail_cache_bytes)
+    }
+
+    fn grow_cache_if_full(&self) {
+        if self.lent_bytes() + self.windows.used_bytes() + GROWTH_STEP_BYTES > self.windows.capacity_bytes() {
+            self.windows.grow(self.disk.wall_clock());
+        }
+    }
+
     pub(super) fn keep_window(&self, window: Window) {
-        self.windows.put(window, self.tail_bytes().saturating_sub(self.limits.tail_cache_bytes));
+        self.grow_cache_if_full();
+        self.windows.put(window, self.lent_bytes());
         if self.is_above_cache_budgets() {
             self.eviction_wanted.raise();
         }

@@ -27,13 +27,13 @@ const LOGS_PER_TURN: usize = 16;
 impl Store {
     /// Lets checkpoints, install records and shipments include the checksums of segments, and allows direct appends.
     /// Releases before cluster level 5 can read neither.
-    pub fn allow_checksums(&self) {
-        self.inner.shared.writes_checksums.set(true);
+    pub fn raise_to_level_5(&self) {
+        self.inner.shared.has_level_5.set(true);
     }
 
-    /// Whether [`Self::allow_checksums`] was called, in this process or an earlier one. The cluster then has level 5.
-    pub fn allows_checksums(&self) -> bool {
-        self.inner.shared.writes_checksums.get()
+    /// Whether [`Self::raise_to_level_5`] was called, in this process or an earlier one.
+    pub fn has_level_5(&self) -> bool {
+        self.inner.shared.has_level_5.get()
     }
 
     /// Flushes what is committed, makes it durable, writes the checkpoint and frees the write-ahead log.
@@ -80,7 +80,7 @@ impl Inner {
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
         let Draft { mut file, swaps } = draft.into_inner();
         // Parked logs are already encoded.
-        if self.shared.writes_checksums.get() {
+        if self.shared.has_level_5.get() {
             file.raise_version(WITH_CHECKSUMS);
         }
         let file = file.finish();

@@ -88,7 +88,7 @@ pub(super) fn decode(
     let damaged = unreadable(path);
     let (head, version, mut reader) = decode_head(file).map_err(damaged)?;
     if version >= WITH_CHECKSUMS {
-        shared.writes_checksums.set(true);
+        shared.has_level_5.set(true);
     }
     let mut logs = Vec::with_capacity(head.groups.min(1 << 20) as usize);
     for _ in 0..head.groups {

@@ -57,7 +57,7 @@ impl Inner {
             DirectAppends::OnAnyDrive => true,
         };
         // Releases before cluster level 5 cannot read unconfirmed references.
-        let is_readable = self.shared.writes_checksums.get();
+        let is_readable = self.shared.has_level_5.get();
         // If checkpoints fall behind, batches must fill the write-ahead log, which slows the producers.
         let is_covered_soon = self.direct.uncovered_bytes() < self.wal.capacity_bytes();
         is_allowed && is_readable && is_covered_soon && log.takes_direct_appends()

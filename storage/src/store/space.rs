@@ -5,7 +5,7 @@ use std::path::Path;
 
 use thalweg_protocol::TimestampMs;
 
-use super::move_log::FUTURE_SUFFIX;
+use super::move_log::UnfinishedMove;
 use super::open::after;
 use super::{Inner, MoveAsked, Store};
 use crate::error::StorageError;
@@ -88,7 +88,7 @@ impl Inner {
     /// Whether any core is moving a replica to `log_dir`.
     async fn receives_a_replica(&self, log_dir: &Path) -> Result<bool, StorageError> {
         let names = self.shared.disk.read_dir(log_dir).await.map_err(StorageError::io("list", log_dir))?;
-        Ok(names.iter().any(|name| name.to_str().is_some_and(|name| name.ends_with(FUTURE_SUFFIX))))
+        Ok(names.iter().any(|name| name.to_str().and_then(|name| UnfinishedMove::parse(log_dir, name)).is_some()))
     }
 
     /// The space still needed to zero the write-ahead log's files and to flush the accepted entries.

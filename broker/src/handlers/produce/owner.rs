@@ -15,12 +15,8 @@ use thalweg_reactor::{spawn, within};
 use super::k00_produce::Item;
 use super::timing::{Stopwatch, Timing};
 use crate::cores::Core;
-use crate::partition::{Admitted, Appended, Completion, Produced, Sent};
+use crate::partition::{ACKS_ALL, ACKS_LEADER, Admitted, Appended, Completion, Produced, Sent};
 
-/// The response waits for the commit.
-const ACKS_ALL: i16 = -1;
-/// The response waits for the leader's write only.
-const ACKS_LEADER: i16 = 1;
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
 
@@ -142,5 +138,5 @@ async fn committed(mut commit: oneshot::Receiver<Result<(), ErrorCode>>, deadlin
 }
 
 fn rejection(code: ErrorCode) -> ProduceRejection {
-    ProduceRejection { code, message: code.to_string(), record_errors: Vec::new() }
+    ProduceRejection::new(code, code.to_string())
 }

@@ -58,7 +58,7 @@ pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
     host.replicas().level.set(Some(image.level));
     if image.level >= ClusterLevel::INCARNATIONS {
         host.store().replicate_log_starts();
-        host.store().allow_checksums();
+        host.store().raise_to_level_5();
     }
     host.replicas().reconciler.borrow_mut().plan(image, host)
 }

@@ -93,7 +93,7 @@ impl Output {
     }
 
     async fn write(&mut self) -> Result<(), StorageError> {
-        let mut staged = self.written.stage(self.shared.disk.as_ref(), &std::mem::take(&mut self.parts));
+        let mut staged = self.written.stage(&std::mem::take(&mut self.parts));
         self.parts_bytes = 0;
         let path = place(&self.segment, &self.dir, FileKind::Log);
         staged.write(&self.file).await.map_err(StorageError::io("write", &path))?;
@@ -105,7 +105,7 @@ impl Output {
     pub(in crate::log) async fn finish(mut self) -> Result<Segment, StorageError> {
         self.write().await?;
         let path = place(&self.segment, &self.dir, FileKind::Log);
-        let mut staged = self.written.stage_fragment(self.shared.disk.as_ref());
+        let mut staged = self.written.stage_fragment();
         staged.write(&self.file).await.map_err(StorageError::io("write", &path))?;
         self.file.fdatasync().await.map_err(StorageError::sync(&path))?;
         self.segment.content.index_time(self.segment.base_offset, &mut self.indexes);

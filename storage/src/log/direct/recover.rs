@@ -13,7 +13,7 @@ use thalweg_protocol::records::{BatchHeader, BatchView};
 
 use super::{Ahead, whole_blocks};
 use crate::error::StorageError;
-use crate::io::{BLOCK_SIZE_BYTES, DiskFile, PlantedBug};
+use crate::io::{BLOCK_SIZE_BYTES, DiskFile, PlantedBug, Priority};
 use crate::log::{FileKind, LogRef, PartitionLog, file_path};
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::BatchReference;
@@ -137,11 +137,7 @@ async fn write_back(log: &LogRef, span: &[BatchReference]) -> Result<(), Storage
     let position = whole_blocks(range.start);
     let len = ((range.end - position) as usize).next_multiple_of(BLOCK_SIZE_BYTES);
     let found = file.read_at(position, len).await.map_err(StorageError::io("read", &path))?;
-    let mut buffer = log.borrow().shared.disk.allocate(len);
-    let (blocks, padding) = buffer.as_mut_slice().split_at_mut(found.len());
-    blocks.copy_from_slice(&found);
-    padding.fill(0);
-    file.write_urgently(position, buffer).await.map_err(StorageError::io("write", &path))?;
+    file.write_parts(position, vec![found], Priority::Urgent).await.map_err(StorageError::io("write", &path))?;
     file.fdatasync().await.map_err(StorageError::sync(&path))
 }
 

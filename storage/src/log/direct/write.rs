@@ -9,7 +9,7 @@ use thalweg_protocol::KafkaOffset;
 
 use super::{Ahead, Waiter, whole_blocks};
 use crate::error::StorageError;
-use crate::io::DiskFile;
+use crate::io::{DiskFile, Priority};
 use crate::log::flush::{file_for_writing, sync_files, write_staged};
 use crate::log::segment::block_tail::Staged;
 use crate::log::{FileKind, LogRef, PartitionLog};
@@ -144,7 +144,7 @@ impl PartitionLog {
             );
         }
         let mut staged = (referenced_bytes > 0).then(|| layout.stage_log(self))?;
-        staged.is_urgent = true;
+        staged.priority = Priority::Urgent;
         Some(Plan { segment, staged, records, ahead, referenced_bytes })
     }
 }

@@ -76,13 +76,13 @@ impl Layout {
     /// Stages the blocks that are not yet in the `.log` file.
     pub(in crate::log) fn stage_log(&self, log: &PartitionLog) -> Staged {
         let present_bytes = log.direct.file_bytes(self.base_offset());
-        self.file(FileKind::Log).stage_after(log.shared.disk.as_ref(), &self.parts, present_bytes)
+        self.file(FileKind::Log).stage_after(&self.parts, present_bytes)
     }
 
     /// The writes of all files, in the order of [`FileKind::ALL`].
     pub(super) fn stage(&mut self, log: &PartitionLog) -> [Staged; FileKind::ALL.len()] {
         let IndexEntries { offsets, times, aborted } = std::mem::take(&mut self.indexes);
-        let index = |kind, entries: Vec<u8>| self.file(kind).stage(log.shared.disk.as_ref(), &[entries.into()]);
+        let index = |kind, entries: Vec<u8>| self.file(kind).stage(&[entries.into()]);
         [
             self.stage_log(log),
             index(FileKind::OffsetIndex, offsets),

@@ -39,7 +39,7 @@ async fn index_newest_timestamp(log: &LogRef) -> Result<(), StorageError> {
         let Some(active) = &segment.active else { return Ok(()) };
         let (mut content, mut entries) = (segment.content.clone(), IndexEntries::default());
         content.index_time(segment.base_offset, &mut entries);
-        (active.file(FileKind::TimeIndex).stage(log.shared.disk.as_ref(), &[Bytes::from(entries.times)]), content)
+        (active.file(FileKind::TimeIndex).stage(&[Bytes::from(entries.times)]), content)
     };
     if staged.needs_file() {
         let file = file_for_writing(log, FileKind::TimeIndex).await?;
@@ -58,7 +58,7 @@ async fn index_newest_timestamp(log: &LogRef) -> Result<(), StorageError> {
 impl PartitionLog {
     fn stage_fragment(&self, kind: FileKind) -> Option<crate::log::segment::block_tail::Staged> {
         let active = self.active_segment()?.active.as_ref()?;
-        let staged = active.file(kind).stage_fragment(self.shared.disk.as_ref());
+        let staged = active.file(kind).stage_fragment();
         // Direct appends of replaced entries may have made the file longer.
         (staged.needs_file() || kind == FileKind::Log).then_some(staged)
     }

@@ -2,23 +2,28 @@
 //!
 //! Direct I/O bypasses the page cache, so without this cache every repeated read would go to the drive.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::loads::Loads;
 use super::rules::Gaps;
 use crate::io::BLOCK_SIZE_BYTES;
 use crate::types::GroupId;
 
-/// Windows take the budget divided by this back from the tails. With more, a reader that starts before the tails would
+/// Windows take the capacity divided by this back from the tails. With more, a reader that starts before the tails would
 /// evict each of their entries just before it gets there.
 const RECLAIMED_SHARE: usize = 4;
-/// Unused read-aheads may fill the budget divided by this. Tails evict no window from that share.
+/// Unused read-aheads may fill the capacity divided by this. Tails evict no window from that share.
 const AHEAD_SHARE: usize = 8;
+/// The cache starts with this part of its budget, and grows by a step at a time while it is full. The first touch of a
+/// page can cost a virtual machine more than all other work on its bytes.
+const START_BYTES: usize = 64 << 20;
+pub(in crate::log) const GROWTH_STEP_BYTES: usize = 2 << 20;
+const GROWTH_INTERVAL_MS: u64 = 200;
 /// The limit on remembered sizes of large batches.
 const LARGE_BATCHES_MAX: usize = 1024;
 
@@ -81,6 +86,9 @@ impl Window {
 /// The windows of one core, within a budget. The least recently used window is evicted first.
 pub(crate) struct ReadCache {
     budget_bytes: usize,
+    /// The part of the budget that the cache has grown to.
+    capacity_bytes: Cell<usize>,
+    grown_at: Cell<TimestampMs>,
     held: RefCell<Held>,
     pub(super) loads: Loads,
     /// The sizes of batches that a read left unread for lack of memory, by the offset that it wanted.
@@ -105,7 +113,26 @@ pub(crate) type Use = u64;
 
 impl ReadCache {
     pub(in crate::log) fn new(budget_bytes: usize) -> Self {
-        Self { budget_bytes, held: RefCell::default(), loads: Loads::default(), large_batches: RefCell::default() }
+        Self {
+            budget_bytes,
+            capacity_bytes: Cell::new(budget_bytes.min(START_BYTES)),
+            grown_at: Cell::new(TimestampMs::NONE),
+            held: RefCell::default(),
+            loads: Loads::default(),
+            large_batches: RefCell::default(),
+        }
+    }
+
+    pub(in crate::log) fn capacity_bytes(&self) -> usize {
+        self.capacity_bytes.get()
+    }
+
+    /// Adds a step to the capacity, unless the last one is too recent.
+    pub(in crate::log) fn grow(&self, now: TimestampMs) {
+        if now.0.abs_diff(self.grown_at.get().0) >= GROWTH_INTERVAL_MS {
+            self.grown_at.set(now);
+            self.capacity_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes));
+        }
     }
 
     /// The memory of the windows, including those that are being read ahead.
@@ -119,7 +146,7 @@ impl ReadCache {
 
     /// The memory left for read-aheads in flight.
     pub(super) fn room_ahead(&self) -> usize {
-        (self.budget_bytes / AHEAD_SHARE).saturating_sub(self.held.borrow().ahead_bytes)
+        (self.capacity_bytes() / AHEAD_SHARE).saturating_sub(self.held.borrow().ahead_bytes)
     }
 
     pub(in crate::log) fn covering(&self, group: GroupId, offset: KafkaOffset) -> Option<Window> {
@@ -142,16 +169,16 @@ impl ReadCache {
         self.held.borrow().last_from(group, offset, |window| window.up_to == offset).is_some()
     }
 
-    /// Adds a window. `lent_bytes` of the budget hold entries of tails.
+    /// Adds a window. `lent_bytes` of the capacity hold entries of tails.
     pub(in crate::log) fn put(&self, window: Window, lent_bytes: usize) {
         self.large_batches.borrow_mut().remove(&window.key());
         self.held.borrow_mut().insert(window);
         self.trim(lent_bytes);
     }
 
-    /// Evicts windows above the budget, except the newest one.
+    /// Evicts windows above the capacity, except the newest one.
     pub(crate) fn trim(&self, lent_bytes: usize) {
-        let limit = self.budget_bytes.saturating_sub(lent_bytes).max(self.budget_bytes / RECLAIMED_SHARE);
+        let limit = self.capacity_bytes().saturating_sub(lent_bytes).max(self.capacity_bytes() / RECLAIMED_SHARE);
         let mut held = self.held.borrow_mut();
         while held.total_bytes + self.loads.ahead_bytes() > limit && held.windows.len() > 1 {
             let Some((_, oldest)) = held.by_use.pop_first() else { break };
@@ -163,7 +190,9 @@ impl ReadCache {
     pub(crate) fn evict_unused_since(&self, since: Use) -> bool {
         let mut held = self.held.borrow_mut();
         let oldest = held.by_use.first_key_value().filter(|(used, _)| **used <= since).map(|(_, key)| *key);
-        let Some(oldest) = oldest.filter(|_| held.total_bytes > self.budget_bytes / AHEAD_SHARE) else { return false };
+        let Some(oldest) = oldest.filter(|_| held.total_bytes > self.capacity_bytes() / AHEAD_SHARE) else {
+            return false;
+        };
         held.remove(oldest);
         true
     }
@@ -288,6 +317,18 @@ mod tests {
         assert_eq!((cache.total_bytes(), covers(&cache, 1, 55)), (1000, Some(50)), "alone, however large");
         cache.put(window(1, 60, 70, 1), 0);
         assert_eq!(cache.total_bytes(), 1);
+    }
+
+    #[test]
+    fn the_capacity_grows_by_steps_up_to_the_budget() {
+        let cache = ReadCache::new(START_BYTES + 5 * GROWTH_STEP_BYTES / 2);
+        let halves_after = |ms: i64| {
+            cache.grow(TimestampMs(ms));
+            (cache.capacity_bytes() - START_BYTES) * 2 / GROWTH_STEP_BYTES
+        };
+        assert_eq!([9000, 9199].map(halves_after), [2, 2]);
+        assert_eq!(halves_after(1000), 4, "a clock that is set back does not stop the growth");
+        assert_eq!([60_000, 70_000].map(halves_after), [5, 5]);
     }
 
     #[test]

@@ -223,10 +223,10 @@ async fn write_blocks(
     content: Bytes,
 ) -> Result<(), StorageError> {
     let (shared, path) = (Rc::clone(&log.borrow().shared), &view.place.path);
-    let mut whole = BlockTail { written: position, fragment: Bytes::new() }.stage(shared.disk.as_ref(), &[content]);
+    let mut whole = BlockTail { written: position, fragment: Bytes::new() }.stage(&[content]);
     whole.write(file).await.map_err(StorageError::io("write", path))?;
     if !whole.next.fragment.is_empty() {
-        whole.next.stage_fragment(shared.disk.as_ref()).write(file).await.map_err(StorageError::io("write", path))?;
+        whole.next.stage_fragment().write(file).await.map_err(StorageError::io("write", path))?;
     }
     file.fdatasync().await.map_err(StorageError::sync(path)).inspect_err(|error| shared.fail(error))
 }

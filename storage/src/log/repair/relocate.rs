@@ -103,11 +103,11 @@ async fn salvage(shared: &CoreShared, view: &SegmentView, to: &Path) -> Result<(
             Err(_) => Vec::new(),
         };
         bytes.resize(len, 0);
-        let mut staged = tail.stage(shared.disk.as_ref(), &[bytes.into()]);
+        let mut staged = tail.stage(&[bytes.into()]);
         staged.write(&file).await.map_err(StorageError::io("write", to))?;
         tail = staged.next;
         yield_now().await;
     }
-    tail.stage_fragment(shared.disk.as_ref()).write(&file).await.map_err(StorageError::io("write", to))?;
+    tail.stage_fragment().write(&file).await.map_err(StorageError::io("write", to))?;
     file.fdatasync().await.map_err(StorageError::sync(to))
 }

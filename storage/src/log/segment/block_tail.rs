@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::future::join_all;
 
-use crate::io::{BLOCK_SIZE_BYTES, Disk, DiskFile, DmaBuffer};
+use crate::io::{BLOCK_SIZE_BYTES, DiskFile, Priority};
 
 /// The largest single write, in bytes.
 const WRITE_SIZE_MAX_BYTES: usize = 1 << 20;
@@ -26,12 +26,12 @@ pub(crate) struct BlockTail {
 
 /// Writes that take a file from one [`BlockTail`] to the next.
 pub(in crate::log) struct Staged {
-    writes: Vec<(u64, DmaBuffer)>,
+    /// The position and the bytes of each write.
+    writes: Vec<(u64, Vec<Bytes>)>,
     pub(in crate::log) next: BlockTail,
     /// The exact length that the file gets after the writes, when the last block was padded.
     truncate_to: Option<u64>,
-    /// A producer waits for the writes.
-    pub(in crate::log) is_urgent: bool,
+    pub(in crate::log) priority: Priority,
 }
 
 impl BlockTail {
@@ -41,27 +41,31 @@ impl BlockTail {
     }
 
     /// Stages an append of `parts`: whole blocks become writes, and the remainder becomes the fragment.
-    pub(in crate::log) fn stage(&self, disk: &dyn Disk, parts: &[Bytes]) -> Staged {
-        self.stage_after(disk, parts, 0)
+    pub(in crate::log) fn stage(&self, parts: &[Bytes]) -> Staged {
+        self.stage_after(parts, 0)
     }
 
     /// Like [`Self::stage`], but skips the file's first `present_bytes`, which are already written.
-    pub(in crate::log) fn stage_after(&self, disk: &dyn Disk, parts: &[Bytes], present_bytes: u64) -> Staged {
+    pub(in crate::log) fn stage_after(&self, parts: &[Bytes], present_bytes: u64) -> Staged {
         let total = self.fragment.len() + parts.iter().map(Bytes::len).sum::<usize>();
         let whole = total - total % BLOCK_SIZE_BYTES;
         let mut source = Source { parts: std::iter::once(&self.fragment).chain(parts).cloned().collect() };
         let skipped = present_bytes.saturating_sub(self.written).min(whole as u64);
         source.skip(skipped as usize);
-        let writes = buffers(disk, self.written + skipped, whole - skipped as usize, &mut source);
+        let writes = source.split_writes(self.written + skipped, whole - skipped as usize);
         let written = self.written + whole as u64;
-        Staged { writes, next: BlockTail { written, fragment: source.rest() }, truncate_to: None, is_urgent: false }
+        Staged {
+            writes,
+            next: BlockTail { written, fragment: source.rest() },
+            truncate_to: None,
+            priority: Priority::Background,
+        }
     }
 
     /// Stages the fragment as a padded block, followed by a truncation to the exact length.
-    pub(in crate::log) fn stage_fragment(&self, disk: &dyn Disk) -> Staged {
-        let mut source = Source { parts: [self.fragment.clone()].into() };
-        let writes = buffers(disk, self.written, self.fragment.len().next_multiple_of(BLOCK_SIZE_BYTES), &mut source);
-        Staged { writes, next: self.clone(), truncate_to: Some(self.len()), is_urgent: false }
+    pub(in crate::log) fn stage_fragment(&self) -> Staged {
+        let writes = Source { parts: [self.fragment.clone()].into() }.split_writes(self.written, self.fragment.len());
+        Staged { writes, next: self.clone(), truncate_to: Some(self.len()), priority: Priority::Background }
     }
 }
 
@@ -73,10 +77,7 @@ impl Staged {
     /// Issues all writes concurrently.
     pub(in crate::log) async fn write(&mut self, file: &Rc<dyn DiskFile>) -> io::Result<()> {
         let writes = std::mem::take(&mut self.writes);
-        let write = |(position, buffer)| match self.is_urgent {
-            true => file.write_urgently(position, buffer),
-            false => file.write_at(position, buffer),
-        };
+        let write = |(position, parts)| file.write_parts(position, parts, self.priority);
         // Await every write even if one fails: an abandoned write could overwrite a later one.
         let written = join_all(writes.into_iter().map(write)).await;
         written.into_iter().collect::<io::Result<()>>()?;
@@ -85,18 +86,6 @@ impl Staged {
             None => Ok(()),
         }
     }
-}
-
-/// Aligned buffers with the next `len` bytes of `source`, padded with zeros.
-fn buffers(disk: &dyn Disk, position: u64, len: usize, source: &mut Source) -> Vec<(u64, DmaBuffer)> {
-    debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");
-    let starts = (0..len).step_by(WRITE_SIZE_MAX_BYTES);
-    let buffer_at = |start: usize| {
-        let mut buffer = disk.allocate(WRITE_SIZE_MAX_BYTES.min(len - start));
-        source.fill(buffer.as_mut_slice()).fill(0);
-        (position + start as u64, buffer)
-    };
-    starts.map(buffer_at).collect()
 }
 
 /// A byte sequence split over several buffers.
@@ -113,19 +102,24 @@ impl Source {
         }
     }
 
-    /// Moves the available bytes into `target` and returns its unfilled part.
-    fn fill<'a>(&mut self, mut target: &'a mut [u8]) -> &'a mut [u8] {
-        while !target.is_empty() {
-            let Some(part) = self.parts.front_mut() else { break };
-            let piece = part.split_to(part.len().min(target.len()));
+    /// Removes the next `len` bytes, as writes from `position` on.
+    fn split_writes(&mut self, position: u64, len: usize) -> Vec<(u64, Vec<Bytes>)> {
+        debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");
+        let starts = (0..len).step_by(WRITE_SIZE_MAX_BYTES);
+        starts.map(|start| (position + start as u64, self.split_to(WRITE_SIZE_MAX_BYTES.min(len - start)))).collect()
+    }
+
+    fn split_to(&mut self, mut len: usize) -> Vec<Bytes> {
+        let mut taken = Vec::new();
+        while let Some(part) = self.parts.front_mut().filter(|_| len > 0) {
+            let piece = part.split_to(part.len().min(len));
             if part.is_empty() {
                 self.parts.pop_front();
             }
-            let (head, rest) = std::mem::take(&mut target).split_at_mut(piece.len());
-            head.copy_from_slice(&piece);
-            target = rest;
+            len -= piece.len();
+            taken.push(piece);
         }
-        target
+        taken
     }
 
     /// Copies the remaining bytes, so that they do not pin a larger allocation.
@@ -162,7 +156,7 @@ mod tests {
         for (i, len) in [10, 4086, 5000, 1, 3_000_000, 4096].into_iter().enumerate() {
             let part = Bytes::from(vec![i as u8 + 1; len]);
             model.extend_from_slice(&part);
-            let mut staged = tail.stage(disk.as_ref(), &[part.slice(..len / 2), part.slice(len / 2..)]);
+            let mut staged = tail.stage(&[part.slice(..len / 2), part.slice(len / 2..)]);
             block_on(staged.write(&file)).unwrap();
             tail = staged.next;
             assert_eq!(tail.len(), model.len() as u64);
@@ -172,7 +166,7 @@ mod tests {
             whole.extend_from_slice(&tail.fragment);
             assert!(whole == model, "after part {i}");
         }
-        let mut staged = tail.stage_fragment(disk.as_ref());
+        let mut staged = tail.stage_fragment();
         block_on(staged.write(&file)).unwrap();
         assert!(sim.content(path).unwrap() == model, "the fragment is padded, then cut to length");
     }

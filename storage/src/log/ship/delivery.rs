@@ -40,7 +40,6 @@ pub struct Delivery {
 
 /// A delivered file that is being written.
 pub struct FileReceiver {
-    shared: Rc<CoreShared>,
     path: PathBuf,
     file: Rc<dyn DiskFile>,
     tail: BlockTail,
@@ -160,8 +159,7 @@ impl Delivery {
         remove_file(&self.shared, &path).await?;
         let mode = OpenMode { write: true, create_new: true, durable_writes: false };
         let opened = self.shared.disk.open(&path, mode).await.map_err(StorageError::io("create", &path))?;
-        let shared = Rc::clone(&self.shared);
-        Ok(FileReceiver { shared, path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
+        Ok(FileReceiver { path, file: opened, tail: BlockTail::default(), size_bytes: file.size_bytes })
     }
 
     /// Verifies the segments, rebuilds damaged indexes and syncs the directory, after all files have arrived.
@@ -239,7 +237,7 @@ impl FileReceiver {
         if self.tail.len() + bytes.len() as u64 > self.size_bytes {
             return Err(self.damaged("received more bytes than the file's declared size"));
         }
-        let mut staged = self.tail.stage(self.shared.disk.as_ref(), &[bytes]);
+        let mut staged = self.tail.stage(&[bytes]);
         staged.write(&self.file).await.map_err(StorageError::io("write", &self.path))?;
         self.tail = staged.next;
         Ok(())
@@ -253,7 +251,7 @@ impl FileReceiver {
         if self.tail.len() != self.size_bytes {
             return Err(self.damaged("the received file is incomplete"));
         }
-        let mut staged = self.tail.stage_fragment(self.shared.disk.as_ref());
+        let mut staged = self.tail.stage_fragment();
         staged.write(&self.file).await.map_err(StorageError::io("write", &self.path))?;
         self.file.fdatasync().await.map_err(StorageError::sync(&self.path))
     }
