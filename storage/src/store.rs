@@ -188,8 +188,6 @@ struct Inner {
     bytes_since_space_check: Cell<u64>,
     /// The result of the last free-space check.
     is_low_on_space: Cell<bool>,
-    /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
-    room_bytes: Cell<u64>,
     space_check_interval_bytes: Cell<u64>,
     space_check_wanted: Signal,
     /// No replica leaves a full drive before this time.
@@ -502,7 +500,7 @@ impl Inner {
         }
         self.unchecked_bytes.set(0);
         self.bytes_since_space_check.set(self.bytes_since_space_check.get() + unchecked as u64);
-        if self.bytes_since_space_check.get() > self.room_bytes.get() {
+        if self.bytes_since_space_check.get() > self.shared.room_bytes.get() {
             self.is_low_on_space.set(true);
             self.shared.set_disk_full(true);
         }

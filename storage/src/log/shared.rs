@@ -104,6 +104,8 @@ pub(crate) struct CoreShared {
     /// The rate limit for copying a log to another directory, in bytes per second.
     pub(crate) move_rate: Cell<f64>,
     disk_full: Cell<bool>,
+    /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
+    pub(crate) room_bytes: Cell<u64>,
     pub(crate) damages: Damages,
     /// Whether the cluster has level 5. States are then encoded with the checksums of their segments.
     pub(crate) has_level_5: Cell<bool>,
@@ -154,6 +156,7 @@ impl CoreShared {
             now: Cell::new(disk.wall_clock()),
             move_rate: Cell::new(f64::MAX),
             disk_full: Cell::new(false),
+            room_bytes: Cell::new(u64::MAX),
             damages: Damages::default(),
             has_level_5: Cell::new(false),
             failure: RefCell::default(),

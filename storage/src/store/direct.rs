@@ -9,10 +9,6 @@ use crate::log::{DirectAppends, LogRef, PartitionLog, write_direct};
 /// Entries gather once their log has this many times the minimum of a direct append in flight. With less, the wait for
 /// the previous write would not fill a run.
 const GATHER_FACTOR: usize = 2;
-/// The most space that a file gets ahead of its direct appends.
-const AHEAD_MAX_BYTES: u64 = 32 << 20;
-/// One file gets at most this part of the core's share of the free space.
-const AHEAD_ROOM_SHARE: u64 = 64;
 
 /// The bytes of all referenced batches, and the part that the last checkpoint covers.
 #[derive(Default)]
@@ -66,8 +62,7 @@ impl Inner {
     /// Returns false if the entries must go to the write-ahead log instead.
     pub(super) async fn append_directly(&self, log: &LogRef) -> bool {
         let group = log.borrow().group();
-        let ahead_max_bytes = AHEAD_MAX_BYTES.min(self.room_bytes.get() / AHEAD_ROOM_SHARE);
-        let written = write_direct(log, &self.wal, ahead_max_bytes).await.unwrap_or_else(|error| {
+        let written = write_direct(log, &self.wal).await.unwrap_or_else(|error| {
             // The next flush gets the same error, and handles it.
             tracing::debug!(%group, %error, "a direct append failed; writing the batches to the write-ahead log instead");
             None

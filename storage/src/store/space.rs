@@ -121,7 +121,7 @@ impl Inner {
             room = room.min(free_bytes.saturating_sub(reserve) / cores);
         }
         self.space_check_interval_bytes.set(look_after);
-        self.room_bytes.set(room);
+        self.shared.room_bytes.set(room);
         self.is_low_on_space.set(is_low);
         self.wal.save_space(!has_room_for_wal);
         if is_low {

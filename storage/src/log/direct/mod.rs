@@ -20,10 +20,12 @@ use crate::types::{RaftIndex, WalSequence};
 use crate::wal::BatchReference;
 
 mod recover;
+mod space;
 mod unlogged;
 mod write;
 
 pub(crate) use self::recover::load_referenced;
+pub(super) use self::space::allocate_for_flush;
 pub(crate) use self::unlogged::{Unlogged, Waiter};
 pub(crate) use self::write::write_direct;
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use thalweg_protocol::KafkaOffset;
 
+use super::space::allocate_for_run;
 use super::{Ahead, Waiter, whole_blocks};
 use crate::error::StorageError;
 use crate::io::{DiskFile, Priority};
@@ -17,9 +18,6 @@ use crate::wal::{BatchReference, Wal, WalRecord};
 
 /// Limits the stall of the log's producers: an index rebuild can hold its gate for seconds.
 const GATE_WAIT_MAX: Duration = Duration::from_millis(50);
-/// Space is allocated ahead for this many more runs, or for this part of the file's length if that is more.
-const RUNS_AHEAD: u64 = 4;
-const LENGTH_SHARE_AHEAD: u64 = 4;
 
 struct Plan {
     segment: KafkaOffset,
@@ -37,24 +35,19 @@ pub(crate) struct Written {
 }
 
 /// Writes and syncs the unlogged entries, while the write-ahead log writes their references. Entries past the last whole
-/// block or past the segment's end go into the write-ahead log in full. Up to `ahead_max_bytes` of space are allocated
-/// for later runs.
+/// block or past the segment's end go into the write-ahead log in full.
 ///
 /// After `None` or an error, the caller must log the entries in full.
 ///
 /// # Errors
 /// When the disk fails or is full.
-pub(crate) async fn write_direct(
-    log: &LogRef,
-    wal: &Wal,
-    ahead_max_bytes: u64,
-) -> Result<Option<Written>, StorageError> {
+pub(crate) async fn write_direct(log: &LogRef, wal: &Wal) -> Result<Option<Written>, StorageError> {
     let (gate, shared) = (log.borrow().writing.clone(), Rc::clone(&log.borrow().shared));
     let _guard = match select(pin!(gate.pass()), shared.disk.sleep(GATE_WAIT_MAX)).await {
         Either::Left((guard, _)) => guard,
         Either::Right(_) => return Ok(None),
     };
-    let file = open_active(log, ahead_max_bytes).await?;
+    let file = open_active(log).await?;
     let plan = file.as_ref().and_then(|_| log.borrow().plan_run());
     let Some((file, mut plan)) = file.zip(plan) else {
         // A flush creates the segment for these entries.
@@ -81,7 +74,7 @@ pub(crate) async fn write_direct(
 }
 
 /// Opens the active segment's file, with a durable name and with space for the run.
-async fn open_active(log: &LogRef, ahead_max_bytes: u64) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
+async fn open_active(log: &LogRef) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
     if !log.borrow().takes_direct_appends() || log.borrow().active_segment().is_none() {
         return Ok(None);
     }
@@ -90,28 +83,11 @@ async fn open_active(log: &LogRef, ahead_max_bytes: u64) -> Result<Option<Rc<dyn
     if log.borrow().disk_state.unsynced.names {
         sync_files(log).await?;
     }
-    let wanted = log.borrow().wanted_allocation(ahead_max_bytes);
-    if let Some((segment, len)) = wanted {
-        log.borrow_mut().direct.allocated = (segment, len);
-        if let Err(error) = file.allocate(len).await {
-            tracing::debug!(group = %log.borrow().group, %error, "cannot allocate space ahead");
-        }
-    }
+    allocate_for_run(log, &file).await;
     Ok(Some(file))
 }
 
 impl PartitionLog {
-    /// The length to which the active segment's file should grow before the next run, unless it has room for that run.
-    fn wanted_allocation(&self, ahead_max_bytes: u64) -> Option<(KafkaOffset, u64)> {
-        let (segment, run_bytes) = (self.active_segment()?, self.unlogged.waiting.bytes as u64);
-        let written = self.direct.file_bytes(segment.base_offset).max(segment.content.size_bytes);
-        let needed = written + run_bytes;
-        let ahead = (run_bytes * RUNS_AHEAD).max(needed / LENGTH_SHARE_AHEAD).min(ahead_max_bytes);
-        let len = whole_blocks((needed + ahead).min(self.config.segment_bytes));
-        let is_short = self.direct.allocated < (segment.base_offset, needed);
-        (is_short && len > needed + run_bytes).then_some((segment.base_offset, len))
-    }
-
     /// Lays the unflushed batches out as a flush will, up to the segment's end.
     fn plan_run(&self) -> Option<Plan> {
         let first = self.unlogged.first.filter(|_| self.takes_direct_appends())?;

@@ -12,6 +12,7 @@ use self::layout::Layout;
 use self::prepare::prepare_indexes;
 pub(super) use self::prepare::{file_for_writing, tidy_directory, write_staged};
 pub(super) use self::roll::roll;
+use super::direct::allocate_for_flush;
 use super::segment::block_tail::Staged;
 use super::segment::{Content, FileKind, Segment};
 use super::shared::{add, subtract};
@@ -104,6 +105,9 @@ async fn write_piece(log: &LogRef, mut piece: Piece) -> Result<(), StorageError>
         for (kind, staged) in FileKind::ALL.into_iter().zip(&mut batches.staged) {
             if staged.needs_file() {
                 let file = file_for_writing(log, kind).await?;
+                if kind == FileKind::Log {
+                    allocate_for_flush(log, &file, staged.next.written, batches.bytes as u64).await;
+                }
                 write_staged(log, kind, &file, staged).await?;
             }
         }
