@@ -12,13 +12,10 @@ const PURGE_DELAY: mi_option_t = 15;
 
 /// Freed memory stays for 10 minutes, unless `MIMALLOC_PURGE_DELAY` says otherwise. At mimalloc's own 1 s the kernel clears the pages of
 /// large batches over and over, for a quarter of the broker's CPU. Called before there is a second thread.
-///
-/// With less than twice the budgets available, nothing stays: on busy cores [`keep_within`] can come too late.
 #[expect(unsafe_code, reason = "mimalloc's options have no safe interface")]
-pub(crate) fn keep_freed_memory(budgets_bytes: usize, available_bytes: usize) {
-    let delay_ms = if available_bytes / 2 < budgets_bytes { 0 } else { 600_000 };
+pub(crate) fn keep_freed_memory() {
     // SAFETY: it takes two numbers, and no other thread reads the options yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, delay_ms) };
+    unsafe { mi_option_set_default(PURGE_DELAY, 600_000) };
 }
 
 /// The process is assumed to grow no faster than this, which sets the time between two looks at its size.

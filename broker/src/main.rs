@@ -53,7 +53,7 @@ fn run(arguments: &Arguments, began: Instant) -> Result<(), String> {
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
-    allocator::keep_freed_memory(config.budgets_bytes(), config.machine.resources.memory_bytes.amount);
+    allocator::keep_freed_memory();
     logging::start(&config).map_err(|error| format!("cannot start the log: {error}"))?;
     for warning in warnings {
         tracing::warn!("{warning}");

@@ -13,9 +13,11 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{
-    AlterClientQuotasRequest, GroupId, IncrementalAlterConfigsRequest, JoinGroupRequest, MetadataRequest, TopicName,
+    AlterClientQuotasRequest, GroupId, IncrementalAlterConfigsRequest, JoinGroupRequest, ListOffsetsRequest,
+    MetadataRequest, TopicName,
 };
 use thalweg_testkit::{Broker, Options, Stopwatch};
 
@@ -73,6 +75,22 @@ fn mutate_fields(versions: impl Iterator<Item = (thalweg_protocol::messages::Api
         println!("{peak} KiB resident at most");
         assert!(peak < PEAK_MAX_KIB, "{peak} KiB resident at most, and {PEAK_MAX_KIB} are allowed");
     });
+}
+
+#[test]
+fn a_long_list_takes_memory_in_proportion_to_its_bytes() {
+    let mut broker = Broker::start(Options::default());
+    let mut client = Client::connect(broker.bootstrap());
+    assert_eq!(crate::records::create(&mut client, "listed"), 0);
+    let before = memory_kib(broker.pid(), "VmHWM:");
+    let topic = ListOffsetsTopic::default()
+        .with_name(TopicName(StrBytes::from_static_str("listed")))
+        .with_partitions(vec![ListOffsetsPartition::default(); 20_000]);
+    let answer = client.ask(6, &ListOffsetsRequest::default().with_topics(vec![topic]));
+    assert_eq!(answer.topics[0].partitions.len(), 20_000);
+    let grown = memory_kib(broker.pid(), "VmHWM:") - before;
+    assert!(grown < 64 << 10, "a request of 340 kB took {grown} KiB");
+    broker.kill9();
 }
 
 /// A rebalance takes as long as its slowest member: what the others have sent must not use up what others need.

@@ -158,6 +158,11 @@ impl Connection {
         frame::read(&mut self.stream).inspect_err(|_| self.is_broken = true)
     }
 
+    /// Waits until a frame begins or the stream ends. Unlike [`Self::receive_frame`], it may be repeated after a timeout.
+    pub fn await_frame(&mut self) -> io::Result<()> {
+        self.stream.fill_buf().map(drop)
+    }
+
     /// Whether an idle connection can carry another request. Brokers close connections that stay idle.
     pub fn is_usable(&mut self) -> bool {
         if self.is_broken || self.socket().set_nonblocking(true).is_err() {

@@ -55,7 +55,10 @@ impl Client {
 
     pub fn reply(&mut self, patience: Duration) -> Reply {
         self.connection.set_read_timeout(patience).unwrap();
-        match self.connection.receive_frame() {
+        // A timeout within a frame would lose its first bytes.
+        let begun = self.connection.await_frame();
+        self.connection.set_read_timeout(PATIENCE).unwrap();
+        match begun.and_then(|()| self.connection.receive_frame()) {
             Ok(answer) => {
                 assert!(answer.len() <= ANSWER_SIZE_MAX_BYTES, "an answer of {} bytes", answer.len());
                 Reply::Answer(answer)

@@ -58,9 +58,7 @@ fn the_default_budgets_hold_under_a_limit_on_memory() {
     broker.stop();
 }
 
-/// It can fail on busy cores: see "Memory" in docs/known-issues.md.
 #[test]
-#[ignore = "long form: .ci/full slow"]
 fn ordinary_clients_stay_within_1_3_times_the_budgets() {
     let budgets = [
         ("thalweg.memory.bytes", 128_u64 << 20),

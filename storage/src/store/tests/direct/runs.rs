@@ -83,6 +83,21 @@ fn a_clean_stop_writes_deferred_entries_and_cuts_the_space_ahead() {
     assert_eq!(reopen(&sim, direct_config()).1.borrow().last_index(), RaftIndex(3));
 }
 
+#[test]
+fn a_flush_allocates_ahead_only_where_direct_appends_are_allowed() {
+    for allowed in [DirectAppends::OnAnyDrive, DirectAppends::Never] {
+        let sim = SimDisk::new(1);
+        let (mut running, log) = begin(&sim, allowed);
+        append(&mut running, &log, 10, 1000);
+        running.run(running.store.clone().checkpoint()).unwrap();
+        let (file_bytes, size_bytes) =
+            (|| sim.content(Path::new(SEGMENT)).unwrap().len() as u64, log.borrow().size_bytes());
+        assert_eq!((running.store.direct_bytes(), file_bytes() > size_bytes), (0, allowed != DirectAppends::Never));
+        running.close();
+        assert_eq!(file_bytes(), size_bytes);
+    }
+}
+
 /// The same flipped bit is damage after the confirmation: see `a_corrupt_batch_is_never_served_and_the_others_are`.
 #[test]
 fn a_torn_batch_without_a_confirmation_ends_the_log() {
