@@ -10,8 +10,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// `mi_option_purge_delay`, which the crate does not name.
 const PURGE_DELAY: mi_option_t = 15;
 
-/// Freed memory stays for 10 minutes, unless `MIMALLOC_PURGE_DELAY` says otherwise. At mimalloc's own 1 s the kernel clears the pages of
-/// large batches over and over, for a quarter of the broker's CPU. Called before there is a second thread.
+/// Freed memory stays for 10 minutes, unless `MIMALLOC_PURGE_DELAY` says otherwise. At mimalloc's own 1 s the kernel
+/// clears the pages of large batches over and over, for a quarter of the broker's CPU. Called before there is a second
+/// thread.
 #[expect(unsafe_code, reason = "mimalloc's options have no safe interface")]
 pub(crate) fn keep_freed_memory() {
     // SAFETY: it takes two numbers, and no other thread reads the options yet.

@@ -115,11 +115,8 @@ impl Partition {
         let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now);
         if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
-            return self.turn_away(
-                records,
-                now,
-                ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string()),
-            );
+            let rejection = ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string());
+            return self.turn_away(records, now, rejection);
         }
         if valid.header.attributes.is_transactional() {
             self.verifications.end(valid.header.producer_id);
@@ -165,10 +162,8 @@ impl Partition {
         // safe: the log is complete, and a batch commits only after that entry. Rejecting writes until then could
         // reject a new producer's first batch and accept its pipelined second one.
         if !self.leads() {
-            return Err(ProduceRejection::new(
-                ErrorCode::NotLeaderOrFollower,
-                "this replica does not lead the partition",
-            ));
+            let why = "this replica does not lead the partition";
+            return Err(ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
         let in_sync = self.replication.available;
         if acks == ACKS_ALL && self.config.min_insync_replicas > in_sync {
@@ -176,16 +171,12 @@ impl Partition {
             return Err(ProduceRejection::new(ErrorCode::NotEnoughReplicas, message));
         }
         if self.log.borrow().is_unwritable() {
-            return Err(ProduceRejection::new(
-                ErrorCode::KafkaStorageError,
-                "this replica is damaged and rejects writes",
-            ));
+            let why = "this replica is damaged and rejects writes";
+            return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
         }
         if core.store().is_disk_full() {
-            return Err(ProduceRejection::new(
-                ErrorCode::KafkaStorageError,
-                "the disk is full; free space or lower retention",
-            ));
+            let why = "the disk is full; free space or lower retention";
+            return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
         }
         Ok(())
     }

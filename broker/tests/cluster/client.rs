@@ -123,7 +123,10 @@ pub(crate) fn write_while(
     let producer = producer(bootstrap);
     let mut acknowledged = Vec::new();
     let mut round = 0;
+    // A test that has failed never clears `running`, and its scope waits for this thread.
+    let deadline = Instant::now() + Duration::from_secs(600);
     while running.load(Ordering::Relaxed) {
+        assert!(Instant::now() < deadline, "the writer was never stopped");
         let sent: Vec<_> = (0..300)
             .map(|n| {
                 let (partition, value) = (n % partitions, format!("{id}-{round}-{n}"));

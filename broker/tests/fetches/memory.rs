@@ -156,7 +156,9 @@ fn a_sequential_reader_gets_every_record_from_one_read_of_the_drive() {
 
 #[test]
 fn written_records_are_read_from_the_read_caches_budget() {
-    let options = Options::default().property("thalweg.memory.bytes", 64 << 20);
+    // The scrubber's reads would count as the consumer's.
+    let options =
+        Options::default().property("thalweg.memory.bytes", 64 << 20).property("thalweg.scrub.interval.ms", 0);
     let broker = Broker::start(options.property("thalweg.read.cache.bytes", 128 << 20));
     create_topic(broker.bootstrap(), TOPIC, PARTITIONS);
     fill(&broker, BATCHES, BATCH_BYTES);
