@@ -220,6 +220,7 @@ fn kill_rounds(rounds: u32, seed: u64, options: Options, beside: impl FnOnce(&Br
     let mut random = Random(seed);
     for round in 0..rounds {
         std::thread::sleep(Duration::from_millis(50 + random.below(700)));
+        assert!(broker.is_running(), "the broker ended by itself");
         broker.kill9();
         broker.restart();
         if round % 5 == 4 {
@@ -230,6 +231,7 @@ fn kill_rounds(rounds: u32, seed: u64, options: Options, beside: impl FnOnce(&Br
         }
     }
     drop(movers);
+    assert!(broker.is_running(), "the broker ended by itself");
     load.stop.store(true, Ordering::Relaxed);
     for thread in load.threads {
         thread.join().unwrap();

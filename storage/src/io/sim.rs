@@ -177,7 +177,11 @@ impl Disk for SimDisk {
     }
 
     fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.run_at(path, move |medium| medium.remove_dir_all(path))
+        async move {
+            self.run_at(path, |medium| medium.empty_dir(path)).await?;
+            self.run_at(path, |medium| medium.remove_dir(path)).await
+        }
+        .boxed_local()
     }
 
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {

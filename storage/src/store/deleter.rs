@@ -302,7 +302,11 @@ impl Deleter {
 async fn remove(disk: &dyn Disk, due: &Doomed) -> Result<(), StorageError> {
     let removed =
         if due.is_directory { disk.remove_dir_all(&due.path).await } else { disk.remove_file(&due.path).await };
-    is_done(removed).map(|_| ()).map_err(StorageError::io("remove", &due.path))
+    match is_done(removed) {
+        // The replica's core has renamed another directory to this name meanwhile, and removes that itself.
+        Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+        removed => removed.map(|_| ()).map_err(StorageError::io("remove", &due.path)),
+    }
 }
 
 /// Returns false if the path does not exist.
@@ -319,4 +323,33 @@ pub(super) fn name_aside(dir: &Path, group: GroupId, fate: &str) -> String {
     let suffix = format!(".{:032x}-{fate}", group.0);
     let kept: String = name.chars().take(NAME_LEN_MAX - suffix.len()).collect();
     kept + &suffix
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use bytes::Bytes;
+    use futures::FutureExt as _;
+    use futures::executor::block_on;
+
+    use super::*;
+    use crate::io::sim::SimDisk;
+
+    /// The first core removes the directories from before the start, whichever core has their replicas.
+    #[test]
+    fn a_name_may_be_reused_while_another_core_removes_its_directory() {
+        let (sim, aside, next) = (SimDisk::new(1), Path::new("/data/t-0.1-delete"), Path::new("/data/t-0"));
+        for dir in [aside, next] {
+            block_on(sim.create_dir_all(dir)).unwrap();
+            block_on(sim.write_file(&dir.join("file"), Bytes::from_static(b"old"))).unwrap();
+        }
+        sim.change_faults(|faults| faults.one_at_a_time = true);
+        let due = Doomed { path: aside.to_path_buf(), is_directory: true, due: TimestampMs(0) };
+        let mut removal = Box::pin(remove(&sim, &due));
+        assert!((&mut removal).now_or_never().is_none());
+        block_on(sim.rename(next, aside)).unwrap();
+        block_on(removal).unwrap();
+        assert!(sim.content(&aside.join("file")).is_some());
+    }
 }

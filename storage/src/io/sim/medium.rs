@@ -157,11 +157,19 @@ impl Medium {
         self.names.remove(path).map(|_| ()).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    pub(super) fn remove_dir_all(&mut self, path: &Path) -> io::Result<()> {
+    pub(super) fn empty_dir(&mut self, path: &Path) -> io::Result<()> {
         self.check_directory(path)?;
-        self.directories.retain(|directory| !directory.starts_with(path));
+        self.directories.retain(|directory| directory == path || !directory.starts_with(path));
         self.names.remove_below(path);
         self.durable_names.remove_below(path);
+        Ok(())
+    }
+
+    pub(super) fn remove_dir(&mut self, path: &Path) -> io::Result<()> {
+        if self.names.any_below(path) {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
+        }
+        self.directories.retain(|directory| !directory.starts_with(path));
         Ok(())
     }
 
