@@ -20,6 +20,7 @@
 mod checker;
 mod clients;
 mod copies;
+mod deposed;
 mod follower;
 mod next;
 mod turned_away;

@@ -186,6 +186,12 @@ impl Broker {
         send(signal, Target::Process(self.pid()));
     }
 
+    /// Sends SIGSTOP, and waits until every thread has stopped.
+    pub fn pause(&self) {
+        self.signal(Signal::Stop);
+        crate::signal::await_stop(self.pid());
+    }
+
     /// To change properties between a stop and a restart.
     pub fn options_mut(&mut self) -> &mut Options {
         &mut self.options

@@ -1,6 +1,6 @@
 //! Signals to processes that a test started itself.
 
-use rustix::process::{self, Pid};
+use rustix::process::{self, Pid, WaitId, WaitIdOptions};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Signal {
@@ -33,4 +33,10 @@ pub fn send(signal: Signal, target: Target) {
         Target::Group(id) => process::kill_process_group(pid(id), signal),
     };
     assert!(matches!(sent, Ok(()) | Err(rustix::io::Errno::SRCH)), "{signal:?} to {target:?}: {sent:?}");
+}
+
+/// Waits until a child has stopped or ended, without reaping it.
+pub(crate) fn await_stop(child: u32) {
+    let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+    process::waitid(WaitId::Pid(Pid::from_raw(child.try_into().unwrap()).unwrap()), options).unwrap();
 }

@@ -1,5 +1,6 @@
 //! The interface between a coordinator's state machine and its driver.
 
+use bytes::Bytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
@@ -31,6 +32,13 @@ pub trait Shard: Sized + 'static {
 
     /// Reports the result of an append. Results must arrive in token order, which is log order.
     fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Effects<Self>;
+
+    /// The batch that must commit before a response is sent that ends a producer, a transaction or a membership. Such a
+    /// refusal writes nothing, so it could come from the old state of a shard that has a successor. The batch changes no
+    /// state, and compaction removes it.
+    fn barrier(_: &Self::Response, _now: TimestampMs) -> Option<Bytes> {
+        None
+    }
 
     /// The time of the next [`Self::tick`].
     fn next_deadline(&self) -> Option<TimestampMs>;

@@ -9,7 +9,7 @@ use futures::channel::oneshot;
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_broker::shards::drive::ShardHost;
-use thalweg_broker::shards::{Coordinators, Hosted, drive};
+use thalweg_broker::shards::{Coordinators, Hosted, PendingAppend, drive};
 use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::share::{STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
 use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
@@ -101,7 +101,7 @@ impl ShardHost<GroupShard> for SimCore {
             sender.send(Err(code)).unwrap();
             fate
         });
-        let _unloaded = hosted.appends.unbounded_send((token, fate));
+        let _unloaded = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
     }
 }
 

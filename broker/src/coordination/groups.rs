@@ -16,7 +16,7 @@ use thalweg_raft_types::GroupId;
 
 use super::shards::Kind;
 use crate::cores::Core;
-use crate::shards::{Coordinators, Hosted};
+use crate::shards::{Coordinators, Hosted, PendingAppend};
 
 impl Kind for GroupShard {
     fn of(core: &Core) -> &Coordinators<Self> {
@@ -44,7 +44,7 @@ impl Kind for GroupShard {
             fate
         });
         // This fails only after the shard is unloaded.
-        let _ = hosted.appends.unbounded_send((token, fate));
+        let _ = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
     }
 }
 

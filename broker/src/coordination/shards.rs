@@ -91,7 +91,11 @@ impl Core {
         Ok(hosted)
     }
 
-    async fn load_shard<S: Kind>(self: Rc<Self>, hosted: Rc<Hosted<S>>, queue: mpsc::UnboundedReceiver<PendingAppend>) {
+    async fn load_shard<S: Kind>(
+        self: Rc<Self>,
+        hosted: Rc<Hosted<S>>,
+        queue: mpsc::UnboundedReceiver<PendingAppend<S>>,
+    ) {
         if drive::load(&self, &hosted).await {
             drive::report_appends(&self, &hosted, queue).await;
         } else {

@@ -206,6 +206,11 @@ impl Partition {
         self.role != Role::Follower
     }
 
+    /// Whether no other replica can be elected.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.majority == 1
+    }
+
     /// Applies the Raft group's current voters.
     pub fn set_members(&mut self, members: &Membership) {
         let majority = |voters: &[u64]| voters.len() / 2 + 1;

@@ -2,13 +2,14 @@
 
 use std::rc::Rc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
-use futures::channel::mpsc;
-use thalweg_coordinator::{Effect, Effects, Shard};
+use futures::channel::{mpsc, oneshot};
+use thalweg_coordinator::{Effect, Effects, ReplyToken, Shard};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
+use super::hosted::Fate;
 use super::{Hosted, PendingAppend};
 use crate::partition::replay::{ReplayError, replay};
 use crate::partition::{Host, PartitionRef};
@@ -53,39 +54,63 @@ pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) ->
 pub async fn report_appends<S: Shard>(
     host: &impl ShardHost<S>,
     hosted: &Rc<Hosted<S>>,
-    mut queue: mpsc::UnboundedReceiver<PendingAppend>,
+    mut queue: mpsc::UnboundedReceiver<PendingAppend<S>>,
 ) {
-    while let Some((token, fate)) = queue.next().await {
-        let result = fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
-        let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
-        act_on(host, hosted, effects);
+    while let Some(pending) = queue.next().await {
+        match pending {
+            PendingAppend::Records(token, fate) => {
+                let result = fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
+                let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
+                act_on(host, hosted, effects);
+            }
+            PendingAppend::Barrier(sender, response, fate) => {
+                if fate.await == Ok(Ok(())) {
+                    let _disconnected = sender.send(*response);
+                }
+            }
+        }
     }
 }
 
 pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
     for effect in effects {
         match effect {
-            Effect::Reply { token, response } => hosted.answer(token, *response),
+            Effect::Reply { token, response } => reply(host, hosted, token, response),
             Effect::Append { token, batch } => {
-                let appended = host.partition_of(hosted).map(|partition| {
-                    let mut partition = partition.borrow_mut();
-                    let first = partition.log.borrow().next_offset();
-                    partition.lead_append(host, BytesMut::from(batch)).map(|_| (first, partition.await_all()))
-                });
-                let fate = match appended {
-                    Some(Ok((first, fate))) => {
+                let fate = match append(host, hosted, batch) {
+                    Some((first, fate)) => {
                         hosted.shard.borrow_mut().placed(token, first);
                         fate
                     }
-                    _ => futures::channel::oneshot::channel().1,
+                    None => oneshot::channel().1,
                 };
-                // This fails only after the shard is unloaded.
-                let _ = hosted.appends.unbounded_send((token, fate));
+                let _unloaded = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
             }
             Effect::Errand(errand) => host.run(hosted, errand),
         }
     }
     host.note_deadline(hosted);
+}
+
+fn reply<S: Shard>(host: &impl ShardHost<S>, hosted: &Hosted<S>, token: ReplyToken, response: Box<S::Response>) {
+    let Some(sender) = hosted.take_sender(token) else { return };
+    let is_alone = || host.partition_of(hosted).is_some_and(|partition| partition.borrow().is_sole_voter());
+    match S::barrier(&response, host.coordinator_time()).filter(|_| !is_alone()) {
+        Some(batch) => {
+            if let Some((_, fate)) = append(host, hosted, batch) {
+                let _unloaded = hosted.appends.unbounded_send(PendingAppend::Barrier(sender, response, fate));
+            }
+        }
+        None => _ = sender.send(*response),
+    }
+}
+
+/// Returns the batch's first offset and its result, unless the partition refuses it.
+fn append<S: Shard>(host: &impl ShardHost<S>, hosted: &Hosted<S>, batch: Bytes) -> Option<(KafkaOffset, Fate)> {
+    let partition = host.partition_of(hosted)?;
+    let mut partition = partition.borrow_mut();
+    let first = partition.log.borrow().next_offset();
+    partition.lead_append(host, BytesMut::from(batch)).ok().map(|_| (first, partition.await_all()))
 }
 
 /// Runs the shard's timers that are due.
@@ -109,7 +134,6 @@ pub fn unload<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use bytes::Bytes;
     use futures::executor::LocalPool;
     use futures::task::LocalSpawnExt as _;
     use thalweg_coordinator::share::{Errand, ShareStateConfig, ShareStateShard};

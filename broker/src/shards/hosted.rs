@@ -12,8 +12,16 @@ use thalweg_reactor::Signal;
 
 use super::alarm::Alarm;
 
-/// An append in flight: its token, and the receiver of its result.
-pub type PendingAppend = (AppendToken, oneshot::Receiver<Result<(), ErrorCode>>);
+/// The receiver of an append's result.
+pub(super) type Fate = oneshot::Receiver<Result<(), ErrorCode>>;
+
+/// An append in flight.
+pub enum PendingAppend<S: Shard> {
+    /// The shard's own.
+    Records(AppendToken, Fate),
+    /// A [`Shard::barrier`], with the response that waits for it. Dropping the sender answers NOT_COORDINATOR.
+    Barrier(oneshot::Sender<S::Response>, Box<S::Response>, Fate),
+}
 
 /// The shards of one kind. Owned by one core.
 pub struct Coordinators<S: Shard> {
@@ -37,7 +45,7 @@ pub struct Hosted<S: Shard> {
     /// Raised when loading has finished or failed.
     pub ready: Signal,
     /// Appends in flight, in token order.
-    pub appends: mpsc::UnboundedSender<PendingAppend>,
+    pub appends: mpsc::UnboundedSender<PendingAppend<S>>,
     waiting: RefCell<HashMap<ReplyToken, oneshot::Sender<S::Response>>>,
     next_token: Cell<u64>,
 }
@@ -48,7 +56,7 @@ impl<S: Shard> Coordinators<S> {
     }
 
     /// Registers a shard before it is loaded. Also returns the queue of its appends.
-    pub fn host(&self, group: GroupId, shard: S) -> (Rc<Hosted<S>>, mpsc::UnboundedReceiver<PendingAppend>) {
+    pub fn host(&self, group: GroupId, shard: S) -> (Rc<Hosted<S>>, mpsc::UnboundedReceiver<PendingAppend<S>>) {
         let (appends, queue) = mpsc::unbounded();
         let hosted = Rc::new(Hosted {
             group,
@@ -87,10 +95,8 @@ impl<S: Shard> Hosted<S> {
         (token, receiver)
     }
 
-    pub fn answer(&self, token: ReplyToken, response: S::Response) {
-        if let Some(sender) = self.waiting.borrow_mut().remove(&token) {
-            // The client may have disconnected.
-            let _ = sender.send(response);
-        }
+    /// Takes the sender of a request's response.
+    pub(super) fn take_sender(&self, token: ReplyToken) -> Option<oneshot::Sender<S::Response>> {
+        self.waiting.borrow_mut().remove(&token)
     }
 }

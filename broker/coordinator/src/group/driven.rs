@@ -1,10 +1,12 @@
 //! The group shard's interface to its driver.
 
-use thalweg_protocol::TimestampMs;
+use bytes::Bytes;
+use thalweg_protocol::{StrBytes, TimestampMs};
 
-use super::ErrorCode;
 use super::effect::{AppendToken, Effect, Errand, Response};
+use super::record::{OffsetKey, Record};
 use super::shard::GroupShard;
+use super::{ErrorCode, batch};
 use crate::Shard;
 use crate::load::LoadError;
 
@@ -26,6 +28,13 @@ impl Shard for GroupShard {
 
     fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
         self.appended(token, result, now)
+    }
+
+    /// A tombstone for an offset of the empty topic name, which no topic can have.
+    fn barrier(response: &Response, now: TimestampMs) -> Option<Bytes> {
+        let key = || OffsetKey { group: StrBytes::default(), topic: StrBytes::default(), partition: 0 };
+        let record = response.is_final().then(|| Record::Offset(key(), None))?;
+        batch::build(None, [record].into_iter(), usize::MAX, now).ok()
     }
 
     fn next_deadline(&self) -> Option<TimestampMs> {

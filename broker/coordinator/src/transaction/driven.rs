@@ -1,12 +1,14 @@
 //! The [`Shard`] implementation of the transaction coordinator.
 
+use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
+use thalweg_protocol::records::BatchBuilder;
 
 use super::effect::{Effect, Marking, Response};
 use super::shard::TransactionShard;
-use super::{AppendToken, ErrorCode};
-use crate::Shard;
+use super::{AppendToken, ErrorCode, TransactionVersion, record_codec};
 use crate::load::LoadError;
+use crate::{Shard, batch};
 
 impl Shard for TransactionShard {
     type Response = Response;
@@ -26,6 +28,12 @@ impl Shard for TransactionShard {
 
     fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
         self.appended(token, result, now)
+    }
+
+    /// A tombstone for the empty transactional id, which no producer can have.
+    fn barrier(response: &Response, now: TimestampMs) -> Option<Bytes> {
+        let records = response.is_final().then(|| record_codec::encode("", None, TransactionVersion::V0))?;
+        batch::build(BatchBuilder::new(), [records].into_iter(), usize::MAX, now).ok()
     }
 
     fn next_deadline(&self) -> Option<TimestampMs> {

@@ -43,6 +43,25 @@ pub enum Response {
     Ended(Result<Producer, ErrorCode>),
 }
 
+impl Response {
+    /// Whether this is a refusal that a producer does not retry.
+    pub(super) fn is_final(&self) -> bool {
+        use ErrorCode::{ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+        let others = [
+            ErrorCode::None,
+            ConcurrentTransactions,
+            CoordinatorLoadInProgress,
+            CoordinatorNotAvailable,
+            NotCoordinator,
+        ];
+        match self {
+            Self::Init(Ok(_)) | Self::Ended(Ok(_)) => false,
+            Self::Init(Err(code)) | Self::Added(code) | Self::Ended(Err(code)) => !others.contains(code),
+            Self::Verified(codes) => codes.iter().any(|code| !others.contains(code)),
+        }
+    }
+}
+
 /// A request to write a marker (a control batch with the decision) to each of `partitions`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Marking {
