@@ -30,8 +30,8 @@ pub(crate) fn keep_within(budgets_bytes: usize) -> std::io::Result<()> {
     let watch = move || {
         loop {
             // The read fails while the process has no descriptor left.
-            let resident_bytes = resident_bytes().unwrap_or_default();
-            let room_bytes = budgets_bytes.saturating_sub(resident_bytes);
+            let anonymous_bytes = anonymous_bytes().unwrap_or_default();
+            let room_bytes = budgets_bytes.saturating_sub(anonymous_bytes);
             if room_bytes == 0 {
                 #[expect(unsafe_code, reason = "mimalloc's collection has no safe interface")]
                 // SAFETY: it takes a flag, and any thread may call it.
@@ -47,7 +47,7 @@ pub(crate) fn keep_within(budgets_bytes: usize) -> std::io::Result<()> {
 }
 
 /// The resident memory without the pages of files.
-fn resident_bytes() -> Option<usize> {
+fn anonymous_bytes() -> Option<usize> {
     let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
     let mut pages = statm.split_whitespace().skip(1).map(|field| field.parse::<usize>().ok());
     let (resident, shared) = (pages.next()??, pages.next()??);

@@ -7,14 +7,13 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_AT_ONCE_MAX, PEER_ANSWER_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{join_all, within};
+use thalweg_reactor::{join_all, join_at_most, within};
 
 use super::question::{Question, Reply};
 use crate::controller::GROUP;
@@ -120,8 +119,8 @@ impl Core {
             return;
         }
         let (count, began) = (wanted.len(), Instant::now());
-        let moved = stream::iter(wanted).map(|(group, to)| async move { self.give_leadership(group, to).await });
-        let codes: Vec<ErrorCode> = moved.buffer_unordered(ELECTIONS_AT_ONCE_MAX).collect().await;
+        let moved = wanted.into_iter().map(|(group, to)| async move { self.give_leadership(group, to).await });
+        let codes = join_at_most(ELECTIONS_AT_ONCE_MAX, moved).await;
         let given = codes.iter().filter(|code| **code == ErrorCode::None).count();
         tracing::info!(given, of = count, took = ?began.elapsed(), "transferred leadership to other replicas");
     }

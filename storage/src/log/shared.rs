@@ -246,7 +246,7 @@ impl CoreShared {
 
     fn grow_cache_if_full(&self) {
         if self.lent_bytes() + self.windows.used_bytes() + GROWTH_STEP_BYTES > self.windows.capacity_bytes() {
-            self.windows.grow(self.disk.wall_clock());
+            self.windows.grow(|| self.disk.wall_clock());
         }
     }
 

@@ -128,7 +128,8 @@ impl ReadCache {
     }
 
     /// Adds a step to the capacity, unless the last one is too recent.
-    pub(in crate::log) fn grow(&self, now: TimestampMs) {
+    pub(in crate::log) fn grow(&self, clock: impl FnOnce() -> TimestampMs) {
+        let Some(now) = (self.capacity_bytes() < self.budget_bytes).then(clock) else { return };
         if now.0.abs_diff(self.grown_at.get().0) >= GROWTH_INTERVAL_MS {
             self.grown_at.set(now);
             self.capacity_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes));
@@ -323,7 +324,7 @@ mod tests {
     fn the_capacity_grows_by_steps_up_to_the_budget() {
         let cache = ReadCache::new(START_BYTES + 5 * GROWTH_STEP_BYTES / 2);
         let halves_after = |ms: i64| {
-            cache.grow(TimestampMs(ms));
+            cache.grow(|| TimestampMs(ms));
             (cache.capacity_bytes() - START_BYTES) * 2 / GROWTH_STEP_BYTES
         };
         assert_eq!([9000, 9199].map(halves_after), [2, 2]);

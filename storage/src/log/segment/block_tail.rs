@@ -6,7 +6,7 @@
 use std::io;
 use std::rc::Rc;
 
-use bytes::{Buf as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
 
 use crate::io::{BLOCK_SIZE_BYTES, DiskFile, Priority};
@@ -51,7 +51,7 @@ impl BlockTail {
         let whole = total - total % BLOCK_SIZE_BYTES;
         let mut source = Source { parts: std::iter::once(&self.fragment).chain(parts).cloned().collect() };
         let skipped = present_bytes.saturating_sub(self.written).min(whole as u64);
-        source.skip(skipped as usize);
+        source.split_to(skipped as usize);
         let writes = source.split_writes(self.written + skipped, whole - skipped as usize);
         let written = self.written + whole as u64;
         Staged {
@@ -94,14 +94,6 @@ struct Source {
 }
 
 impl Source {
-    fn skip(&mut self, mut len: usize) {
-        for part in &mut self.parts {
-            let skipped = len.min(part.len());
-            part.advance(skipped);
-            len -= skipped;
-        }
-    }
-
     /// Removes the next `len` bytes, as writes from `position` on.
     fn split_writes(&mut self, position: u64, len: usize) -> Vec<(u64, Vec<Bytes>)> {
         debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");
