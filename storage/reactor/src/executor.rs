@@ -39,6 +39,8 @@ pub(crate) struct Local {
     inbox: Arc<Inbox>,
     idle_poll_max: Cell<Duration>,
     pub(crate) load: LoadMeter,
+    /// The number of times that a task was resumed.
+    pub(crate) runs: Cell<u64>,
 }
 
 impl Local {
@@ -67,6 +69,7 @@ impl Local {
             ring,
             inbox,
             idle_poll_max: Cell::new(Duration::ZERO),
+            runs: Cell::new(0),
             load: LoadMeter::new(Instant::now()),
         })
     }
@@ -76,6 +79,7 @@ impl Local {
         while !done.get() {
             for _ in 0..TASKS_PER_ROUND {
                 let Some(task) = self.next() else { break };
+                self.runs.update(|runs| runs + 1);
                 task.run();
                 if done.get() {
                     return Ok(());

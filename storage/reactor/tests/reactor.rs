@@ -169,6 +169,31 @@ fn large_messages_of_many_pieces_go_through_a_small_socket() {
 }
 
 #[test]
+fn a_send_takes_larger_portions_while_no_other_task_runs() {
+    let portions = |is_alone: bool| {
+        let (mut client, server) = pair();
+        let reading = std::thread::spawn(move || std::io::copy(&mut client, &mut std::io::sink()).unwrap());
+        let portions = run(async move {
+            let (portions, is_over) = (Cell::new(0), Rc::new(Cell::new(is_alone)));
+            let ends = Rc::clone(&is_over);
+            let other = spawn(async move {
+                while !ends.get() {
+                    yield_now().await;
+                }
+            });
+            let count = || portions.update(|portions| portions + 1);
+            Stream::new(server).send_and_tell(vec![pattern(4 << 20)], count).await.unwrap();
+            is_over.set(true);
+            other.await;
+            portions.get() - 1
+        });
+        assert_eq!(reading.join().unwrap(), 4 << 20);
+        portions.unwrap()
+    };
+    assert_eq!((portions(true), portions(false)), (5, 16));
+}
+
+#[test]
 fn a_dropped_receive_is_cancelled_and_consumes_no_data() {
     let (mut client, server) = pair();
     run(async move {
