@@ -179,7 +179,7 @@ await_query 'count(thalweg_brokers{job="thalweg", cluster="tested"}) == 3'
 rules=$(cat "$here"/../../monitoring/prometheus/{alerts,recording}.yml | grep --count --extended-regexp '^ *- (alert|record):')
 loaded=$(prometheus_api rules | grep --only-matching --extended-regexp '"type":"(alerting|recording)"' | wc -l || true)
 [ "$loaded" -eq "$rules" ] || fail "Prometheus has $loaded of $rules rules"
-[[ $(prometheus_api targets) == *"$(address 1):9644/metrics?deprecated=false"* ]] || fail 'Prometheus scrapes deprecated metrics'
+[[ $(prometheus_api targets) == *"$(address 1):9644/metrics\""* ]] || fail 'Prometheus does not scrape all released metrics'
 on 4 systemctl stop prometheus
 pass
 

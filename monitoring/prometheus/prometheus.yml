@@ -10,8 +10,6 @@ rule_files:
 scrape_configs:
   # The rules and dashboards need this job name, and the label `cluster` on every target.
   - job_name: thalweg
-    params:
-      deprecated: ["false"]
     static_configs:
       # The thalweg.admin.listener of each node. Add an entry for each further cluster.
       - targets: ["127.0.0.1:9641", "127.0.0.1:9642", "127.0.0.1:9643"]

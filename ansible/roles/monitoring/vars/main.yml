@@ -19,7 +19,6 @@ __monitoring_prometheus_config:
   scrape_configs:
     # The rules and dashboards need this job name and the label `cluster`.
     - job_name: thalweg
-      params: {deprecated: ["false"]}
       static_configs:
         - targets: "{{ __monitoring_brokers | map(attribute='__thalweg_scrape_target') | sort }}"
           labels: {cluster: "{{ monitoring_cluster }}"}
