@@ -3,7 +3,7 @@
 
     schema/generate.py kafka-clients-4.x.jar && cargo fmt -p thalweg-protocol
 
-kafka/version.txt says which release that is. src/request/schema.rs gets the shape of every request,
+kafka/version.txt says which release that is. src/shape/ gets the shape of every request and response,
 src/response_errors/table.rs the error codes of every response, and src/newer/ the messages that the message crate does
 not know yet, or not in their newest version. What comes next is in README.md.
 """
@@ -24,7 +24,8 @@ def main() -> None:
         sys.exit(__doc__)
     release, apis = read_apis(sys.argv[1])
     (CRATE / "kafka" / "version.txt").write_text(f"{release}\n")
-    write_shapes(CRATE / "src" / "request" / "schema.rs", apis)
+    write_shapes(CRATE / "src" / "shape" / "requests.rs", "request", [api.request for api in apis])
+    write_shapes(CRATE / "src" / "shape" / "responses.rs", "response", [api.response for api in apis])
     write_error_codes(CRATE / "src" / "response_errors" / "table.rs", apis)
     newer = write_messages(CRATE / "src" / "newer", apis)
     print(f"Kafka {release}; the message crate lacks {', '.join(newer)}")

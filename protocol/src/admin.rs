@@ -1,7 +1,7 @@
-//! What `thalweg` asks brokers of this kind, and Kafka has no request for: what nodes are to do, and how the load is spread.
+//! The admin API: requests of `thalweg` that Kafka's protocol lacks, such as node states and balancing.
 //!
-//! One API beside Kafka's, with a number far above theirs, as other brokers have their own; clients skip numbers that they do not
-//! know. A request is key, version and correlation id as always, then JSON; an answer is the correlation id, then JSON.
+//! Its key is far above Kafka's, and clients ignore unknown keys. A request is key, version, correlation id and JSON. A
+//! response is the correlation id and JSON.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,15 +10,15 @@ use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
 
-/// What a node is to do for the cluster.
+/// A node's role in balancing and leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
     #[default]
     Active,
-    /// Keeps its replicas in sync and leads nothing, so that it may be stopped at any time.
+    /// It keeps its replicas in sync and leads nothing, so it can be stopped at any time.
     Maintenance,
-    /// Leads nothing, and its replicas go to others.
+    /// It leads nothing, and its replicas move to other nodes.
     Decommissioning,
 }
 
@@ -35,7 +35,7 @@ impl NodeState {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminRequest {
-    /// Every registered node, and what it is to do.
+    /// Every registered node with its state.
     Nodes,
     SetNodeState {
         node: i32,
@@ -47,29 +47,36 @@ pub enum AdminRequest {
         prefixes: Vec<String>,
         detail: Option<String>,
     },
-    /// How replicas, space and work are spread, and what is moving.
+    /// Each node's replicas and load, and the number of moves in progress.
     Balance,
-    /// What would be moved now; with a node that is to leave, what would leave it.
+    /// The balancer's next moves, or with `without` those that would empty that node.
     Plan {
         without: Option<i32>,
     },
-    /// Move that, although nobody waits for the next look, and even if nothing is balanced by itself.
+    /// Starts balancing now, even if the balancer is off.
     Rebalance,
-    /// Log levels and debug bundles.
+    /// The partitions that an operator placed, and that the balancer leaves alone.
+    Pinned,
+    /// Returns pinned partitions to the balancer.
+    Release {
+        topic: String,
+        partitions: Vec<i32>,
+    },
+    /// Log levels, connections and debug bundles.
     Diagnostics(DiagnosticsRequest),
     /// Partitions that this node leads, and that refuse records with acks=all.
     Refusing,
-    /// Partitions without a leader, and what is left of them.
+    /// Partitions without a leader, and their remaining replicas.
     Leftovers,
-    /// Go on with this replica of a partition without a leader. What only others have is lost.
+    /// Continues a leaderless partition from this replica. Records that only other replicas have are lost.
     Keep {
         topic: String,
         partition: i32,
         node: i32,
     },
-    /// What is left of the cluster's metadata, and where.
+    /// The remaining replicas of the cluster's metadata.
     Metadata,
-    /// Go on with the metadata of this node, without the majority of those that vote on them. What only others have is lost.
+    /// Continues from this node's metadata, without a majority of the voters. Changes that only others have are lost.
     KeepMetadata {
         node: i32,
     },
@@ -87,11 +94,13 @@ pub enum AdminReply {
     Balance(BalanceReport),
     Diagnostics(DiagnosticsReply),
     Plan(Vec<PlannedMove>),
+    /// Partition indexes by topic.
+    Pinned(std::collections::BTreeMap<String, Vec<i32>>),
     Refusing(Vec<RefusingPartition>),
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
     Audit(crate::audit::Page),
-    /// Kafka's error code, and why.
+    /// Kafka's error code, and the reason.
     Refused {
         code: i16,
         message: String,
@@ -102,13 +111,13 @@ pub enum AdminReply {
 pub struct NodeDuty {
     pub node: i32,
     pub state: NodeState,
-    /// It has no room on its drives, and leads nothing that others could.
+    /// Its drives are full. It leads only partitions that no other node can lead.
     #[serde(default)]
     pub is_full: bool,
-    /// It voted on the metadata before it lost its data, and does not yet again.
+    /// It was a controller voter before it lost its data, and has not regained its vote.
     #[serde(default)]
     pub is_owed_vote: bool,
-    /// Replicas with damaged files, and drives that are dead. Only the node that answers knows its own.
+    /// The numbers of damaged replicas and of dead drives. Only for the node that answers.
     #[serde(default)]
     pub damaged: u64,
     #[serde(default)]
@@ -138,7 +147,7 @@ pub struct RefusingPartition {
     pub reason: String,
 }
 
-/// A partition that nobody leads.
+/// A leaderless partition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Leftover {
     pub topic: String,
@@ -171,19 +180,19 @@ pub enum LeftState {
     Down,
 }
 
-/// The cluster's metadata, as they are on those nodes that answer.
+/// The state of the cluster's metadata on the nodes that respond.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MetadataReport {
-    /// Who leads them.
+    /// The controller's leader.
     pub leader: Option<i32>,
-    /// Why no node is to go on with its own alone; absent where one may.
+    /// The reason why no recovery is allowed, if there is one.
     pub refused: Option<String>,
     pub nodes: Vec<MetadataNode>,
-    /// Topics, settings and rights that were changed last, the newest last.
+    /// The latest changes of topics, settings and ACLs, oldest first.
     pub changes: Vec<MetadataChange>,
 }
 
-/// Term and index are those of the last entry in its log; absent where the node does not answer.
+/// Term and index are those of its last log entry, and absent if the node does not respond.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MetadataNode {
     pub node: i32,
@@ -197,23 +206,23 @@ pub struct MetadataChange {
     pub index: u64,
     pub at_ms: i64,
     pub what: String,
-    /// Of the nodes that answer.
+    /// The responding nodes that lack this change.
     pub missing_on: Vec<i32>,
 }
 
-/// Why something is moved.
+/// The reason for a move.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MoveReason {
-    /// Its node leaves.
+    /// Its node is being decommissioned.
     Decommissioning,
-    /// Its node has been down for long.
+    /// Its node has been down for `thalweg.balance.down.ms`.
     Down,
     /// Another replica of the partition is in the same rack.
     Rack,
-    /// Its node is fuller than others.
+    /// Its node has more of its topic, or more bytes, than others.
     Space,
-    /// Its node has more to do for the partitions that it leads.
+    /// Its node leads more of its topic, or more load, than others.
     Leader,
 }
 
@@ -236,18 +245,18 @@ pub struct PlannedMove {
     pub reason: MoveReason,
     pub from: i32,
     pub to: i32,
-    /// All that there shall be then, the preferred leader first.
+    /// The target replicas, preferred leader first.
     pub replicas: Vec<i32>,
 }
 
-/// What the node that leads the controller's group knows of all.
+/// The controller leader's view of all nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BalanceReport {
-    /// Whether anything is moved by itself, beside the replicas of nodes that leave.
+    /// `thalweg.balance.enable`. Decommissioning nodes are emptied regardless.
     pub enabled: bool,
-    /// Somebody asked for more, and that is not done yet.
+    /// A requested rebalance is unfinished.
     pub asked: bool,
-    /// Partitions whose replicas are on their way, and how many of them there may be at once.
+    /// The reassignments in progress, and their limit.
     pub moving: usize,
     pub moving_max: usize,
     pub nodes: Vec<NodeShare>,
@@ -260,13 +269,13 @@ pub struct NodeShare {
     pub state: NodeState,
     pub rack: Option<String>,
     pub replicas: usize,
-    /// Partitions that it is the preferred leader of.
+    /// The number of partitions that have it as their preferred leader.
     pub preferred: usize,
-    /// Of its replicas, as their leaders have them; and of its data directories.
+    /// The size of its replicas, as their leaders report it, and the space of its data directories.
     pub size_bytes: u64,
     pub free_bytes: u64,
     pub capacity_bytes: u64,
-    /// What clients read and wrote of the partitions that it is the preferred leader of.
+    /// The client traffic of the partitions that have it as their preferred leader.
     pub bytes_per_second: u64,
     pub requests_per_second: u64,
 }

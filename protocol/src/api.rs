@@ -1,21 +1,21 @@
-//! Which APIs and versions can be decoded at all. What a broker *serves* is its dispatch table's affair.
+//! The APIs and versions that can be decoded. The broker's dispatch table decides which of them it serves.
 
 use kafka_protocol::protocol::VersionRange;
 
 use crate::messages::ApiKey;
 
-/// The versions of an API that this crate can read and write: from Kafka 4's oldest to the newest that brokers of the release in
-/// `kafka/version.txt` serve.
+/// The versions that this crate reads and writes: from Kafka 4's oldest to the newest of the release in
+/// `kafka/version.txt`.
 pub fn known_versions(api: ApiKey) -> VersionRange {
     let versions = api.valid_versions();
     match api {
-        // Unstable in Kafka still (KIP-939).
+        // Version 6 is unstable in Kafka (KIP-939).
         ApiKey::InitProducerId => VersionRange { max: 5, ..versions },
         _ => versions,
     }
 }
 
-/// The versions that an ApiVersions response names for an API of which `served` is served.
+/// The versions that ApiVersions announces for an API with the `served` versions.
 ///
 /// They differ for Produce alone: librdkafka before 2.8.1 takes a missing Produce v0 to mean that the broker predates
 /// record compression, so Kafka 4 announces v0 and up while it refuses v0 to v2 (KAFKA-18659,

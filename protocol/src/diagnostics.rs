@@ -1,9 +1,11 @@
-//! The admin API's messages for log levels and debug bundles. Each concerns only the node that receives it.
+//! The admin API's messages for log levels, connections and debug bundles. Each concerns only the node that receives it.
 
 use serde::{Deserialize, Serialize};
 
 /// The longest CPU profile.
 pub const PROFILE_SECONDS_MAX: u64 = 300;
+/// The limit on one core's part of a list of connections.
+pub const CONNECTIONS_PER_CORE_MAX: usize = 5000;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -19,6 +21,7 @@ pub enum DiagnosticsRequest {
         logger: Option<String>,
     },
     Collect(BundlePart),
+    Connections,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,6 +43,28 @@ pub enum DiagnosticsReply {
     /// All loggers, after the requested change.
     Loggers(Vec<Logger>),
     Files(Vec<BundleFile>),
+    /// Up to [`CONNECTIONS_PER_CORE_MAX`] of each core, and the number of the others.
+    Connections {
+        listed: Vec<ClientConnection>,
+        omitted: usize,
+    },
+}
+
+/// An open connection of a client.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ClientConnection {
+    pub address: String,
+    pub listener: String,
+    /// `None` until the login is complete.
+    pub principal: Option<String>,
+    /// The first client id after the login.
+    pub client_id: Option<String>,
+    /// The library's name and version (KIP-511).
+    pub software: String,
+    pub core: usize,
+    pub age_ms: u64,
+    pub idle_ms: u64,
+    pub requests_in_flight: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use std::fmt;
 
 macro_rules! codes {
     ($($(#[$attribute:meta])? $variant:ident = $code:literal, $name:literal, $retriable:literal;)*) => {
-        /// What a response says about a request, or about one topic or partition in it.
+        /// The result of a request, or of one topic or partition in it.
         #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
         #[repr(i16)]
         pub enum ErrorCode {
@@ -34,7 +34,7 @@ macro_rules! codes {
                 }
             }
 
-            /// Whether clients try again on their own after this answer.
+            /// Whether clients retry after this error.
             pub const fn is_retriable(self) -> bool {
                 match self {
                     $(Self::$variant => $retriable,)*
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn variants_carry_the_names_of_the_message_crate() {
         for &code in ErrorCode::ALL.iter().filter(|code| code.is_error()) {
-            // It does not know the newest.
+            // The message crate lacks the newest codes.
             if let Some(theirs) = ResponseError::try_from_code(code.code())
                 && !matches!(theirs, ResponseError::Unknown(_))
             {

@@ -1,8 +1,7 @@
 //! Fetch responses, laid out without copying a record.
 //!
-//! The message types would copy every batch into the response. Here the response is a list of pieces: what we write
-//! ourselves stands in one allocation of which the pieces are slices, and between them stand the batches as they are
-//! held in memory.
+//! The message types would copy every batch. Here a response is a list of pieces: slices of one buffer with all other
+//! fields, and between them the batches as they are in memory.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::TopicName;
@@ -19,14 +18,14 @@ pub(crate) const TOPIC_IDS_FROM: i16 = 13;
 /// From this version on lengths are compact and structs end with tagged fields (KIP-482).
 pub(crate) const FLEXIBLE_FROM: i16 = 12;
 
-/// What a fetch response says.
+/// The content of a fetch response.
 #[derive(Clone, Debug, Default)]
 pub struct FetchBody {
     pub throttle_time_ms: i32,
     pub error: ErrorCode,
     pub session_id: i32,
     pub topics: Vec<FetchTopic>,
-    /// Where the leaders named in partitions listen (KIP-951); before version 16 they are left out.
+    /// The addresses of the leaders that partitions name (KIP-951). Omitted before version 16.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -43,7 +42,7 @@ pub struct FetchTopic {
 pub struct FetchPartition {
     /// All but the records; its `records` are ignored.
     pub data: PartitionData,
-    /// Whole batches, and where the fetch ends within one, its beginning. None is an empty response, never a null.
+    /// Whole batches, possibly followed by a partial one. An empty list is sent as empty records, never as null.
     pub records: Vec<Bytes>,
 }
 
@@ -64,7 +63,7 @@ impl FetchLayout {
     /// Lays a response out, from the frame's size to its last byte.
     ///
     /// # Errors
-    /// When `version` is none of Fetch's, cannot express the body, or the response is larger than a frame can be.
+    /// If Fetch has no such `version`, the version cannot express the body, or the response exceeds a frame.
     pub fn new(correlation_id: i32, version: i16, body: &FetchBody) -> Result<Self, EncodeError> {
         let known = FetchResponse::VERSIONS;
         if version < known.min || version > known.max {
@@ -94,7 +93,7 @@ impl FetchLayout {
     }
 }
 
-/// Room for what is ours, so that it is usually one allocation.
+/// The size of everything but records, so that one allocation usually suffices.
 fn estimate(body: &FetchBody) -> usize {
     let partitions: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     let names: usize = body.topics.iter().map(|topic| topic.name.len() + 32).sum();
@@ -132,7 +131,7 @@ impl Writer {
         Ok(())
     }
 
-    /// The tagged field 0 of the response: a compact array behind its tag and size.
+    /// The response's tagged field 0: tag, size and a compact array.
     fn node_endpoints(&mut self, endpoints: &[NodeEndpoint]) -> Result<(), EncodeError> {
         let mut field = Self { version: self.version, own: BytesMut::new(), cuts: Vec::new() };
         field.count(endpoints.len())?;

@@ -1,7 +1,7 @@
-//! Fetch responses where they lie: what [`FetchLayout`](crate::FetchLayout) writes, read without copying or allocating.
+//! Reads fetch responses in place, without copying or allocating. [`FetchLayout`](crate::FetchLayout) writes them.
 //!
-//! The message types would allocate what an array's length claims, and a consumer that shares its cores with what it
-//! measures has better things to do than to build a tree of each answer.
+//! The message types would build a tree for each response, which costs CPU time that a benchmark's consumer takes from
+//! the broker.
 
 use uuid::Uuid;
 
@@ -12,12 +12,12 @@ use crate::wire::{Reader, WireError};
 /// The versions that can be read.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=18;
 
-/// A fetch response in a frame, behind the frame's size.
+/// A fetch response: the bytes of a frame after its size.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchView<'a> {
     pub correlation_id: i32,
     pub throttle_time_ms: i32,
-    /// Of the request as a whole, such as an unknown fetch session.
+    /// An error of the whole request, such as an unknown fetch session.
     pub error_code: i16,
     /// 0 if the broker keeps no session.
     pub session_id: i32,
@@ -50,10 +50,10 @@ pub struct FetchedPartition<'a> {
 }
 
 impl<'a> FetchView<'a> {
-    /// Reads what stands in front of the topics.
+    /// Reads the fields before the topics.
     ///
     /// # Errors
-    /// When the bytes end early or the version is none of Fetch's.
+    /// If the bytes end early, or Fetch has no such version.
     pub fn parse(frame: &'a [u8], version: i16) -> Result<Self, WireError> {
         if !VERSIONS.contains(&version) {
             return Err(WireError::UnknownVersion { version });
@@ -87,7 +87,7 @@ impl<'a> FetchView<'a> {
 pub struct FetchedPartitions<'a> {
     version: i16,
     reader: Reader<'a>,
-    /// Not read yet at the beginning.
+    /// `None` until the count is read.
     topics_left: Option<usize>,
     topic: TopicView<'a>,
     partitions_left: usize,
@@ -171,7 +171,7 @@ impl<'a> Iterator for FetchedPartitions<'a> {
     }
 }
 
-/// The aborted transactions that reach into what was fetched: the producer of each, and where it begins.
+/// The aborted transactions that overlap the fetched records: each one's producer and first offset.
 #[derive(Clone, Copy, Debug)]
 pub struct AbortedTransactions<'a> {
     reader: Reader<'a>,
@@ -192,7 +192,7 @@ impl AbortedTransactions<'_> {
 impl Iterator for AbortedTransactions<'_> {
     type Item = (ProducerId, KafkaOffset);
 
-    /// They were walked over before the partition was given out, so none of them is cut.
+    /// The list was checked with its partition, so no entry is truncated.
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         Self::read(&mut self.reader, self.flexible).ok()
@@ -272,7 +272,7 @@ mod tests {
     fn a_response_that_is_cut_anywhere_is_an_error_and_never_more() {
         for version in [4, 12, 17] {
             let frame = frame(version);
-            // Behind the last partition come only the tags of the topic and of the response.
+            // Only the tags of the topic and of the response follow the last partition.
             for len in 0..frame.len() - if version >= FLEXIBLE_FROM { 2 } else { 0 } {
                 let read = FetchView::parse(&frame[..len], version)
                     .and_then(|view| view.partitions().collect::<Result<Vec<_>, _>>());

@@ -2,14 +2,14 @@
 
 use thiserror::Error;
 
-/// What a connection accepts.
+/// A connection's limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FrameLimits {
     /// Kafka's `socket.request.max.bytes`.
     pub request_size_max_bytes: usize,
 }
 
-/// Why a frame is refused. The connection closes: there is no request to answer.
+/// The reason why a frame is refused. The connection closes without a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum FrameError {
     #[error("the frame announces {announced} bytes, which no request can have")]

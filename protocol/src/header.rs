@@ -11,7 +11,7 @@ use crate::wire::{Reader, WireError};
 /// The bytes that every header version begins with: API key, API version, correlation id.
 const FIXED_LEN: usize = 8;
 
-/// What stands before a request's body.
+/// A request header.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestHead {
     pub api_key: i16,
@@ -28,7 +28,7 @@ impl RequestHead {
     }
 }
 
-/// Why a header cannot be read. There is nobody to answer then: the connection closes, as Kafka's does.
+/// The reason why a header is unreadable. The connection closes without a response, as in Kafka.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum HeadError {
     #[error("a request of {available} bytes is shorter than any request header")]
@@ -41,9 +41,9 @@ pub enum HeadError {
 
 /// Reads a request header and leaves `frame` at the body.
 ///
-/// Key, version and correlation id have stood at the same place in every version, so they are read even from a version
-/// of the future: a broker answers an unknown ApiVersions version in version 0 (KIP-511). When API or version are
-/// unknown, the rest of the header is left in `frame`, since its shape is unknown too.
+/// Key, version and correlation id have the same place in every version, so they are read from unknown versions too:
+/// the broker answers an unknown ApiVersions version in version 0 (KIP-511). For an unknown API or version, the rest of
+/// the header stays in `frame`.
 ///
 /// # Errors
 /// When the frame is shorter than a header, or a known header is damaged.
@@ -74,8 +74,8 @@ pub fn parse_head(frame: &mut Bytes) -> Result<RequestHead, HeadError> {
     Ok(RequestHead { api_key, api_version, correlation_id, client_id })
 }
 
-/// Reads client id and tagged fields; gives the client id's length. The client id has a two-byte length even in the
-/// flexible header, so that a broker can read it whatever the version (KIP-482).
+/// Reads the client id and tagged fields, and returns the id's length. That length has two bytes even in the flexible
+/// header, so a broker can read it in any version (KIP-482).
 fn read_rest(reader: &mut Reader<'_>, flexible: bool) -> Result<Option<usize>, WireError> {
     let length = reader.i16()?;
     let client_id_len = match usize::try_from(length) {

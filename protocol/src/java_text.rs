@@ -1,4 +1,4 @@
-//! Text as Java reads it: properties files (`java.util.Properties.load`), and what stands in quotes in `sasl.jaas.config`
+//! Text as Java reads it: properties files (`java.util.Properties.load`), and quoted strings in `sasl.jaas.config`
 //! (`java.io.StreamTokenizer`).
 
 use std::iter::Peekable;
@@ -15,7 +15,7 @@ pub struct Property {
     pub line: usize,
 }
 
-/// Text that is not in properties syntax. The only possible mistake in it is a broken `\u` escape.
+/// A broken `\u` escape, the only possible syntax error in a properties file.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("\\u must be followed by four hexadecimal digits")]
 pub struct BadEscape {
@@ -96,7 +96,7 @@ fn trim_start(line: &str) -> &str {
     line.trim_start_matches(is_space)
 }
 
-/// A line goes on in the next one when an odd number of backslashes ends it.
+/// A line that ends with an odd number of backslashes continues in the next one.
 fn continues(line: &str) -> bool {
     line.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1
 }
@@ -153,7 +153,7 @@ fn hex4(chars: &mut std::str::Chars<'_>) -> Option<u16> {
     Some(unit)
 }
 
-/// What follows a quotation mark, up to the same one or the end of the line, which Java takes for it; `None` where that is missing.
+/// The text up to the closing quote. As in Java, a line end also closes it. `None` if the text ends first.
 pub fn quoted(characters: &mut Peekable<Chars<'_>>, quote: char) -> Option<String> {
     let mut text = String::new();
     loop {
@@ -181,7 +181,7 @@ fn escaped(characters: &mut Peekable<Chars<'_>>) -> Option<char> {
     })
 }
 
-/// Up to three digits, as far as that is a byte: `\377`, but `\47` and a `7`.
+/// Up to three octal digits that fit a byte: `\377` is one byte, and `\477` is `\47` and `7`.
 fn octal(characters: &mut Peekable<Chars<'_>>, first: char) -> char {
     let digits = if first <= '3' { 3 } else { 2 };
     let mut number = first.to_digit(8).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Kafka's wire protocol and record batches: bytes to types and back.
 //!
-//! A thin layer over the `kafka-protocol` crate, which has the message types. Here are the things a broker must do
-//! itself: framing with limits, headers, the API table, record batches and their compression.
+//! A thin layer over the `kafka-protocol` crate, which has the message types. This crate adds framing with limits,
+//! headers, the API table, and record batches with their compression.
 //!
 //! **Invariant:** nothing in this crate does I/O or reads a clock; callers pass `now`.
 
@@ -21,6 +21,7 @@ pub mod request;
 pub mod response;
 mod response_errors;
 pub mod scram;
+mod shape;
 mod share_fetch_layout;
 pub mod throttle;
 pub mod transaction;
@@ -36,10 +37,10 @@ pub use header::{HeadError, RequestHead, parse_head};
 pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes, VersionRange};
 pub use newer::messages;
 pub use request::{DecodeError, decode_request};
-pub use response::{EncodeError, encode_response, encode_small_response};
+pub use response::{EncodeError, decode_response, encode_response, encode_small_response};
 pub use response_errors::ErrorCodes;
 pub use share_fetch_layout::share_fetch_pieces;
-pub use throttle::set_throttle_time;
+pub use throttle::{set_throttle_time, throttle_time_ms};
 pub use types::{
     KafkaOffset, LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, parse_uuid, uuid_text,
 };

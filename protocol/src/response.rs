@@ -1,10 +1,13 @@
 //! Responses: size, header, body.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::protocol::{Encodable, HeaderVersion};
+use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, Request};
 use thiserror::Error;
 
-/// Why a response cannot be written. It is our own fault: a field the version lacks, or more than a frame can hold.
+use crate::request::DecodeError;
+use crate::shape::guard::check_response;
+
+/// A bug in the broker: a field that the version lacks, or a response that exceeds a frame.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum EncodeError {
     #[error("a response cannot be encoded in version {version}: {reason}")]
@@ -15,8 +18,22 @@ pub enum EncodeError {
 
 /// The size, the correlation id, and no tags.
 const HEAD_LEN_MAX: usize = 9;
-/// Room for a small answer; one that is larger grows.
+/// The initial capacity for a small response.
 const SMALL_ROOM_BYTES: usize = 256;
+
+/// Decodes the body of the response to a `Q`.
+///
+/// # Errors
+/// When the bytes do not begin with such a body. No length in them has caused an allocation.
+pub fn decode_response<Q: Request>(mut body: Bytes, version: i16) -> Result<Q::Response, DecodeError> {
+    let api_key = Q::KEY;
+    check_response(api_key, version, &body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
+    Q::Response::decode(&mut body, version).map_err(|error| DecodeError::Message {
+        api_key,
+        version,
+        reason: error.to_string(),
+    })
+}
 
 /// The whole frame: four bytes of size, the response header of the version that belongs to `version`, the body.
 ///
@@ -32,7 +49,7 @@ pub fn encode_response<T: Encodable + HeaderVersion>(
     write(BytesMut::with_capacity(HEAD_LEN_MAX + size), correlation_id, version, body)
 }
 
-/// The same for answers that are small and many: to compute a size first costs as much as to write what it is of.
+/// Like [`encode_response`], but without computing the size first, which costs as much as encoding a small response.
 ///
 /// # Errors
 /// As [`encode_response`].

@@ -1,6 +1,6 @@
-//! How long a client is throttled, written into a response that is encoded already: no handler needs to know it.
+//! The field `throttle_time_ms` in encoded responses, so that neither handlers nor callers need to know it.
 //!
-//! Nearly every response begins with `throttle_time_ms`; the table here has the others, and since which version each has it.
+//! Most responses begin with it. The table here has the exceptions, and each API's first version with the field.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Decodable as _;
@@ -9,16 +9,16 @@ use crate::messages::{ApiKey, ProduceResponse};
 use crate::response::encode_response;
 use crate::wire::Reader;
 
-/// Where a response has the field.
+/// The position of the field in a response.
 #[derive(Clone, Copy)]
 enum Place {
-    /// So many bytes into the body.
+    /// The position in the body.
     At(usize),
-    /// Behind the list of APIs.
-    BehindApis,
-    /// The last field, and nothing is ever behind tags.
+    /// After the list of APIs.
+    AfterApis,
+    /// The last field of a response without tagged fields.
     Last,
-    /// The last field, and behind a tag may follow where leaders listen (KIP-951).
+    /// The last field. The leaders' endpoints may follow as a tagged field (KIP-951).
     BeforeEndpoints,
 }
 
@@ -28,7 +28,7 @@ pub fn set_throttle_time(api: ApiKey, version: i16, frame: &Bytes, throttle_time
     let header = if api.response_header_version(version) >= 1 { 9 } else { 8 };
     let position = match place(api, version)? {
         Place::At(position) => header + position,
-        Place::BehindApis => header + 2 + apis_size(version, frame.get(header + 2..)?)?,
+        Place::AfterApis => header + 2 + apis_size(version, frame.get(header + 2..)?)?,
         Place::Last => frame.len().checked_sub(4 + (header - 8)).filter(|position| *position >= header)?,
         Place::BeforeEndpoints => return produce(version, frame, header, throttle_time_ms),
     };
@@ -37,10 +37,22 @@ pub fn set_throttle_time(api: ApiKey, version: i16, frame: &Bytes, throttle_time
     Some(changed.freeze())
 }
 
+/// Reads `throttle_time_ms` from a response's body. `None` if the version lacks the field, and for Produce, whose
+/// callers take it from the decoded response.
+pub fn throttle_time_ms(api: ApiKey, version: i16, body: &[u8]) -> Option<i32> {
+    let position = match place(api, version)? {
+        Place::At(position) => position,
+        Place::AfterApis => 2 + apis_size(version, body.get(2..)?)?,
+        Place::Last => body.len().checked_sub(4 + usize::from(api.response_header_version(version) >= 1))?,
+        Place::BeforeEndpoints => return None,
+    };
+    Some(i32::from_be_bytes(*body.get(position..)?.first_chunk()?))
+}
+
 fn place(api: ApiKey, version: i16) -> Option<Place> {
     let (since, place) = match api {
         ApiKey::Produce => (1, Place::BeforeEndpoints),
-        ApiKey::ApiVersions => (1, Place::BehindApis),
+        ApiKey::ApiVersions => (1, Place::AfterApis),
         ApiKey::OffsetDelete => (0, Place::At(2)),
         ApiKey::CreateDelegationToken
         | ApiKey::RenewDelegationToken
@@ -77,12 +89,12 @@ fn apis_size(version: i16, list: &[u8]) -> Option<usize> {
     let flexible = version >= 3;
     let mut reader = Reader::new(list);
     let count = reader.length(flexible).ok()??;
-    // Each ends with its tagged fields, of which there are none.
+    // Each entry ends with an empty list of tagged fields.
     let apis = count.checked_mul(6 + usize::from(flexible))?;
     apis.checked_add(list.len() - reader.remaining())
 }
 
-/// What may follow has no fixed size: the response is read and written again.
+/// The endpoints have no fixed size, so the response is decoded and encoded again.
 fn produce(version: i16, frame: &Bytes, header: usize, throttle_time_ms: i32) -> Option<Bytes> {
     let correlation_id = i32::from_be_bytes(frame.get(4..8)?.try_into().ok()?);
     let mut body = frame.get(header..).map(|body| frame.slice_ref(body))?;

@@ -68,12 +68,12 @@ impl KafkaOffset {
 }
 
 impl ProducerId {
-    /// What a batch carries when its producer is not idempotent.
+    /// The producer id of batches without idempotence.
     pub const NONE: Self = Self(-1);
 }
 
 impl LeaderEpoch {
-    /// What clients send when they know no epoch.
+    /// An unknown epoch.
     pub const NONE: Self = Self(-1);
 }
 
@@ -88,7 +88,7 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 /// Kafka's text form of a uuid (`Uuid.toString`): URL-safe base64 without padding, 22 characters.
 pub fn uuid_text(bytes: &[u8; 16]) -> String {
     let number = u128::from_be_bytes(*bytes);
-    // 21 digits of six bits, and the last two bits with four zeros behind them.
+    // 21 digits of six bits, and a last one of two bits padded with zeros.
     (0..22)
         .map(|at| {
             let digit =
@@ -98,14 +98,14 @@ pub fn uuid_text(bytes: &[u8; 16]) -> String {
         .collect()
 }
 
-/// The uuid that [`uuid_text`] writes so; `None` for any other text.
+/// The inverse of [`uuid_text`]. `None` for any other text.
 pub fn parse_uuid(text: &str) -> Option<[u8; 16]> {
     let mut digits = text.bytes().map(|letter| ALPHABET.iter().position(|digit| *digit == letter));
     let mut number: u128 = 0;
     for _ in 0..21 {
         number = (number << 6) | digits.next()?? as u128;
     }
-    // Two bits, and four zeros behind them.
+    // The last digit has two bits and four zeros.
     let last = digits.next()??;
     (last & 0xf == 0 && digits.next().is_none()).then(|| ((number << 2) | (last >> 4) as u128).to_be_bytes())
 }

@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
-/// Why bytes could not be read as the primitive they should be.
+/// The reason why a primitive is unreadable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum WireError {
     #[error("the input is truncated after {available} of {needed} bytes")]
@@ -72,13 +72,13 @@ impl<'a> Reader<'a> {
         Ok(usize::try_from(self.i32()?).ok())
     }
 
-    /// Bytes behind their length; null is read as none.
+    /// A length and that many bytes. Null is read as empty.
     pub(crate) fn bytes(&mut self, compact: bool) -> Result<&'a [u8], WireError> {
         let length = self.length(compact)?.unwrap_or_default();
         self.take(length)
     }
 
-    /// Steps over tagged fields.
+    /// Skips tagged fields.
     pub(crate) fn skip_tags(&mut self) -> Result<(), WireError> {
         for _ in 0..self.unsigned_varint()? {
             self.unsigned_varint()?;

@@ -80,6 +80,8 @@ impl Arrival {
         let principal = Arc::new(Principal::anonymous());
         let carried_state = ConnectionState {
             name: None,
+            opened: Instant::now(),
+            client_id: OnceCell::new(),
             principal,
             sasl: None,
             software: Software::default(),

@@ -20,10 +20,12 @@ pub use listener::{bind, run_accept};
 pub use request_memory::RequestMemory;
 pub(crate) use session::Session as TlsSession;
 use thalweg_model::CoreId;
+use thalweg_model::config::Config;
 use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
 use thalweg_model::quota::ClientQuotas;
 use thalweg_model::security::Principal;
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_reactor::Signal;
 pub(crate) use transport::{Secured, Transport};
 
@@ -33,6 +35,9 @@ use crate::handlers::share::session::Member;
 use crate::metrics::ClientUsage;
 use crate::quota::Pause;
 use crate::security::sasl::Session;
+
+/// The part of a client id that a connection keeps for the list of connections.
+const CLIENT_ID_KEPT_CHARS: usize = 128;
 
 /// The connections of one core.
 #[derive(Default)]
@@ -59,6 +64,9 @@ pub struct Client {
     pub address: SocketAddr,
     /// The index of the listener that accepted the connection. Metadata returns that listener's advertised address.
     pub listener: usize,
+    opened: Instant,
+    /// The first client id after authentication, cut to [`CLIENT_ID_KEPT_CHARS`].
+    client_id: OnceCell<Box<str>>,
     /// When the last complete request arrived or the last response was sent.
     active: Cell<Instant>,
     /// The authenticated principal, or the anonymous one.
@@ -103,6 +111,8 @@ impl Default for Software {
 /// The state that moves with a connection to another core.
 struct ConnectionState {
     name: Option<ConnectionName>,
+    opened: Instant,
+    client_id: OnceCell<Box<str>>,
     principal: Arc<Principal>,
     sasl: Option<Session>,
     software: Software,
@@ -126,6 +136,8 @@ impl Connections {
             name: carried_state.name.unwrap_or(ConnectionName(placement.here(), id)),
             address,
             listener,
+            opened: carried_state.opened,
+            client_id: carried_state.client_id,
             active: Cell::new(Instant::now()),
             principal: RefCell::new(carried_state.principal),
             sasl: carried_state.sasl.map(RefCell::new),
@@ -151,6 +163,13 @@ impl Connections {
 
     pub(crate) fn all(&self) -> Vec<Rc<Client>> {
         self.open.borrow().values().cloned().collect()
+    }
+
+    /// Describes up to [`CONNECTIONS_PER_CORE_MAX`] connections, and counts the others.
+    pub(crate) fn describe(&self, config: &Config) -> (Vec<ClientConnection>, usize) {
+        let (open, now) = (self.open.borrow(), Instant::now());
+        let listed = open.values().take(CONNECTIONS_PER_CORE_MAX).map(|client| client.describe(config, now));
+        (listed.collect(), open.len().saturating_sub(CONNECTIONS_PER_CORE_MAX))
     }
 
     pub fn count(&self) -> usize {
@@ -246,6 +265,23 @@ impl Client {
         if self.usage.get().is_none() && !self.is_stranger() {
             let (clients, user) = (&core.shared.metrics.clients, self.principal());
             self.usage.get_or_init(|| clients.connect(core, &user.name, client_id.unwrap_or(""), self.address.ip()));
+            self.client_id.get_or_init(|| client_id.unwrap_or("").chars().take(CLIENT_ID_KEPT_CHARS).collect());
+        }
+    }
+
+    fn describe(&self, config: &Config, now: Instant) -> ClientConnection {
+        let (software, millis) =
+            (self.software(), |from: Instant| (now - from).as_millis().try_into().unwrap_or(u64::MAX));
+        ClientConnection {
+            address: self.address.to_string(),
+            listener: config.listener_name(self.listener).to_owned(),
+            principal: (!self.is_stranger()).then(|| self.principal().to_string()),
+            client_id: self.client_id.get().map(ToString::to_string),
+            software: format!("{:.2$} {:.2$}", software.name, software.version, CLIENT_ID_KEPT_CHARS),
+            core: self.placement.here().0,
+            age_ms: millis(self.opened),
+            idle_ms: millis(self.active.get()),
+            requests_in_flight: self.requests_in_flight.get(),
         }
     }
 
@@ -280,6 +316,8 @@ impl Client {
     fn carried_state(&self) -> ConnectionState {
         ConnectionState {
             name: Some(self.name),
+            opened: self.opened,
+            client_id: self.client_id.clone(),
             principal: self.principal(),
             sasl: self.sasl.as_ref().map(|session| session.borrow().clone()),
             software: self.software(),

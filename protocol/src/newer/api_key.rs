@@ -1,4 +1,4 @@
-//! The keys of all APIs, those that the message crate does not know yet included.
+//! The keys of all APIs, including those that the message crate lacks.
 
 use kafka_protocol::messages as older;
 use kafka_protocol::protocol::{HeaderVersion, Message, Request, VersionRange};
@@ -35,11 +35,11 @@ macro_rules! api_keys {
 
 with_apis! { api_keys }
 
-/// What every API is asked for.
+/// The methods of `ApiKey` that depend on the message types.
 macro_rules! newer_apis {
     ($($api:ident: $request:ident;)*) => {
         impl ApiKey {
-            /// The versions of which there are message types.
+            /// The versions that have message types.
             pub fn valid_versions(self) -> VersionRange {
                 match self {
                     $(Self::$api => messages::$request::VERSIONS,)*

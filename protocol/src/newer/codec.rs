@@ -1,4 +1,4 @@
-//! How the values in messages are written and read, in the old encoding and the compact one (KIP-482).
+//! The encoding of values in messages, classic and compact (KIP-482).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -10,10 +10,10 @@ use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
 use uuid::Uuid;
 
-/// Room made for a list before its elements are there: a length alone claims no more.
+/// The limit on the elements that are allocated for a list's claimed length.
 const ROOM_MAX: usize = 1024;
 
-/// Where a value stands: which version's fields there are, and how lengths are written.
+/// The context of a value: the message's version, and whether lengths are compact.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct At {
     pub(crate) version: i16,
@@ -26,14 +26,14 @@ impl At {
     }
 }
 
-/// A value as it stands in a message.
+/// A value in a message.
 pub(crate) trait Field: Sized {
     fn write<B: ByteBufMut>(&self, buf: &mut B, at: At) -> Result<()>;
     fn size(&self, at: At) -> Result<usize>;
     fn read<B: ByteBuf>(buf: &mut B, at: At) -> Result<Self>;
 }
 
-/// A value for which a version has no place must be what a reader of that version assumes.
+/// A field that the version lacks must have its default value.
 pub(crate) fn check_absent(harmless: bool) -> Result<()> {
     if !harmless {
         bail!("A field is set that is not available on the selected protocol version");
@@ -69,7 +69,7 @@ numbers! {
     i64: put_i64, get_i64;
 }
 
-/// Types that are another with a name.
+/// Newtypes.
 macro_rules! named {
     ($($name:ident($inner:ty);)*) => {$(
         impl Field for $name {
@@ -122,7 +122,7 @@ nullable_names! {
     TopicName;
 }
 
-/// A struct that may be null stands behind a byte that says so.
+/// A nullable struct is preceded by a byte that marks null.
 macro_rules! nullable_struct {
     ($name:ident) => {
         impl $crate::newer::codec::Field for Option<$name> {
@@ -282,12 +282,12 @@ impl<T: Field> Field for Option<Vec<T>> {
     }
 }
 
-/// How many bytes the old encoding has for a length.
+/// The width of a length in the classic encoding.
 #[derive(Clone, Copy)]
 enum Width {
-    /// Of strings: two.
+    /// Two bytes, for strings.
     Short,
-    /// Of bytes and lists: four.
+    /// Four bytes, for bytes and lists.
     Long,
 }
 
@@ -356,7 +356,7 @@ fn read_varint<B: ByteBuf>(buf: &mut B) -> Result<u32> {
     bail!("a varint takes more than five bytes")
 }
 
-/// The fields behind a struct that a reader may skip, in order of their numbers (KIP-482).
+/// The tagged fields at the end of a struct, in the order of their tags (KIP-482).
 pub(crate) struct Tagged<'a> {
     fields: Cow<'a, BTreeMap<i32, Bytes>>,
     at: At,
@@ -398,7 +398,7 @@ impl<'a> Tagged<'a> {
     }
 }
 
-/// The field of this number, and the others.
+/// Removes and decodes the field with this tag.
 pub(crate) fn take_tagged<T: Field>(
     mut fields: BTreeMap<i32, Bytes>,
     tag: i32,

@@ -1,8 +1,7 @@
-//! What the generated tables of messages become: structs with the same face as those of the message crate, so that one can
-//! stand in for the other.
+//! Expands the generated tables into structs with the interface of the message crate's, so that they can replace those.
 //!
-//! A row is a field: its name and its setter's, its type and default, the versions that have it, and whether a value that
-//! a version has no place for may be left out. Otherwise encoding it is an error.
+//! A row is a field: its name, setter, type, default and versions, and whether it is ignorable. Encoding a field that
+//! is not ignorable in a version that lacks it is an error, unless it has its default.
 
 /// A message: `request KEY => its response, …` or `response, …`, then versions and fields.
 macro_rules! message {
@@ -25,7 +24,7 @@ macro_rules! message {
     };
 }
 
-/// The message crate's traits, for a struct that stands on its own.
+/// The message crate's traits, for a top-level struct.
 macro_rules! message_impls {
     ($name:ident, $min:literal, $max:literal, $flexible:literal, $flexible_header:literal, $plain_header:literal) => {
         impl $name {
@@ -71,8 +70,8 @@ macro_rules! message_impls {
     };
 }
 
-/// A struct of a message, with its fields in the order in which they are sent. Those with a `#tag` stand behind all others, and
-/// only where they are not what a reader assumes.
+/// A struct of a message, with its fields in wire order. Fields with a `#tag` come last, and are sent only if they
+/// differ from their default.
 macro_rules! message_struct {
     ($name:ident {
         $($field:ident, $with:ident: $type:ty = $default:expr, $min:literal..=$max:literal, $ignorable:literal;)*
@@ -102,7 +101,7 @@ macro_rules! message_struct {
                 }
             )*
 
-            /// Those that are sent, as they are sent.
+            /// The encoded tagged fields that differ from their defaults.
             fn tagged_fields(&self, at: $crate::newer::codec::At) -> anyhow::Result<$crate::newer::codec::Tagged<'_>> {
                 let fields = $crate::newer::codec::Tagged::new(&self.unknown_tagged_fields, at);
                 $(

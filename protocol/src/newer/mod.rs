@@ -1,7 +1,7 @@
-//! Messages of newer releases of Kafka than the message crate knows: `kafka/version.txt` says which one is spoken here.
+//! Messages that are newer than the message crate's. `kafka/version.txt` names their Kafka release.
 //!
-//! Where a version was added, the whole message is here and stands in for the crate's: same fields, same names, one
-//! version more. `schema/generate.py` writes the tables; `macros` says what becomes of them, `codec` how values are written.
+//! A message with an added version replaces the crate's type, and has the same field names. `schema/generate.py` writes
+//! the tables, `macros` expands them, and `codec` encodes their values.
 
 mod api_key;
 mod codec;

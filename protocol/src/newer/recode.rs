@@ -1,5 +1,5 @@
-//! Any message of any API, read and written again: what tests ask of bytes whose type they do not know. The broker never
-//! does, so this is behind a feature: it takes every message's code.
+//! Decodes and encodes any message of any API, for tests. It is behind a feature, because it links the code of every
+//! message.
 
 use std::fmt::Debug;
 
@@ -10,19 +10,19 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request};
 use super::generated::with_newer_apis;
 use super::messages::{self, ApiKey};
 
-/// A message that was read.
+/// A decoded message.
 #[derive(Debug)]
 pub struct Recoded {
-    /// With every field's name.
+    /// The `Debug` text, with field names.
     pub text: String,
-    /// What writing it gives.
+    /// The message, encoded again.
     pub written: anyhow::Result<Bytes>,
 }
 
 macro_rules! recoding {
     ($($api:ident: $request:ident;)*) => {
         impl ApiKey {
-            /// A request read, and written again.
+            /// Decodes a request and encodes it again.
             ///
             /// # Errors
             /// When the bytes are no such request.
@@ -38,7 +38,7 @@ macro_rules! recoding {
                 }
             }
 
-            /// The same of a response.
+            /// Decodes a response and encodes it again.
             ///
             /// # Errors
             /// When the bytes are no such response.
@@ -70,7 +70,7 @@ fn recode<T: Decodable + Encodable + Debug>(version: i16, body: &mut Bytes) -> a
     Ok(Recoded { text: format!("{message:?}"), written })
 }
 
-/// Without the name of the variant around it.
+/// The `Debug` text without the enclosing variant.
 fn inner_text(kind: &impl Debug) -> String {
     let text = format!("{kind:?}");
     let inner = text.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')'));

@@ -1,5 +1,4 @@
-//! Our messages beside the message crate's, in the versions that both know: whatever bytes are read, the same comes out, and
-//! the same is written.
+//! Compares our messages with the message crate's in the versions that both have. They must decode and encode alike.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -11,7 +10,7 @@ use uuid::Uuid;
 
 use super::messages::{self, ApiKey, GroupId, TopicName};
 
-/// APIs whose messages are in this folder and whose older versions the crate has too.
+/// The APIs that are in this folder and, in older versions, in the crate.
 const SHARED: [ApiKey; 14] = [
     ApiKey::ApiVersions,
     ApiKey::TxnOffsetCommit,
@@ -29,7 +28,7 @@ const SHARED: [ApiKey; 14] = [
     ApiKey::DescribeShareGroupOffsets,
 ];
 
-/// Those whose newer versions have fields that the crate's text cannot show.
+/// The APIs whose newer versions have fields that the crate's `Debug` text lacks.
 const HAVE_MORE: [ApiKey; 11] = [
     ApiKey::ApiVersions,
     ApiKey::TxnOffsetCommit,
@@ -56,7 +55,7 @@ fn versions(api: ApiKey) -> Vec<i16> {
     (ours.min..=both).collect()
 }
 
-/// What the crate makes of a message: text, and bytes written again.
+/// The crate's text of a message, and its encoding.
 fn theirs(api: ApiKey, version: i16, bytes: &Bytes, is_request: bool) -> Result<(String, Bytes), String> {
     let (mut body, mut again) = (bytes.clone(), BytesMut::new());
     let text = if is_request {
@@ -82,7 +81,7 @@ fn ours(api: ApiKey, version: i16, bytes: &Bytes, is_request: bool) -> Result<(S
     Ok((recoded.text, recoded.written.unwrap()))
 }
 
-/// Bytes that are often lengths of what follows, and letters.
+/// Random bytes with many small lengths and letters.
 fn likely_bytes() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(prop_oneof![6 => Just(0_u8), 4 => 1_u8..4, 1 => Just(0xff_u8), 1 => Just(b'a')], 0..160)
 }
@@ -96,7 +95,7 @@ proptest! {
         let versions = versions(api);
         let version = versions[at % versions.len()];
         let bytes = Bytes::from(bytes);
-        // What is no message is not shown to the crate: it makes room for as many elements as a length claims.
+        // The crate allocates what a length claims, so it gets only valid messages.
         if let Ok((text, written)) = ours(api, version, &bytes, is_request) {
             let theirs = theirs(api, version, &bytes, is_request);
             prop_assert!(theirs.is_ok(), "{:?} version {}: {} {:?}", api, version, text, theirs);

@@ -1,4 +1,4 @@
-//! Records read in place, for who looks at them and moves on: nothing is allocated for a record.
+//! Reads records in place, without allocating.
 
 use super::header::{BatchHeader, RecordError};
 use crate::types::KafkaOffset;
@@ -28,8 +28,8 @@ impl<'a> RecordRef<'a> {
     }
 }
 
-/// The records of one batch in its (decompressed) body. Gives an error and ends where the body does not hold what the
-/// header announces. Headers are stepped over without being looked at.
+/// The records in a batch's decompressed body. Ends with an error if the body does not match the header. Record headers
+/// are skipped unchecked.
 #[derive(Clone, Debug)]
 pub struct RecordRefs<'a> {
     base_offset: KafkaOffset,

@@ -1,4 +1,4 @@
-//! Builds batches: in producers, coordinators and the controller, and where a topic wants another codec.
+//! Builds batches, for producers, coordinators and the controller, and for topics with a fixed codec.
 
 use bytes::{BufMut, BytesMut};
 
@@ -8,7 +8,7 @@ use super::record::{HeaderRef, Record, put_record};
 use super::stamp::set_crc;
 use crate::types::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, TimestampMs};
 
-/// Gathers records into one batch. The first record's timestamp is what the others are relative to.
+/// Collects records into one batch. Timestamps are relative to the first record's.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     codec: Codec,
@@ -68,7 +68,7 @@ impl BatchBuilder {
         self
     }
 
-    /// The idempotent producer that the batch is of, and the sequence number of its first record.
+    /// Sets the idempotent producer, and the first record's sequence number.
     #[must_use]
     pub const fn with_producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) -> Self {
         self.producer_id = id;
@@ -99,7 +99,7 @@ impl BatchBuilder {
     /// Appends a record.
     ///
     /// # Errors
-    /// When the record, or the batch with it, is larger than the format can say.
+    /// If the record or the batch exceeds the format's limits.
     pub fn push(
         &mut self,
         timestamp: TimestampMs,
@@ -116,7 +116,7 @@ impl BatchBuilder {
         Ok(())
     }
 
-    /// Appends a record that was read from another batch; it takes the next offset, whatever its own was.
+    /// Appends a record from another batch, at the next offset.
     ///
     /// # Errors
     /// As [`push`](Self::push).
@@ -142,7 +142,7 @@ impl BatchBuilder {
     /// The batch.
     ///
     /// # Errors
-    /// When there is no record, the compression level is not one of the codec's, or the batch is too large.
+    /// If there is no record, the codec has no such level, or the batch is too large.
     pub fn build(self) -> Result<BytesMut, RecordError> {
         if self.is_empty() {
             return Err(RecordError::RecordCount { announced: 0, found: 0 });
@@ -171,7 +171,7 @@ impl BatchBuilder {
     }
 }
 
-/// A header in front of a body, with the length and the CRC that belong to them.
+/// Joins a header and a body, and sets the length and the CRC.
 pub(super) fn assemble(mut header: BatchHeader, body: &[u8]) -> Result<(BytesMut, BatchHeader), RecordError> {
     let size_bytes = BatchHeader::LEN + body.len();
     header.batch_length =

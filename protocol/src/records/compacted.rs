@@ -1,6 +1,6 @@
 //! What compaction leaves of a batch: some of its records, or only its header (`MemoryRecords.filterTo`).
 //!
-//! Offsets, sequence numbers, the producer and the leader epoch stay what they were, so that nothing moves for readers.
+//! Offsets, sequence numbers, the producer and the leader epoch are unchanged.
 
 use bytes::{Bytes, BytesMut};
 
@@ -10,8 +10,8 @@ use super::header::{Attributes, BatchHeader, RecordError, TimestampType};
 use super::record::{HeaderRef, Record, put_record};
 use crate::types::TimestampMs;
 
-/// The batch with these of its records only, compressed as it was. `delete_horizon` is when its tombstones, or the
-/// transaction marker that it is, may go (KIP-534).
+/// The batch with only these records, in its original codec. After `delete_horizon`, its tombstones or its transaction
+/// marker may be deleted (KIP-534).
 ///
 /// # Errors
 /// When the records do not fit a batch, or the header names no codec.
@@ -21,7 +21,7 @@ pub fn retained_batch(
     delete_horizon: Option<TimestampMs>,
 ) -> Result<Bytes, RecordError> {
     let first = records.first().ok_or(RecordError::RecordCount { announced: 0, found: 0 })?;
-    // The horizon takes the place of the base timestamp; records stay relative to whatever stands there.
+    // The horizon replaces the base timestamp, so the records' timestamps become relative to it.
     let base_timestamp = delete_horizon.unwrap_or(first.timestamp);
     let mut body = BytesMut::new();
     for record in records {
@@ -46,7 +46,7 @@ pub fn retained_batch(
     assemble(header, &body).map(|(bytes, _)| bytes.freeze())
 }
 
-/// The batch without any record: what tells of its producer's last sequence number, or of its offsets
+/// The batch without records. It preserves its offsets and its producer's last sequence number
 /// (`DefaultRecordBatch.writeEmptyHeader`).
 ///
 /// # Errors

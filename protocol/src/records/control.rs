@@ -1,4 +1,4 @@
-//! Control records: what brokers, not applications, write between the records of a partition.
+//! Control records, which brokers write between a partition's records.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -28,7 +28,7 @@ impl Marker {
     }
 }
 
-/// What a control record says.
+/// The content of a control record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ControlRecord {
     /// A transaction of the batch's producer ended.

@@ -1,11 +1,11 @@
-//! The header of a record batch of format v2 (KIP-98), read in place.
+//! The header of a record batch of format v2 (KIP-98).
 
 use thiserror::Error;
 
 use super::compression::Compression;
 use crate::types::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, TimestampMs};
 
-/// Why bytes are not the record batch, or the records, that they should be.
+/// The reason why bytes are no valid batch or record.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum RecordError {
     #[error("truncated batch: {needed} bytes are needed, but only {available} remain")]
@@ -32,7 +32,7 @@ pub enum RecordError {
     BadControlRecord { reason: &'static str },
 }
 
-/// Which clock a batch's timestamps are of.
+/// The clock of a batch's timestamps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
 pub enum TimestampType {
     /// The producer's.
@@ -53,7 +53,7 @@ impl Attributes {
     const CONTROL: i16 = 0x20;
     const DELETE_HORIZON: i16 = 0x40;
 
-    /// How the records behind the header are compressed.
+    /// The codec of the batch's records.
     ///
     /// # Errors
     /// When the three bits name none of Kafka's codecs.
@@ -120,16 +120,16 @@ pub(super) mod at {
     pub(in crate::records) const RECORDS: usize = 61;
 }
 
-/// The header of one record batch: copied out of its 61 bytes, the records stay where they are.
+/// The 61 header bytes of a record batch, decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchHeader {
     /// Offset of the first record; a producer sends 0.
     pub base_offset: KafkaOffset,
-    /// Bytes behind this field: the whole batch is 12 bytes longer.
+    /// The bytes after this field. The whole batch is 12 bytes longer.
     pub batch_length: i32,
     pub leader_epoch: LeaderEpoch,
     pub magic: i8,
-    /// CRC32C of everything behind this field.
+    /// The CRC32C of everything after this field.
     pub crc: u32,
     pub attributes: Attributes,
     pub last_offset_delta: i32,
@@ -145,7 +145,7 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// Bytes of a header.
     pub const LEN: usize = at::RECORDS;
-    /// Bytes in front of those that `batch_length` counts: base offset and the length itself.
+    /// The bytes that `batch_length` does not count: the base offset and the length itself.
     pub const OVERHEAD: usize = 12;
     /// The `batch_length` of a batch with no records.
     const LENGTH_LEAST: i32 = 49;
@@ -189,7 +189,7 @@ impl BatchHeader {
         }
     }
 
-    /// The header as it stands in front of the records.
+    /// The encoded header.
     pub fn encode(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         let mut rest: &mut [u8] = &mut bytes;
@@ -224,12 +224,12 @@ impl BatchHeader {
         KafkaOffset(self.base_offset.0.saturating_add(self.last_offset_delta as i64))
     }
 
-    /// Offset of the record behind the batch.
+    /// The offset after the batch's last record.
     pub const fn next_offset(&self) -> KafkaOffset {
         KafkaOffset(self.last_offset().0.saturating_add(1))
     }
 
-    /// When compaction may drop the batch's tombstones, or the marker that it is; `None` before it was compacted.
+    /// The time after which compaction may drop the batch's tombstones or marker. `None` before its first compaction.
     pub fn delete_horizon(&self) -> Option<TimestampMs> {
         self.attributes.has_delete_horizon().then_some(self.base_timestamp)
     }
@@ -260,7 +260,7 @@ pub const fn increment_sequence(sequence: i32, by: i32) -> i32 {
 struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
-    /// The caller reads 61 bytes' worth of fields from 61 bytes, so the zeros never appear.
+    /// The fields add up to the header's 61 bytes, so the fallback of zeros is never used.
     fn next<const N: usize>(&mut self) -> [u8; N] {
         let Some((field, rest)) = self.0.split_first_chunk::<N>() else {
             return [0; N];

@@ -1,11 +1,11 @@
-//! Compresses bytes anew while they are being read.
+//! Recompresses bytes while they are read.
 
 use std::io::{self, BufRead, Read, Write};
 
 use super::compression::Compressor;
 use super::header::RecordError;
 
-/// Hands on what it reads, and compresses whatever its reader consumes.
+/// A reader that also compresses the bytes that are consumed from it.
 pub(super) struct Tee<R> {
     reader: R,
     compressor: Compressor,
@@ -31,7 +31,7 @@ impl<R: BufRead> BufRead for Tee<R> {
         self.reader.fill_buf()
     }
 
-    /// `consume` cannot fail, so what failed is kept for [`Tee::finish`]; the bytes stay those of the last `fill_buf`.
+    /// `consume` cannot fail, so an error is kept for [`Tee::finish`]. The bytes are those of the last `fill_buf`.
     fn consume(&mut self, count: usize) {
         if self.failed.is_none() {
             let written = self

@@ -1,4 +1,4 @@
-//! Records: what lies behind a batch's header.
+//! The records after a batch's header.
 
 use bytes::{Bytes, BytesMut};
 
@@ -9,10 +9,10 @@ use crate::wire::{Reader, WireError, put_varint, put_varlong, varint_len, varlon
 /// One record. Keys, values and headers are slices of the batch's (decompressed) bytes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Record {
-    /// How far behind the batch's base offset the record is.
+    /// The distance from the batch's base offset.
     pub offset_delta: i32,
     pub offset: KafkaOffset,
-    /// The producer's time, or the batch's where the broker's clock counts.
+    /// The producer's time, or the batch's with LogAppendTime.
     pub timestamp: TimestampMs,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
@@ -20,7 +20,7 @@ pub struct Record {
     pub headers: Vec<(Bytes, Option<Bytes>)>,
 }
 
-/// The records of one batch. Gives an error and ends where the bytes do not hold what the header announces.
+/// The records of one batch. Ends with an error if the bytes do not match the header.
 #[derive(Clone, Debug)]
 pub struct Records {
     header: BatchHeader,
@@ -103,7 +103,7 @@ impl Cursor<'_> {
         Ok(Record { offset_delta, offset, timestamp, key, value, headers })
     }
 
-    /// Bytes behind their length, of which any negative number means null, as in `DefaultRecord.readFrom`.
+    /// A length and that many bytes. Any negative length means null, as in `DefaultRecord.readFrom`.
     fn nullable(&mut self) -> Result<Option<Bytes>, WireError> {
         match usize::try_from(self.reader.varint()?) {
             Ok(size) => self.slice(size).map(Some),
@@ -170,7 +170,7 @@ fn length(size: usize) -> Result<i32, RecordError> {
     i32::try_from(size).map_err(|_| RecordError::TooLarge { size_bytes: size })
 }
 
-/// Bytes that [`put_bytes`] writes; those beyond an `i32` are refused with the record as a whole.
+/// The size that [`put_bytes`] writes. A length beyond `i32` fails the whole record.
 fn bytes_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varint_len(i32::try_from(bytes.len()).unwrap_or(i32::MAX)) + bytes.len())
 }

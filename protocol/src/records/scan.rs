@@ -1,10 +1,10 @@
-//! Walks records without keeping them: what a broker must know of each before it takes a batch.
+//! Scans records for validation, without keeping them.
 //!
-//! The bytes come through a window (they may be being decompressed), so a batch of any size is walked in fixed memory.
+//! The bytes may come from a decompressor's window, so any batch is scanned in fixed memory.
 
 use std::io::{self, BufRead, ErrorKind};
 
-/// What validation asks of one record.
+/// The facts about one record that validation needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Scanned {
     /// Without its length.
@@ -15,12 +15,12 @@ pub(super) struct Scanned {
     pub(super) headers: i32,
 }
 
-/// Why a walk ended early.
+/// The reason why a scan ended early.
 #[derive(Debug)]
 pub(super) enum ScanError {
-    /// The record is not one; the reason.
+    /// The record is malformed, for this reason.
     Bad(&'static str),
-    /// The bytes could not be had.
+    /// Reading or decompressing failed.
     Read(io::Error),
 }
 
@@ -34,7 +34,7 @@ impl From<io::Error> for ScanError {
     }
 }
 
-/// Walks over the next record.
+/// Scans the next record.
 #[inline]
 pub(super) fn scan_record<R: BufRead>(reader: &mut R) -> Result<Scanned, ScanError> {
     let window = reader.fill_buf()?;
@@ -45,7 +45,8 @@ pub(super) fn scan_record<R: BufRead>(reader: &mut R) -> Result<Scanned, ScanErr
     Ok(record)
 }
 
-/// The fast way, for a good record that lies in the window whole and has no number of more than four bytes. `None` for all others.
+/// The fast path, for a valid record that is whole in the window and has no varint above four bytes. `None` for all
+/// others.
 struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
@@ -84,7 +85,7 @@ impl Fields<'_> {
     }
 }
 
-/// Any record, across windows, with the reason where it is bad.
+/// The slow path, which crosses windows and names the defect.
 #[cold]
 fn scan_bytewise<R: BufRead>(reader: &mut R) -> Result<Scanned, ScanError> {
     let mut record = Bounded { reader, left: 5 };
@@ -154,7 +155,7 @@ impl<R: BufRead> Bounded<'_, R> {
         Ok((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
     }
 
-    /// Skips bytes behind their length; false for null.
+    /// Skips a length and that many bytes. Returns false for null.
     fn skip_nullable(&mut self) -> Result<bool, ScanError> {
         let Ok(size) = usize::try_from(self.varint()?) else {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! What a broker writes into a batch that it was given.
+//! The fields that a broker writes into a produced batch.
 
 use super::header::{BatchHeader, TimestampType, at};
 use crate::types::{KafkaOffset, LeaderEpoch, TimestampMs};
@@ -6,7 +6,7 @@ use crate::types::{KafkaOffset, LeaderEpoch, TimestampMs};
 /// Writes base offset and leader epoch. The CRC covers neither, so that brokers need not compute it again.
 ///
 /// # Panics
-/// When `batch` is shorter than a header: it has been validated before.
+/// If `batch` is shorter than a header. Validation excludes that.
 pub fn stamp(batch: &mut [u8], base_offset: KafkaOffset, epoch: LeaderEpoch) {
     assert!(batch.len() >= BatchHeader::LEN, "cannot stamp {} bytes: shorter than a batch header", batch.len());
     write(batch, 0, &base_offset.0.to_be_bytes());
@@ -18,7 +18,7 @@ pub fn compute_crc(batch: &[u8]) -> u32 {
     crc32c::crc32c(batch.get(at::ATTRIBUTES..).unwrap_or_default())
 }
 
-/// Writes the batch's newest timestamp, and which clock it is of, and the CRC that follows from them.
+/// Writes the batch's newest timestamp and its type, and updates the CRC.
 pub(super) fn set_max_timestamp(batch: &mut [u8], header: &mut BatchHeader, kind: TimestampType, max: TimestampMs) {
     header.attributes = header.attributes.with_timestamp_type(kind);
     header.max_timestamp = max;
@@ -27,7 +27,7 @@ pub(super) fn set_max_timestamp(batch: &mut [u8], header: &mut BatchHeader, kind
     set_crc(batch, header);
 }
 
-/// Writes the CRC that the batch's bytes have now.
+/// Recomputes and writes the CRC.
 pub(super) fn set_crc(batch: &mut [u8], header: &mut BatchHeader) {
     header.crc = compute_crc(batch);
     write(batch, at::CRC, &header.crc.to_be_bytes());

@@ -1,5 +1,5 @@
-//! What a leader asks of a produced batch before it takes it: Kafka's `ProduceRequest.validateRecords`,
-//! `UnifiedLog.analyzeAndValidateRecords` and `LogValidator`, for message format v2.
+//! A leader's checks of a produced batch in format v2: Kafka's `ProduceRequest.validateRecords`,
+//! `UnifiedLog.analyzeAndValidateRecords` and `LogValidator`.
 
 use std::io::BufRead;
 
@@ -15,18 +15,18 @@ use super::view::{BatchView, batches};
 use crate::error::ErrorCode;
 use crate::types::{KafkaOffset, TimestampMs};
 
-/// Records may be this many times larger than the largest batch of their topic. Kafka sets no limit; a core that serves
-/// other partitions must, or a megabyte of compressed zeros would hold it up for seconds.
+/// A batch may decompress to this multiple of its topic's largest batch. Kafka has no limit, but here a megabyte of
+/// compressed zeros would block a core's other partitions for seconds.
 const EXPANSION_MAX: usize = 64;
-/// What every batch may decompress to, however small the topic's batches are.
+/// Any batch may decompress to this size, whatever its topic's limit.
 const DECOMPRESSED_SIZE_FLOOR_BYTES: usize = 64 * 1024 * 1024;
-/// And what none may: the broker reads its batches again, to compact them and to find records by their time.
+/// No batch may decompress to more, because compaction and lookups by time read it again.
 pub const DECOMPRESSED_SIZE_MAX_BYTES: usize = 256 * 1024 * 1024;
-/// A batch whose records must be written anew is held decompressed while that is done.
+/// The limit on a batch that must be rewritten, which is held decompressed meanwhile.
 const REWRITTEN_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
-/// Headers of all records of a batch. Each takes two bytes or more there, and thirty times as much for who reads it.
+/// The limit on the headers of all records in a batch. A header of two bytes takes thirty times as much when decoded.
 const HEADERS_MAX: i64 = 1_000_000;
-/// How many rejected records are named one by one.
+/// The limit on the rejected records that a response names.
 const RECORD_ERRORS_MAX: usize = 1000;
 
 /// A topic's `compression.type`.
@@ -35,11 +35,11 @@ pub enum TopicCompression {
     /// Whatever the producer chose.
     #[default]
     Producer,
-    /// This one: batches with another codec are compressed anew, those of another level are not.
+    /// Batches with another codec are recompressed. Those with only another level are not.
     Fixed(Codec),
 }
 
-/// What a topic's configuration asks of a batch.
+/// A topic's rules for batches.
 #[derive(Clone, Debug)]
 pub struct BatchRules {
     pub compression: TopicCompression,
@@ -64,7 +64,7 @@ impl BatchRules {
     }
 }
 
-/// One batch in memory of its own, ready for its offset and leader epoch.
+/// A validated copy of a batch, ready for its offset and leader epoch.
 #[derive(Clone, Debug)]
 pub struct ValidBatch {
     pub bytes: BytesMut,
@@ -72,7 +72,7 @@ pub struct ValidBatch {
 }
 
 impl ValidBatch {
-    /// A batch that was checked earlier gets the time of its append, where its topic has LogAppendTime.
+    /// Sets the time of the append, if the topic has LogAppendTime.
     #[must_use]
     pub fn appended_at(mut self, now: TimestampMs) -> Self {
         if self.header.attributes.timestamp_type() == TimestampType::LogAppendTime && self.header.max_timestamp != now {
@@ -82,12 +82,12 @@ impl ValidBatch {
     }
 }
 
-/// Why a partition's part of a produce request is refused, as its response says it.
+/// The error for one partition of a produce request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProduceRejection {
     pub code: ErrorCode,
     pub message: String,
-    /// Index in the batch, and the reason, of each record that was refused for its own sake.
+    /// The index and the reason of each invalid record.
     pub record_errors: Vec<(i32, String)>,
 }
 
@@ -122,7 +122,7 @@ impl From<RecordError> for ProduceRejection {
 /// Refuses zstd from clients whose Produce version cannot know it (KIP-110).
 ///
 /// # Errors
-/// UNSUPPORTED_COMPRESSION_TYPE for such a batch. Anything else wrong with it is for [`validate_produced`] to find.
+/// UNSUPPORTED_COMPRESSION_TYPE for such a batch. [`validate_produced`] finds all other defects.
 pub fn check_produce_version(version: i16, records: &Bytes) -> Result<(), ProduceRejection> {
     let zstd = BatchHeader::parse(records).is_ok_and(|header| header.attributes.compression() == Ok(Compression::Zstd));
     if zstd && version < 7 {
@@ -132,9 +132,8 @@ pub fn check_produce_version(version: i16, records: &Bytes) -> Result<(), Produc
     Ok(())
 }
 
-/// Checks the records that a produce request has for one partition, and copies them once, with what the topic's rules
-/// change in them. Records are walked, in fixed memory, even if nothing can be wrong with them but their number: what
-/// the header announces becomes offsets.
+/// Validates one partition's records and copies them once, with the changes that the topic's rules require. Records are
+/// always scanned, in fixed memory, because the count in the header determines offsets.
 ///
 /// # Errors
 /// With the code that Kafka 4 answers in the same case.
@@ -176,7 +175,7 @@ pub fn validate_produced(
     Ok(ValidBatch { bytes, header })
 }
 
-/// The one batch there must be. A cut batch behind it is ignored, as `MemoryRecords.batches` ignores it.
+/// The request's only batch. A truncated batch after it is ignored, as in `MemoryRecords.batches`.
 fn single_batch(records: &Bytes) -> Result<BatchView<'_>, ProduceRejection> {
     let invalid = |message| Err(ProduceRejection::new(ErrorCode::InvalidRecord, message));
     let mut found = batches(records);
@@ -204,7 +203,7 @@ fn check_size(size_bytes: usize, rules: &BatchRules) -> Result<(), ProduceReject
     Ok(())
 }
 
-/// What the header alone can be asked, in Kafka's order.
+/// The checks of the header, in Kafka's order.
 fn check_batch(view: &BatchView<'_>, rules: &BatchRules) -> Result<(), ProduceRejection> {
     let header = &view.header;
     let invalid = |message: String| Err(ProduceRejection::new(ErrorCode::InvalidRecord, message));
@@ -237,13 +236,13 @@ fn check_batch(view: &BatchView<'_>, rules: &BatchRules) -> Result<(), ProduceRe
     Ok(())
 }
 
-/// The walk over a batch's records, and what it has found.
+/// A scan of a batch's records, and its findings.
 struct Walk<'a> {
     header: &'a BatchHeader,
     rules: &'a BatchRules,
     now: TimestampMs,
     max_timestamp: TimestampMs,
-    /// A record does not have the offset of its place in the batch.
+    /// A record's offset delta differs from its position in the batch.
     offsets_wrong: bool,
     refused: Vec<(i32, String)>,
     refused_count: usize,
@@ -264,7 +263,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Walks over the records; where they are to have another codec, compresses them in passing.
+    /// Scans the records, and recompresses them meanwhile if the topic has another codec.
     fn run(
         &mut self,
         view: &BatchView<'_>,
@@ -382,8 +381,8 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// The same records, each at the offset of its place. Kafka, too, writes such batches anew rather than refuse them, for
-/// the sake of old clients (`validateMessagesAndAssignOffsetsCompressed`).
+/// The same records with consecutive offsets. Kafka also rewrites such batches of old clients instead of refusing them
+/// (`validateMessagesAndAssignOffsetsCompressed`).
 fn rewritten(view: &BatchView<'_>, codec: Compression) -> Result<Bytes, ProduceRejection> {
     let header = &view.header;
     let mut builder = BatchBuilder::new().with_compression(codec).with_producer(

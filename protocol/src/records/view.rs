@@ -1,4 +1,4 @@
-//! Batches where they lie: in a produce request, a segment, a fetch response.
+//! Views of batches in a produce request, a segment or a fetch response.
 
 use std::borrow::Cow;
 
@@ -29,10 +29,10 @@ impl<'a> BatchView<'a> {
         Ok(Self { header, bytes })
     }
 
-    /// Whether the bytes are those that were written.
+    /// Checks the CRC.
     ///
     /// # Errors
-    /// When the CRC is another.
+    /// If the CRC differs.
     pub fn check_crc(&self) -> Result<(), RecordError> {
         let computed = compute_crc(self.bytes);
         if computed != self.header.crc {
@@ -41,12 +41,12 @@ impl<'a> BatchView<'a> {
         Ok(())
     }
 
-    /// The records as they lie behind the header, compressed if the header says so.
+    /// The bytes after the header, which may be compressed.
     pub fn body(&self) -> &'a [u8] {
         self.bytes.get(at::RECORDS..).unwrap_or_default()
     }
 
-    /// The records, decompressed to at most `limit_bytes`, in memory of their own.
+    /// A copy of the records, decompressed to at most `limit_bytes`.
     ///
     /// # Errors
     /// When they cannot be decompressed; damaged records are found by the iterator.
@@ -55,7 +55,7 @@ impl<'a> BatchView<'a> {
         Ok(Records::new(self.header, Bytes::from(body.into_owned())))
     }
 
-    /// The body, decompressed to at most `limit_bytes`; where it lies, if it is not compressed.
+    /// The body, decompressed to at most `limit_bytes`. An uncompressed body is borrowed.
     ///
     /// # Errors
     /// When it cannot be decompressed.
@@ -67,8 +67,8 @@ impl<'a> BatchView<'a> {
     }
 }
 
-/// The batches in `bytes`, back to back. A batch that is cut at the end is left out, as consumers do with the end of a
-/// fetch; a bad header is given as an error, behind which nothing can be found any more.
+/// The consecutive batches in `bytes`. A truncated last batch is omitted, as at the end of a fetch. A bad header ends
+/// them with an error.
 pub const fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { rest: bytes }
 }
@@ -80,7 +80,7 @@ pub struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    /// The bytes behind the batches given so far.
+    /// The bytes after the batches returned so far.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }

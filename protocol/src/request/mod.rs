@@ -1,21 +1,15 @@
-//! The only way a request body is decoded: first walked over its shape, then decoded by the message types. Produce requests are
-//! read by [`ProduceBody`], which does both at once.
+//! Decodes request bodies, after a check of their shape. [`ProduceBody`] does both in one pass.
 
-mod guard;
 mod produce;
-mod schema;
-mod shape;
-#[cfg(test)]
-mod tests;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use thiserror::Error;
 
-pub use guard::{ELEMENTS_MAX, GuardError, check_body, count_elements};
+pub use crate::shape::guard::{ELEMENTS_MAX, GuardError, check_body, count_elements};
 pub use produce::{ProduceBody, ProducePartition, ProduceTopic};
 
-/// Why a body cannot be decoded. Kafka closes the connection, since it cannot tell how to answer either.
+/// The reason why a body is undecodable. The connection closes without a response, as in Kafka.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum DecodeError {
     #[error("malformed body for API {api_key} version {version}: {source}")]
@@ -27,8 +21,7 @@ pub enum DecodeError {
 /// Decodes a request body; byte fields (such as a produce request's records) are slices of `body`, not copies.
 ///
 /// # Errors
-/// When the bytes do not begin with a `T` of that version. Nothing was allocated by then in
-/// proportion to a length that the bytes claim.
+/// If the bytes do not begin with a `T` of that version. Nothing is allocated for a length that the bytes merely claim.
 pub fn decode_request<T: Request>(body: &mut Bytes, version: i16) -> Result<T, DecodeError> {
     let api_key = T::KEY;
     let message = |reason| DecodeError::Message { api_key, version, reason };

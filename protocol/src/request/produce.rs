@@ -1,7 +1,7 @@
-//! Produce requests, read in one go.
+//! Decodes Produce requests in one pass.
 //!
-//! It is the request that a broker is asked most, and its latency is paid in code that was not used since the last one. The walk ahead
-//! and the message types' decoder touch twice as much of it as this.
+//! Produce is the most frequent request, and at low rates its latency is mostly instruction cache misses. The guard and
+//! the generic decoder together run twice as much code.
 
 use bytes::Bytes;
 use kafka_protocol::messages::{TopicName, TransactionalId};
@@ -9,8 +9,8 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::DecodeError;
-use super::guard::{ELEMENTS_MAX, GuardError, plain_len};
 use crate::messages::ApiKey;
+use crate::shape::guard::{ELEMENTS_MAX, GuardError, plain_len};
 use crate::types::PartitionIndex;
 use crate::wire::{Reader, WireError};
 
@@ -20,10 +20,10 @@ const VERSIONS: std::ops::RangeInclusive<i16> = 3..=13;
 const FLEXIBLE_FROM: i16 = 9;
 /// From this version on topics have ids, not names (KIP-516).
 const TOPIC_IDS_FROM: i16 = 13;
-/// Of a topic without a name and partitions, in compact lengths.
+/// The size of a topic without a name or partitions, with compact lengths.
 const ELEMENT_LEN_MIN: usize = 3;
 
-/// What a Produce request says.
+/// The content of a Produce request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProduceBody {
     pub transactional_id: Option<TransactionalId>,
@@ -32,7 +32,7 @@ pub struct ProduceBody {
     pub topics: Vec<ProduceTopic>,
 }
 
-/// One topic of a Produce request, by name or by id, as the version has it; the other is empty.
+/// One topic of a Produce request. The version decides whether it has a name or an id; the other is empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProduceTopic {
     pub name: TopicName,
@@ -49,10 +49,11 @@ pub struct ProducePartition {
 }
 
 impl ProduceBody {
-    /// Reads a body. What stands behind it is ignored, as in any request.
+    /// Reads a body. Trailing bytes are ignored, as in any request.
     ///
     /// # Errors
-    /// When the bytes do not begin with a Produce request of that version. No more was allocated by then than the bytes are worth.
+    /// If the bytes do not begin with a Produce request of that version. Allocations are bounded by the size of the
+    /// input.
     pub fn read(body: &Bytes, version: i16) -> Result<Self, DecodeError> {
         let api_key = ApiKey::Produce as i16;
         if !VERSIONS.contains(&version) {
@@ -108,7 +109,7 @@ impl Body<'_> {
     fn array<T>(&mut self, element: fn(&mut Self) -> Result<T, GuardError>) -> Result<Vec<T>, GuardError> {
         let count = self.length()?.ok_or(WireError::NegativeLength { length: -1 })?;
         self.spend(count)?;
-        // No more room than there can be elements in the bytes that are left.
+        // The remaining bytes bound the number of elements.
         let mut elements = Vec::with_capacity(count.min(self.reader.remaining() / ELEMENT_LEN_MIN));
         for _ in 0..count {
             elements.push(element(self)?);
@@ -128,7 +129,7 @@ impl Body<'_> {
         if self.flexible() { self.reader.length(true) } else { plain_len(i64::from(self.reader.i32()?)) }
     }
 
-    /// Steps over tagged fields: there are none that we know.
+    /// Skips tagged fields. Produce defines none.
     fn tags(&mut self) -> Result<(), GuardError> {
         let count = if self.flexible() { self.reader.unsigned_varint()? as usize } else { 0 };
         self.spend(count)?;

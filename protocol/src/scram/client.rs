@@ -1,12 +1,12 @@
-//! The client's side.
+//! The client's side of SCRAM.
 
 use super::message::{self, ServerFirst, TOKEN_EXTENSION};
 use super::{Mechanism, ScramError, keys};
 
-/// A server that asks for more would keep the client computing.
+/// The limit on the work that a server can demand.
 pub(super) const ITERATIONS_MAX: u32 = 1_000_000;
 
-/// A client that has said nothing yet, or waits for the server's first message.
+/// A client before the server's first message.
 pub struct Client {
     mechanism: Mechanism,
     password: Vec<u8>,
@@ -14,7 +14,7 @@ pub struct Client {
     bare: String,
 }
 
-/// A client that has proved itself and waits for the server to do the same.
+/// A client that has sent its proof, and waits for the server's.
 pub struct AwaitingSignature {
     server_signature: Vec<u8>,
 }
@@ -62,7 +62,7 @@ impl Client {
 }
 
 impl AwaitingSignature {
-    /// Reads the server's last message: without an error, both sides know the credential.
+    /// Verifies the server's last message. Success proves that the server knows the credential.
     pub fn verify(self, server_final: &[u8]) -> Result<(), ScramError> {
         let server_final = message::text(server_final)?;
         if server_final.starts_with("e=") {

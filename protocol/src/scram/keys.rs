@@ -1,4 +1,4 @@
-//! What follows from a password (RFC 5802, 3).
+//! The keys derived from a password (RFC 5802, 3).
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::{Digest as _, Sha256, Sha512};
@@ -12,7 +12,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// Fewer make a stolen credential too cheap to guess from; the same for both, as in Kafka.
+    /// The minimum for both mechanisms, as in Kafka. Fewer iterations make a stolen credential cheap to crack.
     pub const ITERATIONS_MIN: u32 = 4096;
 
     pub const fn name(self) -> &'static str {
@@ -34,7 +34,7 @@ impl Mechanism {
         }
     }
 
-    /// `Hi(password, salt, iterations)`: what takes long, on purpose.
+    /// `Hi(password, salt, iterations)`, which is slow by design.
     pub fn salted_password(self, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
         let mut salted = vec![0; self.key_len()];
         match self {
@@ -88,21 +88,21 @@ impl Credential {
         Self::of_salted_password(mechanism, &salted, salt, iterations)
     }
 
-    /// From what Kafka's tools send in place of a password.
+    /// From the salted password that Kafka's tools send.
     pub fn of_salted_password(mechanism: Mechanism, salted: &[u8], salt: Vec<u8>, iterations: u32) -> Self {
         let stored_key = mechanism.stored_key(&mechanism.client_key(salted));
         Self { salt, iterations, stored_key, server_key: mechanism.server_key(salted) }
     }
 }
 
-/// Its keys are good for pretending to be the server, so no log shows them.
+/// Omits the keys, which would let an attacker pose as the server.
 impl std::fmt::Debug for Credential {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Credential").field("iterations", &self.iterations).finish_non_exhaustive()
     }
 }
 
-/// Both have the length of a key; how long this takes does not say where they differ.
+/// A constant-time comparison of two keys.
 pub(super) fn are_equal(one: &[u8], other: &[u8]) -> bool {
     one.ct_eq(other).into()
 }

@@ -8,11 +8,11 @@ use super::ScramError;
 /// Kafka's extension: the name is a delegation token's id, the password its secret (KIP-48).
 pub(super) const TOKEN_EXTENSION: &str = "tokenauth=true";
 
-/// What a client begins with: `n,[a=authorization id],n=user,r=nonce[,extensions]`.
+/// The client's first message: `n,[a=authorization id],n=user,r=nonce[,extensions]`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientFirst {
     pub user: String,
-    /// As whom the client wants to act; empty if it does not say.
+    /// The identity that the client wants to act as, or empty.
     pub authorization_id: String,
     /// Whether `user` is the id of a delegation token.
     pub is_token: bool,
@@ -24,7 +24,7 @@ pub struct ClientFirst {
 impl ClientFirst {
     pub fn parse(message: &[u8]) -> Result<Self, ScramError> {
         let message = text(message)?;
-        // Only `n` is taken: the client wants no channel binding. Kafka's own clients know no other.
+        // Only `n`, no channel binding, is accepted. Kafka's clients send nothing else.
         let (authorization_id, bare) =
             message.strip_prefix("n,").and_then(|rest| rest.split_once(',')).ok_or(ScramError::Malformed)?;
         let authorization_id = match authorization_id {
@@ -32,7 +32,7 @@ impl ClientFirst {
             given => user_name(attribute(Some(given), "a=")?)?,
         };
         let mut parts = bare.split(',').peekable();
-        // The standard keeps `m=` for extensions that must be understood; Kafka reads over them.
+        // The RFC reserves `m=` for mandatory extensions. Kafka skips them.
         parts.next_if(|part| part.starts_with("m="));
         let user = user_name(attribute(parts.next(), "n=")?)?;
         let nonce = printable(attribute(parts.next(), "r=")?)?.to_owned();
@@ -75,7 +75,7 @@ impl<'a> ClientFinal<'a> {
     pub(super) fn parse(message: &'a str) -> Result<Self, ScramError> {
         let (without_proof, proof) = message.rsplit_once(",p=").ok_or(ScramError::Malformed)?;
         let mut parts = without_proof.split(',');
-        // What it repeats of the first message is covered by the signature; Kafka does not compare it either.
+        // The signature covers the repeated header. Kafka does not compare it either.
         decode(attribute(parts.next(), "c=")?)?;
         let nonce = attribute(parts.next(), "r=")?;
         Ok(Self { nonce, proof: decode(proof)?, without_proof })
@@ -98,7 +98,7 @@ pub(super) fn decode(text: &str) -> Result<Vec<u8>, ScramError> {
     STANDARD.decode(text).map_err(|_| ScramError::Malformed)
 }
 
-/// A name as it stands in a message, where commas and equal signs have other meanings.
+/// Escapes the commas and equal signs in a name.
 pub(super) fn escape_name(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }

@@ -1,8 +1,8 @@
 //! SCRAM (RFC 5802, RFC 7677) as Kafka speaks it: a client proves that it knows a password and never sends it, and the
 //! server proves that it knows the client's credential.
 //!
-//! Both sides are plain values that take a message and give the next one; nonces and salts are handed in. There is no channel
-//! binding, and passwords are taken as they are, without SASLprep, as in Kafka.
+//! Both sides are sans-IO, and take their nonces and salts as arguments. As in Kafka, there is no channel binding and
+//! no SASLprep.
 
 mod client;
 mod keys;
@@ -14,7 +14,7 @@ pub use keys::{Credential, Mechanism};
 pub use message::ClientFirst;
 pub use server::Exchange;
 
-/// Why an exchange ends without success. None of these holds anything secret.
+/// The reason why an exchange failed. No variant contains a secret.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ScramError {
     #[error("a SCRAM message is malformed")]

@@ -1,4 +1,4 @@
-//! The server's side.
+//! The server's side of SCRAM.
 
 use super::message::{self, ClientFinal, ClientFirst};
 use super::{Credential, Mechanism, ScramError, keys};
@@ -27,7 +27,7 @@ impl Exchange {
         (Self { mechanism, credential, nonce, signed }, server_first.into_bytes())
     }
 
-    /// Checks the client's proof and gives the server's own, the last message.
+    /// Checks the client's proof, and returns the last message with the server's proof.
     pub fn finish(self, client_final: &[u8]) -> Result<Vec<u8>, ScramError> {
         let ClientFinal { nonce, proof, without_proof } = ClientFinal::parse(message::text(client_final)?)?;
         if nonce != self.nonce {

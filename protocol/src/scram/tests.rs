@@ -34,7 +34,7 @@ fn the_example_of_the_standard_comes_out() {
     assert_eq!(client.verify(&server_final), Ok(()));
 }
 
-/// One exchange; what the server says of the client's proof.
+/// Runs one exchange, and returns the server's verdict on the client's proof.
 fn exchange(mechanism: Mechanism, known: &str, client: Client) -> Result<(), ScramError> {
     let credential = Credential::of_password(mechanism, known.as_bytes(), b"salt".to_vec(), 4096);
     let first = ClientFirst::parse(&client.first_message())?;

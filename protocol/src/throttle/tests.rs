@@ -10,7 +10,7 @@ use crate::messages::*;
 
 const THROTTLE_TIME_MS: i32 = 0x1234_5678;
 
-/// Writing the time into what is encoded gives what encoding it gives, byte for byte.
+/// Patching the time into an encoded response equals encoding the response with that time.
 fn check<Response>(api: ApiKey, version: i16, without: &Response, with: &Response)
 where
     Response: Encodable + HeaderVersion,
@@ -19,6 +19,9 @@ where
     let expected = encode_response(7, version, with).expect("a response");
     let changed = set_throttle_time(api, version, &plain, THROTTLE_TIME_MS);
     assert_eq!(changed.is_some(), plain != expected, "{api:?} {version}");
+    let body = expected.slice(if api.response_header_version(version) >= 1 { 9 } else { 8 }..);
+    let is_readable = changed.is_some() && api != ApiKey::Produce;
+    assert_eq!(throttle_time_ms(api, version, &body), is_readable.then_some(THROTTLE_TIME_MS), "{api:?} {version}");
     assert_eq!(changed.unwrap_or(plain), expected, "{api:?} {version}");
 }
 

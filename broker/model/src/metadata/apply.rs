@@ -76,6 +76,9 @@ impl ClusterImage {
                 let ends_recovery = self.level < ClusterLevel::INCARNATIONS || assigned.is_none() && replicas.is_some();
                 self.reassign(id, partition, replicas, ends_recovery)
             }
+            Command::ReleasePartition { id, partition } => {
+                self.change_partition(id, partition, |info| info.is_pinned = false)
+            }
             Command::AdmitReplica { id, partition, node_id, directory_id, index } => {
                 self.change_seat(id, partition, node_id, |seat| {
                     if seat.home == directory_id && seat.votes_from.is_none() {
@@ -291,6 +294,7 @@ impl ClusterImage {
             founders: replicas.clone(),
             replicas,
             assigned: self.version,
+            is_pinned: false,
             recovery: Recovery::default(),
             leadership: Arc::new(Leadership::default()),
         }
@@ -321,12 +325,13 @@ impl ClusterImage {
         if let Some(unknown) = target.iter().find(|node| !self.brokers.contains_key(*node)) {
             return Err(Rejection::UnknownBroker(*unknown));
         }
-        let version = self.version;
+        let (version, pins) = (self.version, ends_recovery && self.level >= ClusterLevel::INCARNATIONS);
         let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
         self.change_partition(id, partition, |info| {
             if ends_recovery {
                 info.kept_of.clear();
             }
+            info.is_pinned |= pins;
             if target.is_empty() {
                 info.call_off(version);
             } else {

@@ -134,6 +134,11 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         assigned: Option<u64>,
     },
+    /// Lets the balancer move a partition that an operator placed. Needs cluster level 5.
+    ReleasePartition {
+        id: Uuid,
+        partition: i32,
+    },
     /// The partition's Raft group admitted a replica. It may be created, and may vote after its log reaches `index`.
     AdmitReplica {
         id: Uuid,

@@ -27,6 +27,8 @@ pub struct PartitionInfo {
     pub founders: Vec<i32>,
     /// The image's version in which the target was set.
     pub assigned: u64,
+    /// An operator chose the target. The balancer leaves it alone, unless one of its nodes leaves.
+    pub is_pinned: bool,
     pub recovery: Recovery,
     /// The leader in the current incarnation.
     pub leadership: Arc<Leadership>,
@@ -203,6 +205,7 @@ impl PartialEq for PartitionInfo {
             kept_of,
             founders,
             assigned,
+            is_pinned,
             recovery,
             leadership: _,
         } = self;
@@ -215,6 +218,7 @@ impl PartialEq for PartitionInfo {
             && *kept_of == other.kept_of
             && *founders == other.founders
             && *assigned == other.assigned
+            && *is_pinned == other.is_pinned
             && *recovery == other.recovery
     }
 }
@@ -238,6 +242,7 @@ mod tests {
             kept_of: Vec::new(),
             founders: replicas.to_vec(),
             assigned: 1,
+            is_pinned: false,
             recovery: Recovery::default(),
             leadership: Arc::default(),
         }

@@ -94,6 +94,8 @@ pub struct PartitionRecord {
     kept_of: Vec<i32>,
     founders: Vec<i32>,
     assigned: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pinned: bool,
     /// Absent until the first recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery: Option<RecoveryRecord>,
@@ -287,6 +289,7 @@ impl PartitionRecord {
             kept_of,
             founders,
             assigned,
+            is_pinned,
             recovery,
             leadership: _,
         } = info;
@@ -299,6 +302,7 @@ impl PartitionRecord {
             kept_of: kept_of.clone(),
             founders: founders.clone(),
             assigned: *assigned,
+            pinned: *is_pinned,
             recovery: (*recovery != Recovery::default())
                 .then_some(RecoveryRecord { incarnation: recovery.incarnation.0, term: recovery.term.0 }),
         }
@@ -316,6 +320,7 @@ impl PartitionRecord {
             kept_of: self.kept_of,
             founders: self.founders,
             assigned: self.assigned,
+            is_pinned: self.pinned,
             recovery: self.recovery.map_or_else(Recovery::default, |RecoveryRecord { incarnation, term }| Recovery {
                 incarnation: Incarnation(incarnation),
                 term: Term(term),

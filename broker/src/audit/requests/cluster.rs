@@ -22,11 +22,15 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::Keep { topic, partition, node } => {
             Entry::topic("partition.recover", topic).with("partitions", partition).with("node", node)
         }
+        AdminRequest::Release { topic, partitions } => {
+            Entry::topic("partition.release", topic).with("count", partitions.len())
+        }
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
+        | AdminRequest::Pinned
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Metadata
@@ -42,7 +46,7 @@ fn diagnostics_entry(request: &DiagnosticsRequest, node: i32) -> Option<Entry> {
         DiagnosticsRequest::SetLogLevel { logger, level, .. } => Some(set(logger, level)),
         DiagnosticsRequest::ResetLogLevel { logger } => Some(set(logger.as_deref().unwrap_or("*"), "default")),
         DiagnosticsRequest::Collect(part) => Some(Entry::node("node.collect", node).with("part", format!("{part:?}"))),
-        DiagnosticsRequest::Loggers => None,
+        DiagnosticsRequest::Loggers | DiagnosticsRequest::Connections => None,
     }
 }
 

@@ -251,18 +251,19 @@ impl Core {
             };
             (broker.node_id, host)
         });
-        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+        let partitions =
+            image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
         let nodes: BTreeMap<i32, Host> = nodes.collect();
-        let placed = partitions.map(|info| {
+        let placed = partitions.map(|(topic, info)| {
             // A reassignment to a node that is gone needs a new target.
             let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|host| !host.is_gone));
-            let placed = self.placed(&loads, info);
+            let placed = self.placed(&loads, topic, info);
             Placed { is_moving: placed.is_moving && arrives, ..placed }
         });
         Situation { partitions: placed.collect(), nodes }
     }
 
-    fn placed(&self, loads: &Loads, info: &PartitionInfo) -> Placed {
+    fn placed(&self, loads: &Loads, topic: usize, info: &PartitionInfo) -> Placed {
         let (size_bytes, rate) = loads.of(info.group);
         #[expect(
             clippy::cast_possible_truncation,
@@ -272,13 +273,16 @@ impl Core {
         let work = (rate.bytes + rate.requests * REQUEST_BYTES + IDLE_BYTES) as u64;
         Placed {
             group: info.group,
+            topic,
             replicas: info.target(),
             adding: info.adding.clone(),
             is_moving: info.is_reassigning(),
             is_stuck: self.leader_of(info).node.is_none(),
             // A recovered partition returns to its former nodes first.
-            replicas_rest: !info.kept_of.is_empty() || self.leadership.balancer.is_pausing(info.group, Kind::Replicas),
-            leader_rests: self.leadership.balancer.is_pausing(info.group, Kind::Leader),
+            replicas_rest: info.is_pinned
+                || !info.kept_of.is_empty()
+                || self.leadership.balancer.is_pausing(info.group, Kind::Replicas),
+            leader_rests: info.is_pinned || self.leadership.balancer.is_pausing(info.group, Kind::Leader),
             size_bytes,
             work,
         }

@@ -1,28 +1,29 @@
 //! The balancer's planner: computes a bounded list of moves from the cluster's state. Sans-IO.
 //!
-//! Its goals, in order of priority: drain nodes that are leaving or gone, spread replicas over racks, even out disk
-//! usage, and even out leader load over nodes and then over cores. No goal undoes an earlier one.
+//! Its goals, in order of priority: drain nodes that are leaving or gone, spread replicas over racks, spread each
+//! topic's replicas, even out disk usage, spread each topic's leaders, and even out leader load over nodes and then over
+//! cores. No goal undoes an earlier one.
 //!
 //! Reassignments in progress count as complete, so each plan continues the previous one. To prevent oscillation, load
 //! moves only between nodes that differ by more than [`Aims::spread`], and never reverses their order (ADR 0016).
+
+mod scale;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_raft_types::GroupId;
 
+use self::scale::Scale;
+use self::topics::{Role, Topics};
+
 /// The base weight of a replica. Even an empty one uses memory and files, and will grow.
 const REPLICA_BYTES: u64 = 256 * 1024 * 1024;
-
-/// Two nodes must differ by this multiple of the moved weight. At 2 they end up equal; the margin is for rounding.
-const DISTANCE: f64 = 1.99;
 
 /// The space that must stay free on a target node, capped at 10% of its capacity. It is small so that a nearly full
 /// node can still accept replicas from leaving nodes.
 const RESERVE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-
-/// How many of the fullest nodes are searched for a move.
-const SOURCES_MAX: usize = 8;
 
 /// The planner's view of the cluster.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +49,8 @@ pub(crate) struct Host {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Placed {
     pub(crate) group: GroupId,
+    /// Any number that the partitions of one topic share.
+    pub(crate) topic: usize,
     /// The target replicas, preferred leader first.
     pub(crate) replicas: Vec<i32>,
     /// The target replicas that are still being added.
@@ -55,7 +58,7 @@ pub(crate) struct Placed {
     pub(crate) is_moving: bool,
     /// The partition has no leader. A reassignment would stall and hold up others.
     pub(crate) is_stuck: bool,
-    /// Cooldown: the replicas moved recently. `leader_rests` is the same for the leader.
+    /// The replicas moved recently, or are pinned. `leader_rests` is the same for the leader.
     pub(crate) replicas_rest: bool,
     pub(crate) leader_rests: bool,
     pub(crate) size_bytes: u64,
@@ -90,10 +93,13 @@ pub(crate) fn plan(situation: Situation, aims: Aims) -> Vec<Move> {
     planner.empty_leaving();
     if aims.replicas {
         planner.mend_racks();
+        planner.spread_topics(Role::Replica, aims.moves_max);
         planner.spread_replicas();
     }
     if aims.leaders {
-        planner.spread_leaders();
+        let end = planner.moves.len() + aims.leader_moves_max;
+        planner.spread_topics(Role::Leader, end);
+        planner.spread_leaders(end);
     }
     planner.moves
 }
@@ -106,6 +112,7 @@ struct Planner {
     /// The load of preferred leaders, by node and by core.
     lead: Scale<i32>,
     core_lead: Scale<(i32, u64)>,
+    topics: Topics,
     /// Partitions by node, as indexes.
     hosted: BTreeMap<i32, BTreeSet<usize>>,
     moves: Vec<Move>,
@@ -121,6 +128,7 @@ impl Planner {
         let cores = parts.clone().flat_map(|(node, host)| (0..host.cores_count()).map(|core| (*node, core)));
         let mut core_lead = Scale(cores.map(|core| (core, (0.0, 1.0))).collect());
         let mut lead = Scale(parts.map(|(node, _)| (*node, (0.0, 1.0))).collect());
+        let topics = Topics::new(&situation.partitions, &fill, &lead, aims.spread);
         let mut hosted = BTreeMap::<i32, BTreeSet<usize>>::new();
         for (at, placed) in situation.partitions.iter().enumerate() {
             for node in &placed.replicas {
@@ -137,7 +145,7 @@ impl Planner {
                 }
             }
         }
-        Self { situation, aims, fill, lead, core_lead, hosted, moves: Vec::new() }
+        Self { situation, aims, fill, lead, core_lead, topics, hosted, moves: Vec::new() }
     }
 
     fn has_moves_left(&self) -> bool {
@@ -195,8 +203,11 @@ impl Planner {
     fn spread_replicas(&mut self) {
         while self.has_moves_left() {
             let best = self.fill.fullest().find_map(|from| self.best_replica_of(from));
-            let Some((at, from, to)) = best else { return };
-            self.carry_out(at, from, to, MoveReason::Space);
+            match best {
+                Some((at, from, to)) => self.carry_out(at, from, to, MoveReason::Space),
+                None if self.swap(Role::Replica, self.aims.moves_max) => {}
+                None => return,
+            }
         }
     }
 
@@ -204,8 +215,8 @@ impl Planner {
     fn best_replica_of(&self, from: i32) -> Option<(usize, i32, i32)> {
         let (hosted, gap) = (self.hosted.get(&from)?.iter(), self.aims.spread * self.fill.mean());
         let candidates = hosted.filter_map(|at| Some((*at, self.movable(*at)?))).flat_map(|(at, placed)| {
-            let crowd = self.crowd(placed, from, from);
-            let fits = move |to: &i32| self.may_take(placed, *to) && self.crowd(placed, from, *to) <= crowd;
+            let fits =
+                move |to: &i32| self.fits(placed, from, *to) && self.topics.allows(Role::Replica, placed, from, *to);
             // Prefer followers, because clients do not notice their moves.
             let worth = if placed.replicas.first() == Some(&from) { 0.5 } else { 1.0 };
             let gain = move |to: i32| Some((self.fill.gain(placed.weight(), from, to, gap)? * worth, at, to));
@@ -216,16 +227,18 @@ impl Planner {
     }
 
     /// Changes preferred leaders by reordering replica lists. No data moves.
-    fn spread_leaders(&mut self) {
-        let end = self.moves.len() + self.aims.leader_moves_max;
+    fn spread_leaders(&mut self, end: usize) {
         while self.moves.len() < end {
             let of_nodes = self.lead.fullest().find_map(|from| {
                 let gap = self.aims.spread * self.lead.mean();
                 self.best_leader_of(from, |placed, to| self.lead.gain(placed.work as f64, from, to, gap))
             });
             let best = of_nodes.or_else(|| self.core_lead.fullest().find_map(|core| self.best_leader_of_core(core)));
-            let Some((at, from, to)) = best else { return };
-            self.carry_out(at, from, to, MoveReason::Leader);
+            match best {
+                Some((at, from, to)) => self.carry_out(at, from, to, MoveReason::Leader),
+                None if self.swap(Role::Leader, end) => {}
+                None => return,
+            }
         }
     }
 
@@ -236,7 +249,8 @@ impl Planner {
             .filter(|(_, placed)| placed.replicas.first() == Some(&from) && !placed.is_moving && !placed.leader_rests);
         let gain = &gain;
         let candidates = led.flat_map(|(at, placed)| {
-            let others = placed.replicas.iter().skip(1);
+            let others =
+                placed.replicas.iter().skip(1).filter(move |to| self.topics.allows(Role::Leader, placed, from, **to));
             others.filter_map(move |to| Some((gain(placed, *to)?, at, *to)))
         });
         candidates.max_by(|(a, ..), (b, ..)| a.total_cmp(b)).map(|(_, at, to)| (at, from, to))
@@ -277,6 +291,11 @@ impl Planner {
         others.filter(|other| self.rack_of(**other) == Some(rack)).count()
     }
 
+    /// Whether a replica may move to even out the nodes.
+    fn fits(&self, placed: &Placed, from: i32, to: i32) -> bool {
+        self.may_take(placed, to) && self.crowd(placed, from, to) <= self.crowd(placed, from, from)
+    }
+
     fn may_take(&self, placed: &Placed, node: i32) -> bool {
         self.situation.nodes.get(&node).is_some_and(|host| {
             let reserve = RESERVE_BYTES.min(host.capacity_bytes / 10);
@@ -309,6 +328,7 @@ impl Planner {
             placed.replicas.iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
             placed.is_moving = true;
             self.fill.shift(placed.weight(), from, to);
+            self.topics.shift(Role::Replica, placed, from, to);
             self.hosted.entry(from).or_default().remove(&at);
             self.hosted.entry(to).or_default().insert(at);
             if let Some(host) = self.situation.nodes.get_mut(&to) {
@@ -317,6 +337,7 @@ impl Planner {
         }
         if leads {
             self.lead.shift(placed.work as f64, from, to);
+            self.topics.shift(Role::Leader, placed, from, to);
             let [core_from, core_to] = cores;
             self.core_lead.shift(placed.work as f64, core_from, core_to);
         }
@@ -337,65 +358,6 @@ impl Host {
 impl Placed {
     fn weight(&self) -> f64 {
         (self.size_bytes + REPLICA_BYTES) as f64
-    }
-}
-
-/// The load and capacity of each node or core that takes part in balancing.
-struct Scale<Of>(BTreeMap<Of, (f64, f64)>);
-
-impl<Of: Copy + Ord> Scale<Of> {
-    fn nodes(&self) -> impl Iterator<Item = Of> {
-        self.0.keys().copied()
-    }
-
-    fn add(&mut self, node: Of, weight: f64) {
-        if let Some((carried, _)) = self.0.get_mut(&node) {
-            *carried += weight;
-        }
-    }
-
-    fn shift(&mut self, weight: f64, from: Of, to: Of) {
-        self.add(from, -weight);
-        self.add(to, weight);
-    }
-
-    fn level(&self, node: Of) -> f64 {
-        self.0.get(&node).map_or(f64::INFINITY, |(carried, capacity)| carried / capacity)
-    }
-
-    /// Fullest first.
-    fn fullest(&self) -> impl Iterator<Item = Of> + use<Of> {
-        let mut nodes: Vec<Of> = self.nodes().collect();
-        nodes.sort_by(|a, b| self.level(*b).total_cmp(&self.level(*a)));
-        nodes.into_iter().take(SOURCES_MAX)
-    }
-
-    fn mean(&self) -> f64 {
-        self.nodes().map(|node| self.level(node)).sum::<f64>() / self.0.len().max(1) as f64
-    }
-
-    /// Whether all levels are within `gap` of each other after moving `weight`.
-    fn stays_even(&self, weight: f64, from: Of, to: Of, gap: f64) -> bool {
-        let levels = self.0.iter().map(|(node, (carried, capacity))| {
-            let moved = if *node == from {
-                -weight
-            } else if *node == to {
-                weight
-            } else {
-                0.0
-            };
-            (carried + moved) / capacity
-        });
-        let (least, most) =
-            levels.fold((f64::MAX, f64::MIN), |(least, most), level| (least.min(level), most.max(level)));
-        most - least <= gap
-    }
-
-    /// The reduction in the sum of squared loads. `None` if the two are within `gap`, or if their order would reverse.
-    fn gain(&self, weight: f64, from: Of, to: Of, gap: f64) -> Option<f64> {
-        let ((a, of_a), (b, of_b)) = (self.0.get(&from)?, self.0.get(&to)?);
-        let gain = |weight: f64| weight * ((2.0 * a - weight) / of_a - (2.0 * b + weight) / of_b);
-        (a / of_a - b / of_b > gap && gain(weight * DISTANCE) > 0.0).then(|| gain(weight))
     }
 }
 

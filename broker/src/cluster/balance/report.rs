@@ -58,6 +58,8 @@ impl Core {
             }
             AdminRequest::Nodes
             | AdminRequest::SetNodeState { .. }
+            | AdminRequest::Pinned
+            | AdminRequest::Release { .. }
             | AdminRequest::Refusing
             | AdminRequest::Leftovers
             | AdminRequest::Diagnostics(_)

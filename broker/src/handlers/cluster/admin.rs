@@ -1,5 +1,6 @@
 //! Thalweg's admin API, used by the `thalweg` command. See `thalweg_protocol::admin`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -67,6 +68,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
+        | AdminRequest::Pinned
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Audit(_)
@@ -74,6 +76,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Metrics { .. } => Operation::DescribeConfigs,
         AdminRequest::SetNodeState { .. }
         | AdminRequest::Rebalance
+        | AdminRequest::Release { .. }
         | AdminRequest::Keep { .. }
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
@@ -115,6 +118,11 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             let asked = core.cores().map(|owner| core.on(owner, |owner| ready(owner.refusing_partitions())));
             Ok(AdminReply::Refusing(join_all(asked).await.into_iter().flatten().flatten().collect()))
         }
+        AdminRequest::Pinned => {
+            await_level(core, ClusterLevel::INCARNATIONS).await?;
+            Ok(AdminReply::Pinned(pinned(&core.image())))
+        }
+        AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
@@ -151,6 +159,29 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             core.ask_balancer(request).await.ok_or_else(nobody)
         }
     }
+}
+
+fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
+    let of_topics = image.topics.values().map(|topic| {
+        let pinned = topic.partitions.iter().zip(0..).filter(|(info, _)| info.is_pinned).map(|(_, index)| index);
+        (topic.name.to_string(), pinned.collect::<Vec<_>>())
+    });
+    of_topics.filter(|(_, indexes)| !indexes.is_empty()).collect()
+}
+
+async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<AdminReply, Refused> {
+    await_level(&context.core, ClusterLevel::INCARNATIONS).await?;
+    let (image, named) = (context.core.image(), partitions.iter().collect::<BTreeSet<_>>());
+    let topic =
+        image.topic(topic).ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such topic"))?;
+    let released = (0..).take(topic.partitions.len()).filter(|index| named.contains(index));
+    let commands: Vec<_> = released.map(|partition| Command::ReleasePartition { id: topic.id, partition }).collect();
+    if !commands.is_empty() {
+        for outcome in context.core.change_all(commands).await? {
+            outcome.map_err(ControllerError::from)?;
+        }
+    }
+    Ok(AdminReply::Done)
 }
 
 /// The partitions that a recovery left with fewer replicas than they had.

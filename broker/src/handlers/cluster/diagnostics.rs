@@ -1,12 +1,15 @@
-//! The admin API's requests for log levels and debug bundles. See `thalweg_protocol::diagnostics`.
+//! The admin API's requests for log levels, connections and debug bundles. See `thalweg_protocol::diagnostics`.
 
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::config::loggers::{LevelChanges, parse_level, parse_logger};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_reactor::join_all;
 
+use crate::cores::Core;
 use crate::debug;
 use crate::dispatch::Context;
 use crate::handlers::configs::change_log_levels;
@@ -16,7 +19,7 @@ use crate::logging::levels;
 /// The operation on the cluster that a request needs.
 pub(super) fn operation(request: &DiagnosticsRequest) -> Operation {
     match request {
-        DiagnosticsRequest::Loggers => Operation::DescribeConfigs,
+        DiagnosticsRequest::Loggers | DiagnosticsRequest::Connections => Operation::DescribeConfigs,
         DiagnosticsRequest::SetLogLevel { .. } | DiagnosticsRequest::ResetLogLevel { .. } => Operation::AlterConfigs,
         // A bundle names topics and principals regardless of their ACLs. `Alter` already allows changing those ACLs.
         DiagnosticsRequest::Collect(_) => Operation::Alter,
@@ -29,6 +32,7 @@ pub(super) async fn handle(context: &Context, request: DiagnosticsRequest) -> Re
             let files = debug::collect(&context.core, part).await;
             return files.map(DiagnosticsReply::Files).map_err(|why| Refused::new(ErrorCode::InvalidRequest, why));
         }
+        DiagnosticsRequest::Connections => return Ok(connections(context).await),
         DiagnosticsRequest::Loggers => {}
         DiagnosticsRequest::SetLogLevel { logger, level, expires_in_ms } => {
             let logger = parse_logger(levels::exists, &logger)?;
@@ -47,4 +51,11 @@ pub(super) async fn handle(context: &Context, request: DiagnosticsRequest) -> Re
         }
     }
     Ok(DiagnosticsReply::Loggers(levels::loggers()))
+}
+
+async fn connections(context: &Context) -> DiagnosticsReply {
+    let describe = |core: Rc<Core>| async move { core.clients.connections.describe(&core.shared.config) };
+    let of_cores = join_all(context.core.cores().map(|owner| context.core.on(owner, describe))).await;
+    let (listed, omitted): (Vec<_>, Vec<_>) = of_cores.into_iter().flatten().unzip();
+    DiagnosticsReply::Connections { listed: listed.concat(), omitted: omitted.into_iter().sum() }
 }

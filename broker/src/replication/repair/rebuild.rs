@@ -176,6 +176,7 @@ mod tests {
                 kept_of: Vec::new(),
                 founders: vec![1, 2, 3],
                 assigned: 1,
+                is_pinned: false,
                 recovery: Default::default(),
                 leadership: Arc::new(leadership),
             }

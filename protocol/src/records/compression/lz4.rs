@@ -1,5 +1,5 @@
-//! LZ4 in its frame format, as Kafka restricts it: `Lz4BlockInputStream` reads one frame of independent blocks, so what
-//! it could not read is refused here too, before a consumer meets it.
+//! LZ4 frames, as Kafka restricts them. `Lz4BlockInputStream` reads one frame of independent blocks, so other input is
+//! refused before it reaches a consumer.
 //!
 //! The wrong header checksum of Kafka before 0.10 (KAFKA-3160) goes with message formats 0 and 1 only.
 
@@ -10,7 +10,7 @@ use lz4::{BlockMode as HighBlockMode, BlockSize as HighBlockSize, EncoderBuilder
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
-/// Of the byte behind the magic: version (two bits, 01) and block independence.
+/// The flag byte after the magic has the version (two bits, 01) and block independence.
 const VERSION_MASK: u8 = 0xc0;
 const VERSION_1: u8 = 0x40;
 const BLOCKS_INDEPENDENT: u8 = 0x20;
@@ -33,7 +33,7 @@ pub(super) fn reader<'a>(compressed: &'a [u8]) -> io::Result<Box<dyn BufRead + '
 
 /// Kafka's default level, which stands for the fast mode (`Lz4BlockOutputStream`).
 const LEVEL_FAST: i32 = 9;
-/// Below this the C library's frames would be of the fast mode too, where Kafka's are not.
+/// Below this level the C library uses the fast mode, but Kafka does not.
 const LEVEL_HIGH_MIN: u32 = 3;
 
 /// Writes the frame that Kafka's producer writes: independent blocks of 64 KiB, no content size, no checksums.
@@ -102,7 +102,7 @@ mod tests {
         writer.finish().unwrap()
     }
 
-    /// Text of few words: what the high mode finds and the fast one does not.
+    /// Text with few distinct words, which the high mode compresses better than the fast one.
     fn text() -> Vec<u8> {
         let mut state = 7_u32;
         let words = ["stream ", "offset ", "partition ", "leader ", "broker ", "record ", "epoch ", "batch "];

@@ -1,7 +1,7 @@
-//! Kafka's four codecs, both ways, in the framings that clients read and write.
+//! Kafka's four codecs, in the framings that clients use.
 //!
-//! Decompression streams through a window of fixed size and stops at a limit of output bytes, so a few bytes that claim
-//! to be gigabytes cost neither memory nor unbounded time.
+//! Decompression streams through a fixed window and stops at a limit of output, which bounds the memory and time that a
+//! decompression bomb takes.
 
 mod lz4;
 mod snappy;
@@ -12,7 +12,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use super::header::RecordError;
 
-/// Bytes of the window through which streams without a buffer of their own are read.
+/// The read buffer of codecs that have none of their own.
 const WINDOW_SIZE_BYTES: usize = 16 * 1024;
 
 /// How the records of a batch are compressed.
@@ -64,7 +64,7 @@ impl Compression {
         }
     }
 
-    /// The codec of this name, either of those that Kafka's producer and topic configuration use.
+    /// The codec with this name in a producer's or a topic's configuration.
     pub fn from_name(name: &str) -> Option<Self> {
         if name == "uncompressed" {
             return Some(Self::None);
@@ -79,7 +79,7 @@ impl fmt::Display for Compression {
     }
 }
 
-/// A codec and how hard it tries.
+/// A codec and its level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
 pub struct Codec {
     pub compression: Compression,
@@ -127,7 +127,7 @@ impl<'a> Decompressor<'a> {
         Ok(Self { inner, codec, limit_bytes, left_bytes: limit_bytes })
     }
 
-    /// What an error that came out of reading means.
+    /// Converts a read error.
     pub(super) fn explain(&self) -> impl Fn(&io::Error) -> RecordError + use<> {
         let (codec, limit_bytes) = (self.codec, self.limit_bytes);
         move |error| decompress_error(codec, limit_bytes, error)
@@ -172,7 +172,7 @@ impl Read for Decompressor<'_> {
 /// The decompressed bytes.
 ///
 /// # Errors
-/// When they are not the codec's, or decompress to more than `limit_bytes`.
+/// If the bytes are invalid for the codec, or decompress to more than `limit_bytes`.
 pub fn decompress(codec: Compression, compressed: &[u8], limit_bytes: usize) -> Result<Vec<u8>, RecordError> {
     let mut reader = Decompressor::new(codec, compressed, limit_bytes)?;
     let explain = reader.explain();
@@ -184,7 +184,7 @@ pub fn decompress(codec: Compression, compressed: &[u8], limit_bytes: usize) -> 
 /// The compressed bytes, in the framing that Kafka's own producer writes.
 ///
 /// # Errors
-/// When the level is not one of the codec's.
+/// If the codec has no such level.
 pub fn compress(codec: Codec, bytes: &[u8]) -> Result<Vec<u8>, RecordError> {
     let mut compressor = Compressor::new(codec, Vec::new(), usize::MAX)?;
     let result = compressor.write_all(bytes);
@@ -192,7 +192,7 @@ pub fn compress(codec: Codec, bytes: &[u8]) -> Result<Vec<u8>, RecordError> {
     compressor.finish()
 }
 
-/// Where compressed bytes gather, up to a limit.
+/// An output buffer with a size limit.
 struct Capped {
     out: Vec<u8>,
     limit_bytes: usize,
@@ -250,7 +250,7 @@ impl Compressor {
         decompress_error(self.codec, self.limit_bytes, error)
     }
 
-    /// Ends the stream and gives back what it was appended to.
+    /// Ends the stream and returns the buffer.
     pub(super) fn finish(self) -> Result<Vec<u8>, RecordError> {
         let out = match self.stream {
             Stream::None(out) => Ok(out),

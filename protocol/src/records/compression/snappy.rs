@@ -1,5 +1,5 @@
-//! Snappy, in two shapes: a raw block (librdkafka), and the framing of the xerial `snappy-java` library (Java clients):
-//! a header of 16 bytes, then blocks, each behind its size in four bytes.
+//! Snappy, as a raw block (librdkafka) or in the framing of xerial's `snappy-java` (Java clients). That framing has a
+//! header of 16 bytes, and then blocks, each preceded by its size in four bytes.
 
 use std::io::{self, BufRead, Read, Write};
 
@@ -10,7 +10,7 @@ const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_HEADER: [u8; 16] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
 /// What `snappy-java` compresses at a time.
 const BLOCK_SIZE_BYTES: usize = 32 * 1024;
-/// The densest element of the format, a copy of 64 bytes in 3, makes a block grow less than this.
+/// A bound on a block's expansion. The densest element encodes 64 bytes in 3.
 const EXPANSION_MAX: usize = 22;
 
 pub(super) fn reader<'a>(compressed: &'a [u8], limit_bytes: usize) -> io::Result<Box<dyn BufRead + 'a>> {
@@ -75,7 +75,7 @@ impl Reader<'_> {
         if claimed > compressed.len().saturating_mul(EXPANSION_MAX) {
             return Err(io::Error::other("a snappy block claims more bytes than it can hold"));
         }
-        // One byte beyond the limit is enough to be told that there are too many.
+        // One byte beyond the limit suffices for the caller to detect the excess.
         if claimed > self.limit_bytes {
             return Err(io::Error::other(super::LimitReached));
         }

@@ -1,4 +1,4 @@
-//! zstd, decompressed as it is read, with a context that outlives the batch: making one takes longer than decompressing a small
+//! Streaming zstd decompression. The context is reused, because creating one takes longer than decompressing a small
 //! batch.
 
 use std::cell::RefCell;
@@ -6,16 +6,16 @@ use std::io::{self, Read};
 
 use zstd::zstd_safe::{DCtx, InBuffer, OutBuffer, ResetDirective, get_error_name};
 
-/// A context whose window has grown beyond this is not kept: what a batch may claim is up to 128 MiB.
+/// A context with a larger window is not reused. A batch can claim a window of 128 MiB.
 const KEPT_SIZE_MAX_BYTES: usize = 4 << 20;
 
 thread_local! {
     static KEPT: RefCell<Option<DCtx<'static>>> = const { RefCell::new(None) };
 }
 
-/// Frame after frame, to the end of what is compressed.
+/// Reads all frames of the input.
 pub(super) struct ZstdReader<'a> {
-    /// None once it is given back.
+    /// `None` after it was returned for reuse.
     context: Option<DCtx<'static>>,
     compressed: &'a [u8],
     in_frame: bool,
@@ -63,7 +63,7 @@ impl Drop for ZstdReader<'_> {
             && context.sizeof() <= KEPT_SIZE_MAX_BYTES
             && context.reset(ResetDirective::SessionOnly).is_ok()
         {
-            // Not where the thread ends.
+            // This fails while the thread exits.
             let _ = KEPT.try_with(|kept| *kept.borrow_mut() = Some(context));
         }
     }
@@ -91,7 +91,7 @@ mod tests {
             damaged.iter_mut().skip(cut).take(8).for_each(|byte| *byte ^= 0x5a);
             let _ = read(&damaged);
             assert_eq!(read(&compressed).unwrap(), bytes);
-            // Given up half way.
+            // Abandon a stream halfway.
             ZstdReader::new(&compressed).unwrap().read_exact(&mut [0; 10]).unwrap();
             assert_eq!(read(&compressed).unwrap(), bytes);
         }

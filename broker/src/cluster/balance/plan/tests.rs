@@ -19,7 +19,7 @@ fn hosts(racks: &[&str]) -> BTreeMap<i32, Host> {
 }
 
 fn placed(group: u64, replicas: &[i32]) -> Placed {
-    Placed { group: GroupId(group), replicas: replicas.to_vec(), work: 1, ..Placed::default() }
+    Placed { group: GroupId(group), topic: group as usize, replicas: replicas.to_vec(), work: 1, ..Placed::default() }
 }
 
 /// `group: from>to reason`, in order.
@@ -69,6 +69,45 @@ fn a_new_node_gets_its_share_of_replicas_and_leaders() {
     settle(&mut situation, AIMS);
     assert_eq!([1, 2, 3, 4].map(|node| hosted(&situation, node)), [9; 4]);
     assert_eq!([1, 2, 3, 4].map(|node| led(&situation, node)), [3; 4]);
+}
+
+/// The replicas and leaders of a topic on each node.
+fn counts(situation: &Situation, topic: usize) -> [Vec<usize>; 2] {
+    let partitions = || situation.partitions.iter().filter(|placed| placed.topic == topic);
+    let on = |node: &i32, first: usize| {
+        partitions().filter(|it| it.replicas.iter().take(first).any(|id| id == node)).count()
+    };
+    [usize::MAX, 1].map(|first| situation.nodes.keys().map(|node| on(node, first)).collect())
+}
+
+fn range(counts: &[usize]) -> usize {
+    counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0)
+}
+
+#[test]
+fn a_new_node_gets_a_part_of_the_only_busy_topic() {
+    let replicas = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
+    let of = |group: u64| {
+        let (is_busy, placed) = (group < 6, placed(group, &replicas[group as usize % 3]));
+        Placed {
+            topic: usize::from(is_busy),
+            size_bytes: u64::from(is_busy) << 21,
+            work: 1 + 999 * u64::from(is_busy),
+            ..placed
+        }
+    };
+    let mut situation = Situation { nodes: hosts(&["", "", "", ""]), partitions: (0..56).map(of).collect() };
+    settle(&mut situation, AIMS);
+    assert_eq!(counts(&situation, 1).map(|counts| range(&counts)), [1, 1]);
+}
+
+#[test]
+fn the_hot_partitions_of_an_even_topic_are_exchanged_with_cold_ones() {
+    let of = |group, replicas, work| Placed { topic: 0, work, ..placed(group, replicas) };
+    let partitions = vec![of(1, &[1, 2], 100), of(2, &[1, 2], 100), of(3, &[2, 1], 1), of(4, &[2, 1], 1)];
+    let mut situation = Situation { nodes: hosts(&["", ""]), partitions };
+    assert_eq!(settle(&mut situation, AIMS).len(), 2);
+    assert_eq!([1, 2].map(|node| led(&situation, node)), [101, 101]);
 }
 
 #[test]
@@ -185,7 +224,7 @@ fn any_situation() -> impl Strategy<Value = Situation> {
             let place = |(group, (at, factor, size_bytes, work)): (u64, (prop::sample::Index, usize, u64, u64))| {
                 let from = at.index(ids.len());
                 let replicas: Vec<i32> = ids.iter().cycle().skip(from).take(factor.min(ids.len())).copied().collect();
-                Placed { size_bytes, work, ..placed(group, &replicas) }
+                Placed { size_bytes, work, topic: (work % 7) as usize, ..placed(group, &replicas) }
             };
             Situation { partitions: (1..).zip(partitions).map(place).collect(), nodes }
         },
@@ -224,6 +263,30 @@ proptest! {
             });
             prop_assert!(!(free && placed.replicas.iter().any(|node| leaving(&node))));
         }
+    }
+
+    /// Topics whose loads differ by orders of magnitude begin on the first three nodes.
+    #[test]
+    fn skewed_topics_are_spread_over_added_nodes(
+        nodes in 4..8_usize,
+        topics in prop::collection::vec((0..5_u32, prop::collection::vec(1..=10_u64, 2..25)), 1..6),
+    ) {
+        let all = topics.iter().enumerate().flat_map(|(topic, (power, parts))| parts.iter().map(move |it| (topic, it * 10_u64.pow(*power))));
+        let partitions = (0..).zip(all).map(|(group, (topic, work))| {
+            let replicas = [0, 1, 2].map(|step| 1 + (group as i32 + step) % 3);
+            Placed { topic, work, size_bytes: work << 18, ..placed(group, &replicas) }
+        });
+        let mut situation = Situation { nodes: hosts(&vec![""; nodes]), partitions: partitions.collect() };
+        settle(&mut situation, AIMS);
+        for (topic, (_, parts)) in topics.iter().enumerate() {
+            let [replicas, leaders] = counts(&situation, topic);
+            prop_assert!(range(&replicas) <= (3 * parts.len() / nodes / 5).max(1), "{:?}", replicas);
+            // A leadership can only go to one of two followers.
+            prop_assert!(leaders.iter().all(|led| *led <= parts.len().div_ceil(nodes) + 1), "{:?}", leaders);
+        }
+        let works = || situation.partitions.iter().map(|placed| placed.work);
+        let limit = works().sum::<u64>() / nodes as u64 * 3 / 2 + 2 * works().max().unwrap_or(0);
+        prop_assert!(situation.nodes.keys().all(|node| led(&situation, *node) <= limit));
     }
 
     #[test]

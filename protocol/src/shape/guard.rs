@@ -1,21 +1,22 @@
-//! Walks a request body before it is decoded.
+//! Walks a body before it is decoded.
 //!
-//! The decoder of the message types allocates room for as many elements as an array's length claims, so four bytes
-//! could ask for terabytes. The walk follows the request's shape over the very bytes and allocates nothing; what passes
-//! it holds as many elements as it claims, and no more than [`ELEMENTS_MAX`].
+//! The decoder of the message types allocates as many elements as an array's length claims, so four bytes could ask for
+//! terabytes. The walk allocates nothing. A body that passes holds all the elements that it claims.
 
 use thiserror::Error;
 
-use super::schema::REQUESTS;
-use super::shape::{Field, Kind, Schema};
+use super::requests::REQUESTS;
+use super::responses::RESPONSES;
+use super::{Field, Kind, Schema};
 use crate::wire::{Reader, WireError};
 
-/// How many structs, strings, tagged fields, and numbers and ids in arrays one request may hold together: a million in one
-/// array, as Kafka allows, and some beside them. One such element takes a few bytes on the wire and up to some hundred in memory,
-/// which [`count_elements`] is for.
+/// The limit on a request's structs, strings, tagged fields and numbers in arrays. Kafka allows a million in one array.
+/// An element takes a few bytes on the wire, and up to several hundred in memory.
 pub const ELEMENTS_MAX: usize = 1 << 20;
+/// The limit for a response: the metadata of a million partitions with three replicas.
+const RESPONSE_ELEMENTS_MAX: usize = 1 << 23;
 
-/// Why a body is not the request that its header announces.
+/// The reason why a body does not have its message's shape.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum GuardError {
     #[error(transparent)]
@@ -32,42 +33,50 @@ pub enum GuardError {
     NotText,
 }
 
-/// Whether `body` begins with a request of this API and version, and how many bytes stand behind it. Those are ignored,
-/// as Kafka does: librdkafka 2.16 sends some behind Metadata v13.
+/// Checks that `body` begins with a request of this API and version, and returns the number of trailing bytes. Kafka
+/// ignores those: librdkafka 2.16 sends some after Metadata v13.
 ///
 /// # Errors
-/// With the first thing that is wrong.
+/// With the first violation.
 pub fn check_body(api_key: i16, version: i16, body: &[u8]) -> Result<usize, GuardError> {
-    Ok(walk(api_key, version, body)?.reader.remaining())
+    Ok(walk(REQUESTS, ELEMENTS_MAX, api_key, version, body)?.reader.remaining())
 }
 
-/// How many elements the request holds that `body` begins with, of those that [`ELEMENTS_MAX`] bounds; none where it is no such request.
+/// The number of a request's elements, as [`ELEMENTS_MAX`] counts them. 0 for an invalid body.
 pub fn count_elements(api_key: i16, version: i16, body: &[u8]) -> usize {
-    walk(api_key, version, body).map_or(0, |walk| ELEMENTS_MAX - walk.elements_left)
+    walk(REQUESTS, ELEMENTS_MAX, api_key, version, body).map_or(0, |walk| ELEMENTS_MAX - walk.elements_left)
 }
 
-fn walk(api_key: i16, version: i16, body: &[u8]) -> Result<Walk<'_>, GuardError> {
-    let schema = schema(api_key).ok_or(GuardError::UnknownApi { api_key })?;
+/// As [`check_body`], for a response.
+pub(crate) fn check_response(api_key: i16, version: i16, body: &[u8]) -> Result<usize, GuardError> {
+    Ok(walk(RESPONSES, RESPONSE_ELEMENTS_MAX, api_key, version, body)?.reader.remaining())
+}
+
+fn walk<'a>(
+    schemas: &'static [Schema],
+    elements_max: usize,
+    api_key: i16,
+    version: i16,
+    body: &'a [u8],
+) -> Result<Walk<'a>, GuardError> {
+    let index = schemas.binary_search_by_key(&api_key, |schema| schema.api_key).ok();
+    let schema = index.and_then(|index| schemas.get(index)).ok_or(GuardError::UnknownApi { api_key })?;
     let flexible = version >= schema.flexible_from;
-    let mut walk = Walk { reader: Reader::new(body), version, flexible, elements_left: ELEMENTS_MAX };
+    let mut walk = Walk { reader: Reader::new(body), version, flexible, elements_max, elements_left: elements_max };
     walk.fields(schema.fields)?;
     Ok(walk)
-}
-
-fn schema(api_key: i16) -> Option<&'static Schema> {
-    let index = REQUESTS.binary_search_by_key(&api_key, |schema| schema.api_key).ok()?;
-    REQUESTS.get(index)
 }
 
 struct Walk<'a> {
     reader: Reader<'a>,
     version: i16,
     flexible: bool,
+    elements_max: usize,
     elements_left: usize,
 }
 
 impl Walk<'_> {
-    /// A struct's fields in their places, then those behind tags.
+    /// A struct's regular fields, then its tagged ones.
     fn fields(&mut self, fields: &'static [Field]) -> Result<(), GuardError> {
         for field in fields {
             if field.tag.is_none() && field.is_in(self.version) {
@@ -87,7 +96,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// A field behind its tag. What is announced must be what it has: the decoder believes the field, not the size.
+    /// The announced size must match, because the decoder reads a known field regardless of it.
     fn tagged_field(&mut self, fields: &'static [Field]) -> Result<(), GuardError> {
         let tag = self.reader.unsigned_varint()?;
         let announced = self.reader.unsigned_varint()? as usize;
@@ -129,13 +138,12 @@ impl Walk<'_> {
     fn array(&mut self, element: &'static Kind) -> Result<(), GuardError> {
         let count = self.long_len()?.unwrap_or(0);
         if let Kind::Fixed(size) = element {
-            // Single bytes are one for each record that is acknowledged, and stay what they are. A number names a partition or a
-            // producer, of which more is made.
+            // Arrays of single bytes, such as acknowledgements, take no more memory than on the wire.
             self.spend(if *size > 1 { count } else { 0 })?;
             return self.skip(Some(count.saturating_mul(*size)));
         }
         self.spend(count)?;
-        // The partitions of a fetch, for one: hundreds that are alike.
+        // A shortcut for many structs of one size, such as the partitions of a fetch.
         if let Kind::Struct(fields) = element
             && let Some(size) = self.fixed_len(fields)
         {
@@ -147,7 +155,7 @@ impl Walk<'_> {
         (0..count).try_for_each(|_| self.value(element))
     }
 
-    /// The bytes of a struct's fields in their places, where each always has as many.
+    /// The size of a struct's regular fields, if it is constant.
     fn fixed_len(&self, fields: &'static [Field]) -> Option<usize> {
         let in_place = fields.iter().filter(|field| field.tag.is_none() && field.is_in(self.version));
         in_place.map(|field| if let Kind::Fixed(size) = field.kind { Some(size) } else { None }).sum()
@@ -155,7 +163,7 @@ impl Walk<'_> {
 
     fn spend(&mut self, elements: usize) -> Result<(), GuardError> {
         let left = self.elements_left.checked_sub(elements);
-        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: ELEMENTS_MAX })?;
+        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: self.elements_max })?;
         Ok(())
     }
 
@@ -164,7 +172,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// The length of a string; `None` for null, of which the decoder knows whether it may be.
+    /// The length of a string; `None` for null. The decoder checks whether null is allowed.
     fn string_len(&mut self) -> Result<Option<usize>, WireError> {
         if self.flexible { self.compact_len() } else { plain_len(i64::from(self.reader.i16()?)) }
     }
@@ -179,8 +187,8 @@ impl Walk<'_> {
     }
 }
 
-/// A length that is not compact: -1 is null, and there is nothing below it.
-pub(super) fn plain_len(length: i64) -> Result<Option<usize>, WireError> {
+/// A length that is not compact: -1 is null, and less is invalid.
+pub(crate) fn plain_len(length: i64) -> Result<Option<usize>, WireError> {
     match usize::try_from(length) {
         Ok(size) => Ok(Some(size)),
         Err(_) if length == -1 => Ok(None),

@@ -1,4 +1,4 @@
-//! The walk against the decoder of the message types, over every API and version.
+//! Compares the guard with the message types' decoder, for every API and version.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -6,13 +6,14 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use proptest::prelude::*;
 
-use super::guard::{ELEMENTS_MAX, GuardError, check_body, count_elements};
-use super::schema::REQUESTS;
-use super::shape::{Field, Kind, Schema};
-use super::{DecodeError, ProduceBody, ProducePartition, ProduceTopic, decode_request};
+use super::guard::{ELEMENTS_MAX, GuardError, check_body, check_response, count_elements};
+use super::requests::REQUESTS;
+use super::responses::RESPONSES;
+use super::{Field, Kind, Schema};
 use crate::api::known_versions;
 use crate::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use crate::messages::{ApiKey, FetchRequest, MetadataRequest, ProduceRequest};
+use crate::request::{DecodeError, ProduceBody, ProducePartition, ProduceTopic, decode_request};
 use crate::types::PartitionIndex;
 use crate::wire::{WireError, put_unsigned_varint};
 
@@ -154,6 +155,27 @@ fn what_fits_a_shape_is_decoded_to_its_last_byte() {
 }
 
 #[test]
+fn responses_have_their_shapes() {
+    for (api, version) in every_api_and_version() {
+        let schema = RESPONSES.iter().find(|schema| schema.api_key == api as i16).unwrap();
+        for seed in 1..10 {
+            let (body, case) = (Scribe::write(schema, version, seed * 7919), format!("{api:?} {version} seed {seed}"));
+            assert_eq!(check_response(api as i16, version, &body), Ok(0), "{case}");
+            let mut rest = body.clone();
+            api.recode_response(version, &mut rest).unwrap_or_else(|error| panic!("{case}: {error:#}"));
+            assert_eq!(rest.len(), 0, "{case}: bytes are left");
+        }
+    }
+}
+
+#[test]
+fn a_length_in_a_response_allocates_nothing() {
+    let brokers = Bytes::copy_from_slice(&i32::MAX.to_be_bytes());
+    let error = crate::decode_response::<MetadataRequest>(brokers, 1).unwrap_err();
+    assert!(matches!(error, DecodeError::Shape { source: GuardError::TooManyElements { .. }, .. }), "{error}");
+}
+
+#[test]
 fn every_cut_of_a_body_is_an_error() {
     for (api, version) in every_api_and_version() {
         let body = Scribe::write(schema(api), version, 104_729);
@@ -198,7 +220,7 @@ fn claimed_lengths_allocate_nothing() {
 
 #[test]
 fn the_elements_of_all_arrays_are_counted_together() {
-    // OffsetForLeaderEpoch is not needed for this: Metadata topics of empty names cost two bytes each.
+    // A Metadata topic with an empty name takes two bytes.
     let count = ELEMENTS_MAX + 1;
     let mut body = BytesMut::new();
     body.put_i32(count as i32);
@@ -260,7 +282,7 @@ fn records_of_a_produce_request_are_slices_of_it() {
     assert!(range.contains(&decoded.as_ptr()));
 }
 
-/// What the message types make of a Produce request, as our own reader says it.
+/// A Produce request as the message types decode it, converted to our type.
 fn read_by_message_types(body: &Bytes, version: i16) -> Option<ProduceBody> {
     let request = decode_request::<ProduceRequest>(&mut body.clone(), version).ok()?;
     let partition =
@@ -309,7 +331,7 @@ proptest! {
         prop_assert_eq!(ProduceBody::read(&body, version).ok(), read_by_message_types(&body, version));
     }
 
-    /// Whatever the walk lets pass, the decoder reads without asking for more than is there.
+    /// The decoder never allocates beyond the input for a body that passed the guard.
     #[test]
     fn damaged_bodies_never_panic(seed in 1_u64.., which in 0_usize..10_000, flips in prop::collection::vec((any::<u16>(), any::<u8>()), 0..6)) {
         let all: Vec<_> = every_api_and_version().collect();

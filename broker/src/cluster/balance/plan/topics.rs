@@ -1,0 +1,159 @@
+//! Spreads each topic's replicas and leaders over the nodes, by count. A topic's partitions get busy together, so an even
+//! load at one time says little about the next hour.
+
+use std::collections::BTreeMap;
+
+use thalweg_protocol::admin::MoveReason;
+
+use super::{Placed, Planner, Scale};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Replica,
+    Leader,
+}
+
+/// The topics with several partitions.
+pub(super) struct Topics {
+    all: BTreeMap<usize, Topic>,
+    spread: f64,
+}
+
+struct Topic {
+    /// Indexes into the situation's partitions.
+    partitions: Vec<usize>,
+    replicas: Scale<i32>,
+    leaders: Scale<i32>,
+}
+
+impl Topics {
+    /// The scales have no load yet.
+    pub(super) fn new(partitions: &[Placed], replicas: &Scale<i32>, leaders: &Scale<i32>, spread: f64) -> Self {
+        let mut by_topic: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        partitions.iter().enumerate().for_each(|(at, placed)| by_topic.entry(placed.topic).or_default().push(at));
+        let all = by_topic.into_iter().filter(|(_, indexes)| indexes.len() > 1).map(|(number, indexes)| {
+            let (mut replicas, mut leaders) = (replicas.clone(), leaders.clone());
+            for placed in indexes.iter().filter_map(|at| partitions.get(*at)) {
+                placed.replicas.iter().for_each(|node| replicas.add(*node, 1.0));
+                placed.replicas.iter().take(1).for_each(|node| leaders.add(*node, 1.0));
+            }
+            (number, Topic { partitions: indexes, replicas, leaders })
+        });
+        Self { all: all.collect(), spread }
+    }
+
+    pub(super) fn shift(&mut self, role: Role, placed: &Placed, from: i32, to: i32) {
+        if let Some(topic) = self.all.get_mut(&placed.topic) {
+            if role == Role::Replica { &mut topic.replicas } else { &mut topic.leaders }.shift(1.0, from, to);
+        }
+    }
+
+    /// Whether a move leaves the topic as even as it is, or within the tolerated spread.
+    pub(super) fn allows(&self, role: Role, placed: &Placed, from: i32, to: i32) -> bool {
+        self.all.get(&placed.topic).map(|topic| topic.counts(role)).is_none_or(|counts| {
+            counts.evening(1.0, from, to) >= 0.0 || counts.stays_even(1.0, from, to, self.spread * counts.mean())
+        })
+    }
+}
+
+impl Topic {
+    fn counts(&self, role: Role) -> &Scale<i32> {
+        if role == Role::Replica { &self.replicas } else { &self.leaders }
+    }
+}
+
+impl Role {
+    fn reason(self) -> MoveReason {
+        if self == Self::Replica { MoveReason::Space } else { MoveReason::Leader }
+    }
+
+    fn weight(self, placed: &Placed) -> f64 {
+        if self == Self::Replica { placed.weight() } else { placed.work as f64 }
+    }
+}
+
+impl Planner {
+    /// Plans moves until there are `end` in all.
+    pub(super) fn spread_topics(&mut self, role: Role, end: usize) {
+        for number in self.topics.all.keys().copied().collect::<Vec<_>>() {
+            while let Some((at, from, to)) =
+                (self.moves.len() < end).then(|| self.best_of_topic(role, number)).flatten()
+            {
+                self.carry_out(at, from, to, role.reason());
+            }
+        }
+    }
+
+    /// Of the moves that even out the topic most, the one that is best for the nodes' load.
+    fn best_of_topic(&self, role: Role, number: usize) -> Option<(usize, i32, i32)> {
+        let topic = self.topics.all.get(&number)?;
+        let counts = topic.counts(role);
+        let gap = self.aims.spread * counts.mean();
+        counts.fullest().find_map(|from| {
+            let targets = counts.nodes().filter_map(|to| Some((to, counts.gain(1.0, from, to, gap)?)));
+            let candidates = targets.flat_map(|(to, gain)| {
+                self.candidates(role, topic, from, to).map(move |(at, placed)| {
+                    // Clients do not notice the move of a follower.
+                    let is_follower = placed.replicas.first() != Some(&from);
+                    ((gain, is_follower, self.load(role).evening(role.weight(placed), from, to)), at, to)
+                })
+            });
+            candidates.reduce(|best, next| if next.0 > best.0 { next } else { best }).map(|(_, at, to)| (at, from, to))
+        })
+    }
+
+    /// Exchanges a heavy and a light partition of one topic between two nodes, which keeps its counts. Returns false if
+    /// no exchange helps, or if it would exceed `end` moves.
+    pub(super) fn swap(&mut self, role: Role, end: usize) -> bool {
+        let best = (self.moves.len() + 2 <= end).then(|| self.best_swap(role)).flatten();
+        let Some(([heavy, light], from, to)) = best else { return false };
+        self.carry_out(heavy, from, to, role.reason());
+        self.carry_out(light, to, from, role.reason());
+        true
+    }
+
+    fn best_swap(&self, role: Role) -> Option<([usize; 2], i32, i32)> {
+        let load = self.load(role);
+        let gap = self.aims.spread * load.mean();
+        load.fullest().find_map(|from| {
+            let targets = load.nodes().filter(|to| load.level(from) - load.level(*to) > gap);
+            let swaps = targets.flat_map(|to| self.topics.all.values().map(move |topic| (to, topic))).filter_map(
+                |(to, topic)| {
+                    let weighed =
+                        |from, to| self.candidates(role, topic, from, to).map(|(at, placed)| (role.weight(placed), at));
+                    let (least, light) = weighed(to, from).min_by(|a, b| a.0.total_cmp(&b.0))?;
+                    // An exchange costs two moves, so the two must differ noticeably.
+                    let heavier = weighed(from, to).filter(|(weight, _)| *weight > least * (1.0 + self.aims.spread));
+                    let gains =
+                        heavier.filter_map(|(weight, heavy)| Some((load.gain(weight - least, from, to, gap)?, heavy)));
+                    gains.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(gain, heavy)| (gain, [heavy, light], to))
+                },
+            );
+            swaps.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, pair, to)| (pair, from, to))
+        })
+    }
+
+    fn load(&self, role: Role) -> &Scale<i32> {
+        if role == Role::Replica { &self.fill } else { &self.lead }
+    }
+
+    /// The topic's partitions whose replica or leadership may move between these nodes.
+    fn candidates<'a>(
+        &'a self,
+        role: Role,
+        topic: &'a Topic,
+        from: i32,
+        to: i32,
+    ) -> impl Iterator<Item = (usize, &'a Placed)> {
+        let partitions = topic.partitions.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
+        partitions.filter(move |(at, placed)| match role {
+            Role::Replica => {
+                placed.replicas.contains(&from) && self.movable(*at).is_some() && self.fits(placed, from, to)
+            }
+            Role::Leader => {
+                let is_free = !placed.is_moving && !placed.leader_rests;
+                is_free && placed.replicas.first() == Some(&from) && placed.replicas.contains(&to)
+            }
+        })
+    }
+}
