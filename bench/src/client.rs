@@ -1,5 +1,6 @@
 //! The flags and defaults with which all commands use `thalweg-client`.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,14 +9,12 @@ use bytes::Bytes;
 use thalweg_client::metadata::address;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connection, Connector, check};
-use thalweg_protocol::messages::MetadataResponse;
+use thalweg_protocol::messages::{ApiKey, MetadataResponse};
 use thalweg_protocol::{Request, StrBytes};
 
 const CLIENT_ID: &str = "thalweg-bench";
-/// Served by every Kafka from 2.8 on.
-const METADATA_VERSION: i16 = 9;
-/// The oldest flexible version; every Kafka from 2.4 to 4 serves it.
-pub(crate) const PRODUCE_VERSION: i16 = 9;
+const METADATA_VERSIONS: RangeInclusive<i16> = 4..=9;
+const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=9;
 
 /// The broker and topic that a command uses.
 #[derive(clap::Args, Clone, Debug)]
@@ -66,9 +65,14 @@ pub(crate) fn frame<Q: Request>(request: &Q, version: i16, correlation_id: i32) 
     Ok(thalweg_client::frame::encode(request, version, correlation_id, &StrBytes::from_static_str(CLIENT_ID))?)
 }
 
+/// The version for Produce requests that name their topics and have no transaction.
+pub(crate) fn produce_version(connection: &mut Connection) -> Result<i16> {
+    Ok(connection.versions()?.pick(ApiKey::Produce, PRODUCE_VERSIONS)?)
+}
+
 /// Fetches the brokers, and the topic if one is named.
 pub(crate) fn metadata(connection: &mut Connection, topic: Option<&str>) -> Result<MetadataResponse> {
-    Ok(connection.call_in(&thalweg_client::metadata::request(Some(topic.as_slice())), METADATA_VERSION)?)
+    Ok(connection.call_within(&thalweg_client::metadata::request(Some(topic.as_slice())), METADATA_VERSIONS)?)
 }
 
 /// The topic's partition count and its leader's `host:port`. Fails unless one broker leads all partitions.

@@ -18,7 +18,7 @@ use thalweg_protocol::messages::ProduceRequest;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::records::BatchBuilder;
 
-use crate::client::{PRODUCE_VERSION, Target, frame, metadata, single_leader};
+use crate::client::{Target, frame, metadata, produce_version, single_leader};
 use crate::load::Payload;
 use crate::probe::FloorTrips;
 use crate::summary::{Output, Timings, print};
@@ -103,11 +103,12 @@ fn one(connection: &mut Connection, args: &Args, partition: i32, value: &[u8]) -
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(value)?));
     let topic = TopicProduceData::default().with_name(topic_name(&args.target.topic)).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(args.acks).with_timeout_ms(30_000).with_topic_data(vec![topic]);
-    let frame = frame(&request, PRODUCE_VERSION, CORRELATION)?;
+    let version = produce_version(connection)?;
+    let frame = frame(&request, version, CORRELATION)?;
     let began = Instant::now();
     let answer = connection.exchange(&frame).with_context(|| format!("no answer came from {}", connection.peer()))?;
     let took = began.elapsed();
-    let answer = decode::<ProduceRequest>(answer, PRODUCE_VERSION, CORRELATION)?;
+    let answer = decode::<ProduceRequest>(answer, version, CORRELATION)?;
     let partition_answer = answer
         .responses
         .first()

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader};
 use std::net::TcpStream;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -43,6 +44,7 @@ impl Connector {
             versions: None,
             correlation_id: 0,
             reauthenticate_at: None,
+            throttled_until: None,
             is_broken: false,
         };
         connection.authenticate()?;
@@ -51,7 +53,7 @@ impl Connector {
 }
 
 /// The `call` methods send one request and wait for its response. [`send`](Self::send) and [`receive`](Self::receive)
-/// allow several requests in flight, but do not renew a SASL session.
+/// allow several requests in flight, but neither renew a SASL session nor wait for the end of a throttle time.
 #[derive(Debug)]
 pub struct Connection {
     stream: BufReader<Transport>,
@@ -61,6 +63,7 @@ pub struct Connection {
     versions: Option<Versions>,
     correlation_id: i32,
     reauthenticate_at: Option<Instant>,
+    throttled_until: Option<Instant>,
     is_broken: bool,
 }
 
@@ -109,8 +112,15 @@ impl Connection {
         self.call_in(request, version)
     }
 
+    /// Calls in the newest of `versions` that the broker serves.
+    pub fn call_within<Q: Request>(&mut self, request: &Q, versions: RangeInclusive<i16>) -> Result<Q::Response> {
+        let version = self.versions()?.common(Q::KEY, versions)?;
+        self.call_in(request, version)
+    }
+
     /// Calls in exactly this version.
     pub fn call_in<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Q::Response> {
+        self.await_throttle();
         self.renew_session()?;
         let correlation_id = self.send(request, version)?;
         self.receive::<Q>(version, correlation_id)
@@ -139,7 +149,10 @@ impl Connection {
     /// Waits for the response to the oldest request in flight.
     pub fn receive<Q: Request>(&mut self, version: i16, correlation_id: i32) -> Result<Q::Response> {
         let frame = self.receive_frame().map_err(|error| self.no_response(Q::KEY, error))?;
-        frame::decode::<Q>(frame, version, correlation_id).inspect_err(|_| self.is_broken = true)
+        let decoded = frame::decode_with_throttle::<Q>(frame, version, correlation_id);
+        let (response, throttle_ms) = decoded.inspect_err(|_| self.is_broken = true)?;
+        self.throttle(throttle_ms);
+        Ok(response)
     }
 
     /// Sends an encoded frame and waits for the next frame.
@@ -172,8 +185,30 @@ impl Connection {
         self.socket().set_nonblocking(false).is_ok() && is_quiet
     }
 
-    pub(crate) const fn client_id(&self) -> &StrBytes {
-        &self.connector.client_id
+    /// For reads without a copy. No earlier response may be unread.
+    pub(crate) fn transport(&mut self) -> &mut Transport {
+        self.stream.get_mut()
+    }
+
+    /// Notes a response's throttle time. The broker does not read the connection until it ends (KIP-219), so an earlier
+    /// request could time out here and still take effect there.
+    pub(crate) fn throttle(&mut self, throttle_ms: i32) {
+        let time = u64::try_from(throttle_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        self.throttled_until = time.map(|time| Instant::now() + time).max(self.throttled_until);
+    }
+
+    /// The remaining throttle time.
+    pub(crate) fn throttled_for(&self) -> Duration {
+        self.throttled_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
+    fn await_throttle(&mut self) {
+        std::thread::sleep(self.throttled_for());
+        self.throttled_until = None;
+    }
+
+    pub(crate) fn is_session_ending(&self) -> bool {
+        self.reauthenticate_at.is_some_and(|at| at <= Instant::now())
     }
 
     pub(crate) fn renew_session(&mut self) -> Result<()> {

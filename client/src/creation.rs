@@ -1,5 +1,6 @@
 //! Creating topics, in requests that are small enough for every broker.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -11,9 +12,8 @@ use thalweg_protocol::{ErrorCode, Request as _, StrBytes};
 use crate::error::check_with_message;
 use crate::{Connection, Error, Result, millis, topic_name};
 
-/// Served by every Kafka from 2.4 on.
-const CREATE_TOPICS_VERSION: i16 = 5;
-const CREATE_PARTITIONS_VERSION: i16 = 1;
+const CREATE_TOPICS_VERSIONS: RangeInclusive<i16> = 2..=5;
+const CREATE_PARTITIONS_VERSIONS: RangeInclusive<i16> = 0..=1;
 /// Kafka's controller takes at most 10 000 records from one request: one for each topic, partition and setting.
 const PARTITIONS_AT_ONCE: i32 = 5000;
 const TOPICS_AT_ONCE: usize = 1000;
@@ -61,7 +61,7 @@ impl NewTopics<'_> {
         let request = CreateTopicsRequest::default()
             .with_topics(names.iter().map(new).collect())
             .with_timeout_ms(millis(self.timeout));
-        let response = connection.call_in(&request, CREATE_TOPICS_VERSION)?;
+        let response = connection.call_within(&request, CREATE_TOPICS_VERSIONS)?;
         if response.topics.len() != names.len() {
             let problem = format!("it has {} topics instead of {}", response.topics.len(), names.len());
             return Err(Error::decode(CreateTopicsRequest::KEY, problem));
@@ -81,7 +81,7 @@ impl NewTopics<'_> {
                 .with_assignments(None);
             let request =
                 CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(millis(self.timeout));
-            let response = connection.call_in(&request, CREATE_PARTITIONS_VERSION)?;
+            let response = connection.call_within(&request, CREATE_PARTITIONS_VERSIONS)?;
             let widened = response
                 .results
                 .first()

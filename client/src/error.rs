@@ -52,8 +52,8 @@ pub enum Error {
     DeliveryTimeout { last_error: Option<String> },
     #[error("too many batches for partition {partition} have failed: the producer has no epoch left")]
     EpochsExhausted { partition: i32 },
-    #[error("the offset in partition {partition} is out of range or was never committed")]
-    NoOffset { partition: i32 },
+    #[error("the offset in partition {partition} of topic `{topic}` is out of range or was never committed")]
+    NoOffset { topic: String, partition: i32 },
     #[error("topic `{topic}` was deleted")]
     TopicDeleted { topic: String },
     #[error("the broker's log of partition {partition} is damaged")]

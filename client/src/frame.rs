@@ -4,8 +4,8 @@ use std::io::{self, Read};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
-use thalweg_protocol::messages::{RequestHeader, ResponseHeader};
-use thalweg_protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use thalweg_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
+use thalweg_protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes, decode_response, throttle_time_ms};
 
 use crate::error::{Error, Result, api_name};
 
@@ -28,11 +28,22 @@ pub fn encode<Q: Request>(request: &Q, version: i16, correlation_id: i32, client
 }
 
 /// The response in a frame without its size prefix. It must have this correlation id.
-pub fn decode<Q: Request>(mut frame: Bytes, version: i16, correlation_id: i32) -> Result<Q::Response> {
-    let damaged = |error| Error::decode(Q::KEY, error);
-    let header = ResponseHeader::decode(&mut frame, Q::Response::header_version(version)).map_err(damaged)?;
+pub fn decode<Q: Request>(frame: Bytes, version: i16, correlation_id: i32) -> Result<Q::Response> {
+    decode_with_throttle::<Q>(frame, version, correlation_id).map(|(response, _)| response)
+}
+
+/// Also returns the throttle time in milliseconds, except for Produce.
+pub(crate) fn decode_with_throttle<Q: Request>(
+    mut frame: Bytes,
+    version: i16,
+    correlation_id: i32,
+) -> Result<(Q::Response, i32)> {
+    let header = ResponseHeader::decode(&mut frame, Q::Response::header_version(version));
+    let header = header.map_err(|error| Error::decode(Q::KEY, error))?;
     check_correlation(Q::KEY, correlation_id, header.correlation_id)?;
-    Q::Response::decode(&mut frame, version).map_err(damaged)
+    let throttle_ms = ApiKey::try_from(Q::KEY).ok().and_then(|api| throttle_time_ms(api, version, &frame));
+    let response = decode_response::<Q>(frame, version).map_err(|error| Error::decode(Q::KEY, error))?;
+    Ok((response, throttle_ms.unwrap_or(0)))
 }
 
 pub(crate) fn encode_admin(request: &AdminRequest, correlation_id: i32) -> Result<Bytes> {

@@ -28,10 +28,10 @@ pub mod security;
 mod transport;
 mod versions;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::TopicName;
+use thalweg_protocol::{StrBytes, TimestampMs};
 
 pub use cluster::Cluster;
 pub use connection::{Connection, Connector};
@@ -52,4 +52,9 @@ pub fn topic_name(name: &str) -> TopicName {
 /// A duration as requests hold it.
 fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
+}
+
+fn wall_clock() -> TimestampMs {
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    TimestampMs(i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX))
 }

@@ -1,17 +1,21 @@
 //! The offsets at the start of partitions, at their end, or at a time: ListOffsets.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::{ApiKey, BrokerId, ListOffsetsRequest};
 
 use crate::fetch::FetchedTopic;
 use crate::metadata::Topic;
-use crate::{Cluster, Connection, Result};
+use crate::{Cluster, Connection, Error, Result};
 
 /// Version 2 added the isolation level. Versions after 7 are for tiered storage.
 const VERSIONS: RangeInclusive<i16> = 2..=7;
+const ATTEMPTS_MAX: usize = 5;
+const BACKOFF: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Moment {
@@ -30,17 +34,46 @@ pub enum Moment {
 /// A partition, as the position of its topic and its index, with its offset or error code.
 pub type Found = ((usize, i32), Result<i64, i16>);
 
-impl Cluster {
-    /// The offset of each partition. Partitions without a leader, or with an error, are left out.
-    pub fn offsets(&mut self, topic: &Topic, moment: Moment) -> Result<HashMap<i32, i64>> {
-        let mut offsets = HashMap::new();
-        for (leader, partitions) in topic.by_leader() {
-            let partitions: Vec<_> = partitions.into_iter().map(|index| (0, index)).collect();
-            let found = list_offsets(self.node(leader)?, &[topic.into()], &partitions, moment)?;
-            offsets.extend(found.into_iter().filter_map(|((_, index), offset)| Some((index, offset.ok()?))));
-        }
-        Ok(offsets)
+/// The result of a lookup in each partition of a topic.
+#[derive(Debug, Default)]
+pub struct TopicOffsets(BTreeMap<i32, Result<i64, i16>>);
+
+impl TopicOffsets {
+    /// A partition that the topic lacks, or that has no leader, is an error too.
+    pub fn get(&self, partition: i32) -> Result<i64> {
+        let found = self.0.get(&partition).copied().unwrap_or(Err(ErrorCode::UnknownTopicOrPartition.code()));
+        found.map_err(|code| Error::Refused { context: format!("partition {partition}"), code, message: None })
     }
+}
+
+impl Cluster {
+    /// Looks up an offset in each partition. It follows leaders that move meanwhile, but waits for no election.
+    pub fn offsets(&mut self, topic: &Topic, moment: Moment) -> Result<TopicOffsets> {
+        let leaderless = Err(ErrorCode::LeaderNotAvailable.code());
+        let mut offsets: BTreeMap<_, _> = topic.partitions.iter().map(|it| (it.index, leaderless)).collect();
+        let mut by_leader = topic.by_leader();
+        for attempt in 1..=ATTEMPTS_MAX {
+            let mut again = BTreeSet::new();
+            for (leader, partitions) in by_leader.iter().filter(|(_, partitions)| !partitions.is_empty()) {
+                let partitions: Vec<_> = partitions.iter().map(|index| (0, *index)).collect();
+                for ((_, index), found) in list_offsets(self.node(*leader)?, &[topic.into()], &partitions, moment)? {
+                    again.extend(found.is_err_and(is_transient).then_some(index));
+                    offsets.insert(index, found);
+                }
+            }
+            if again.is_empty() || attempt == ATTEMPTS_MAX {
+                break;
+            }
+            std::thread::sleep(BACKOFF);
+            by_leader = self.topic(&topic.name)?.by_leader();
+            by_leader.values_mut().for_each(|partitions| partitions.retain(|index| again.contains(index)));
+        }
+        Ok(TopicOffsets(offsets))
+    }
+}
+
+fn is_transient(code: i16) -> bool {
+    ErrorCode::from_code(code).is_some_and(|code| code.is_retriable() && code != ErrorCode::CorruptMessage)
 }
 
 /// Requests the offsets of some partitions of `topics` from their leader.

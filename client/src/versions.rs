@@ -67,7 +67,7 @@ impl Versions {
         self.common(api as i16, ours)
     }
 
-    fn common(&self, api_key: i16, ours: RangeInclusive<i16>) -> Result<i16> {
+    pub(crate) fn common(&self, api_key: i16, ours: RangeInclusive<i16>) -> Result<i16> {
         match self.served.get(&api_key) {
             Some(theirs) if ours.start().max(theirs.start()) <= ours.end().min(theirs.end()) => {
                 Ok(*ours.end().min(theirs.end()))

@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
-    audit, cert, cluster, completion, config, consume, debug, elect, group, host, log, manual, node, produce, profile,
-    reassign, top, topic, txn,
+    audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, log, manual, node, produce,
+    profile, reassign, top, topic, txn,
 };
 use crate::output::Output;
 
@@ -30,7 +31,7 @@ pub(crate) struct Cli {
 impl Cli {
     /// Parses the process's arguments, or exits. Also returns the command's words, such as `thalweg topic list`.
     pub(crate) fn read() -> (Self, String) {
-        let matches = Self::command().get_matches();
+        let matches = Self::command().try_get_matches().unwrap_or_else(|error| without_harmful_tip(error).exit());
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         let source = |name| match matches.value_source(name) {
             Some(ValueSource::CommandLine) => Source::Flag,
@@ -45,6 +46,36 @@ impl Cli {
         let words = std::iter::successors(Some(("thalweg", &matches)), |(_, matches)| matches.subcommand());
         (cli, words.map(|(word, _)| word).collect::<Vec<_>>().join(" "))
     }
+}
+
+/// Commands that destroy something, with their aliases.
+const HARMFUL: [&str; 12] = [
+    "abort",
+    "decommission",
+    "delete",
+    "delete-offsets",
+    "forget",
+    "offset-delete",
+    "recover",
+    "revoke",
+    "rm",
+    "trim",
+    "trim-prefix",
+    "unassign",
+];
+
+/// A word that clap does not know may mean anything, so its nearest command must be harmless to try.
+fn without_harmful_tip(mut error: clap::Error) -> clap::Error {
+    let mut similar = match error.remove(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(names)) => names,
+        Some(ContextValue::String(name)) => vec![name],
+        _ => Vec::new(),
+    };
+    similar.retain(|name| !HARMFUL.contains(&name.as_str()));
+    if !similar.is_empty() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(similar));
+    }
+    error
 }
 
 /// The origin of an option's value, in rising precedence.
@@ -110,12 +141,12 @@ impl Global {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Topics: create, list, describe, alter, delete, add partitions
+    /// Topics: create, list, describe, alter, delete, add partitions, trim
     #[command(subcommand)]
     Topic(topic::Command),
     /// Write records to a topic
     Produce(produce::Arguments),
-    /// Read records from a topic
+    /// Read records from topics
     Consume(consume::Arguments),
     /// Groups: list, describe, lag, reset offsets, delete
     #[command(subcommand)]
@@ -123,7 +154,7 @@ pub(crate) enum Command {
     /// Transactions: list, describe, abort, find hanging ones
     #[command(subcommand)]
     Txn(txn::Command),
-    /// Cluster: set up, info, health, members, balance, recovery
+    /// Cluster: set up, info, health, members, connections, features, balance, recovery
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Nodes: decommission, forget, maintenance, controller voters
@@ -132,6 +163,9 @@ pub(crate) enum Command {
     /// Move replicas between nodes: plan, start, throttle, cancel
     #[command(subcommand)]
     Reassign(reassign::Command),
+    /// Data directories: list them and their replicas, move replicas between them
+    #[command(subcommand)]
+    Drive(drive::Command),
     /// Transfer leadership to the preferred replicas, or to a chosen node
     Elect(elect::Arguments),
     /// Users and their passwords

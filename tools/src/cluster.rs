@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_client::Connection;
 use thalweg_client::metadata::Topic;
+use thalweg_client::offsets::TopicOffsets;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ApiVersionsRequest;
@@ -17,8 +18,9 @@ use crate::client::{self, Overrides};
 use crate::failure::Failure;
 use crate::near::suggestion;
 use crate::output::commas;
+use crate::progress;
 
-/// How often to look whether a change has arrived.
+/// The interval at which a command checks whether its change is visible.
 const METADATA_POLL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -51,7 +53,7 @@ impl Cluster {
         self.0
     }
 
-    /// Asks any node what only a Thalweg knows.
+    /// Calls Thalweg's admin API on any node.
     pub(crate) fn admin(&mut self, request: &AdminRequest) -> Result<AdminReply, Failure> {
         call_admin(self.any()?, request)?.ok_or_else(|| {
             Failure::new("the broker does not support this request")
@@ -59,7 +61,7 @@ impl Cluster {
         })
     }
 
-    /// What each registered node is to do, and how it is; nothing of brokers that are no Thalweg.
+    /// The state of each registered node. Empty for brokers other than Thalweg.
     pub(crate) fn duties(&mut self) -> Result<Vec<NodeDuty>, Failure> {
         match call_admin(self.any()?, &AdminRequest::Nodes)? {
             Some(AdminReply::Nodes(nodes)) => Ok(nodes),
@@ -67,7 +69,7 @@ impl Cluster {
         }
     }
 
-    /// Only what each is to do.
+    /// The administrative state of each node.
     pub(crate) fn states(&mut self) -> Result<BTreeMap<i32, NodeState>, Failure> {
         Ok(self.duties()?.into_iter().map(|duty| (duty.node, duty.state)).collect())
     }
@@ -86,7 +88,7 @@ impl Cluster {
         Some(duty)
     }
 
-    /// Partitions that a node leads, and that refuse records. Older releases name none.
+    /// The partitions that a node leads and that refuse records. Older releases report none.
     pub(crate) fn refusing_of(&mut self, node: i32) -> Vec<RefusingPartition> {
         match self.node(node).and_then(|node| node.call_admin(&AdminRequest::Refusing)) {
             Ok(Some(AdminReply::Refusing(partitions))) => partitions,
@@ -94,7 +96,7 @@ impl Cluster {
         }
     }
 
-    /// What one node is to do; an error that names those that there are.
+    /// One node's administrative state, or an error that lists the nodes.
     pub(crate) fn state_of(&mut self, node: i32) -> Result<NodeState, Failure> {
         let AdminReply::Nodes(nodes) = self.admin(&AdminRequest::Nodes)? else {
             return Err(Failure::new("cannot list the nodes"));
@@ -118,8 +120,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until metadata shows a change that the controller has made: brokers learn of it a moment later. Gives up
-    /// quietly after the timeout, since the change itself is done.
+    /// Waits until the metadata shows a change, which brokers learn shortly after the controller. A timeout is no
+    /// error, because the change is made.
     pub(crate) fn await_topic(
         &mut self,
         name: &str,
@@ -150,7 +152,7 @@ impl Cluster {
         }
     }
 
-    /// There is no such topic; which ones are spelt nearly so?
+    /// The error for a missing topic, with similar names.
     pub(crate) fn unknown_topic(&mut self, name: &str) -> Failure {
         let topics = self.topics().unwrap_or_default();
         let hint = match suggestion(name, topics.iter().map(|topic| topic.name.as_str())) {
@@ -172,6 +174,15 @@ pub(crate) fn check_partitions(topic: &Topic, wanted: &[i32]) -> Result<(), Fail
     Err(Failure::new(format!("topic `{}` has no partition {missing}", topic.name))
         .with_code(ErrorCode::UnknownTopicOrPartition)
         .hint(format!("its partitions are 0 to {}", topic.partitions.len().saturating_sub(1))))
+}
+
+/// A partition's offset for a report. A failed lookup is a warning, unless the partition was deleted.
+pub(crate) fn offset_or_warn(offsets: &TopicOffsets, topic: &str, partition: i32) -> Option<i64> {
+    let found = offsets.get(partition);
+    if let Some(error) = found.as_ref().err().filter(|error| error.code() != Some(ErrorCode::UnknownTopicOrPartition)) {
+        progress::note(format!("warning: an offset of topic `{topic}` is unknown: {error}"));
+    }
+    found.ok()
 }
 
 /// A refusal becomes a failure. Brokers other than Thalweg yield `None`.

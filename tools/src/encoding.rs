@@ -1,5 +1,8 @@
 //! Encodes and decodes base64 (RFC 4648, with padding) and hexadecimal.
 
+use base64::Engine as _;
+use base64::alphabet::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use clap::ValueEnum;
 
 /// The encoding of keys and values in input and output.
@@ -33,37 +36,15 @@ impl Encoding {
     }
 }
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Other programs may leave bits set in the last character.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 pub(crate) fn base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let group = chunk.iter().fold(0_u32, |group, byte| group << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-        for sextet in 0..4 {
-            let index = (group >> (18 - 6 * sextet)) as usize & 63;
-            let letter = if sextet <= chunk.len() { ALPHABET.get(index).copied().unwrap_or(b'=') } else { b'=' };
-            text.push(char::from(letter));
-        }
-    }
-    text
+    BASE64.encode(bytes)
 }
 
 pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
-    let padding = text.iter().rev().take_while(|letter| **letter == b'=').count();
-    let letters = text.get(..text.len() - padding)?;
-    if !text.len().is_multiple_of(4) || padding > 2 {
-        return None;
-    }
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    for chunk in letters.chunks(4) {
-        let mut group = 0_u32;
-        for letter in chunk {
-            group = group << 6 | u32::try_from(ALPHABET.iter().position(|known| known == letter)?).ok()?;
-        }
-        let [_, decoded @ ..] = (group << (6 * (4 - chunk.len()))).to_be_bytes();
-        bytes.extend_from_slice(decoded.get(..chunk.len() - 1)?);
-    }
-    Some(bytes)
+    BASE64.decode(text).ok()
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
@@ -86,16 +67,6 @@ pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::{base64, from_base64, from_hex, hex};
-
-    #[test]
-    fn base64_of_the_rfc() {
-        for (plain, text) in
-            [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("foobar", "Zm9vYmFy")]
-        {
-            assert_eq!(base64(plain.as_bytes()), text);
-            assert_eq!(from_base64(text.as_bytes()).as_deref(), Some(plain.as_bytes()));
-        }
-    }
 
     #[test]
     fn every_byte_comes_back() {

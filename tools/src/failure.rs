@@ -8,9 +8,12 @@ use serde::Serialize;
 use thalweg_client::{Error, io_reason};
 use thalweg_protocol::error::ErrorCode;
 
-/// Exit code of a command that could not do what it was asked.
+use crate::escape::printable;
+use crate::output::json_line;
+
+/// The exit code of a command that failed.
 const EXIT_FAILURE: u8 = 1;
-/// Exit code of a command line that makes no sense; clap uses the same.
+/// The exit code of an invalid command line, as in clap.
 const EXIT_USAGE: u8 = 2;
 
 const LOGIN_HINT: &str =
@@ -30,7 +33,7 @@ pub(crate) struct Failure {
 enum Kind {
     Failed,
     Usage,
-    /// The reader of our output went away, as `head` does. That is no failure.
+    /// The reader of stdout has closed it, as `head` does. The exit code is 0.
     OutputClosed,
 }
 
@@ -51,12 +54,12 @@ impl Failure {
         Self { kind: Kind::Failed, message: message.into(), code: None, hint: None }
     }
 
-    /// The command line asks for something that cannot be meant.
+    /// An invalid command line.
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self { kind: Kind::Usage, ..Self::new(message) }
     }
 
-    /// A broker refused: its own message where it sent one, else Kafka's name for the code.
+    /// A broker's refusal, with its message or else the name of its code.
     pub(crate) fn refused(what: impl fmt::Display, code: i16, message: Option<&str>) -> Self {
         let known = ErrorCode::from_code(code);
         let name = known.map_or_else(|| format!("error code {code}"), |code| code.name().to_owned());
@@ -109,6 +112,12 @@ impl Failure {
         self
     }
 
+    /// The same with exit code 1.
+    #[must_use]
+    pub(crate) fn into_failed(self) -> Self {
+        Self { kind: Kind::Failed, ..self }
+    }
+
     pub(crate) fn code(&self) -> Option<ErrorCode> {
         self.code
     }
@@ -119,7 +128,7 @@ impl Failure {
         Self { kind, ..Self::new(format!("cannot write the output: {error}")) }
     }
 
-    /// Says it on stderr and gives the exit code.
+    /// Prints the failure on stderr, and returns the exit code.
     pub(crate) fn report(&self, json: bool) -> ExitCode {
         if self.kind == Kind::OutputClosed {
             return ExitCode::SUCCESS;
@@ -136,10 +145,10 @@ impl Failure {
                 code: self.code.map(ErrorCode::name),
                 hint: self.hint.as_deref(),
             };
-            return serde_json::to_string(&Report { error }).unwrap_or_default() + "\n";
+            return json_line(&Report { error }).unwrap_or_default() + "\n";
         }
-        let hint = self.hint.as_ref().map_or_else(String::new, |hint| format!("  hint: {hint}\n"));
-        format!("error: {}\n{hint}", self.message)
+        let hint = self.hint.as_ref().map_or_else(String::new, |hint| format!("  hint: {}\n", printable(hint)));
+        format!("error: {}\n{hint}", printable(&self.message))
     }
 }
 
@@ -194,7 +203,7 @@ fn broken(peer: &str, what: &str, error: &io::Error) -> Failure {
     }
 }
 
-/// What helps with an error wherever it appears.
+/// The hint for an error in any command.
 fn hint_for(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::TopicAlreadyExists => {

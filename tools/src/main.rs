@@ -8,6 +8,7 @@ mod cluster;
 mod commands;
 mod diagnostics;
 mod encoding;
+mod escape;
 mod failure;
 mod files;
 mod metrics;

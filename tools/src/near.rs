@@ -2,10 +2,13 @@
 
 use strsim::osa_distance as distance;
 
-/// How many suggestions help rather than bury.
+use crate::escape::printable;
+use crate::progress;
+
+/// The limit on suggestions.
 const SUGGESTIONS_MAX: usize = 3;
 
-/// The candidates nearest to what was typed, best first; none when all are far.
+/// The candidates that are close to the typed word, best first.
 pub(crate) fn near<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let limit = (typed.chars().count() / 3).max(1);
     let mut found: Vec<(usize, &str)> =
@@ -20,7 +23,20 @@ pub(crate) fn suggestion<'a>(typed: &str, candidates: impl IntoIterator<Item = &
     (!similar.is_empty()).then(|| format!("did you mean {}?", either(&similar)))
 }
 
-/// Fewer is nearer. A candidate that begins with or ends in what was typed is as near as one typing mistake.
+/// Prints a note if `name` is not among the `known` ones. Commands that accept any name call it before they act.
+pub(crate) fn note_unknown<'a>(
+    kind: &str,
+    name: &str,
+    known: impl Iterator<Item = &'a str> + Clone,
+    consequence: &str,
+) {
+    if !known.clone().any(|known| known == name) {
+        let guess = suggestion(name, known).map(|guess| format!("; {}", printable(&guess))).unwrap_or_default();
+        progress::note(format!("note: there is no {kind} `{}`; {consequence}{guess}", printable(name)));
+    }
+}
+
+/// The edit distance. A candidate that begins or ends with the typed word has the distance of one typing mistake.
 fn score(typed: &str, candidate: &str, limit: usize) -> Option<usize> {
     let (typed, candidate) = (typed.to_lowercase(), candidate.to_lowercase());
     let apart = distance(&typed, &candidate);

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::escape::{printable, printable_json, printable_lines};
 use crate::failure::Failure;
 use crate::progress;
-use crate::watch::printable;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
@@ -17,18 +17,26 @@ pub(crate) struct Output {
 impl Output {
     /// One result, as JSON or as the text that `text` makes of it.
     pub(crate) fn emit<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) -> Result<(), Failure> {
-        let text = if self.json { serde_json::to_string_pretty(value).map_err(unencodable)? } else { text(value) };
+        let text = if self.json {
+            printable_json(&serde_json::to_string_pretty(value).map_err(unencodable)?)
+        } else {
+            printable_lines(&text(value))
+        };
         write_stdout(text.trim_end_matches('\n'))
     }
 
     /// One of several results: a line of JSON, or the text and an empty line.
     pub(crate) fn emit_next<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) -> Result<(), Failure> {
         if self.json {
-            write_stdout(&serde_json::to_string(value).map_err(unencodable)?)
+            write_stdout(&json_line(value)?)
         } else {
-            write_stdout(&format!("{}\n", text(value).trim_end_matches('\n')))
+            write_stdout(&format!("{}\n", printable_lines(&text(value)).trim_end_matches('\n')))
         }
     }
+}
+
+pub(crate) fn json_line(value: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string(value).map(|json| printable_json(&json)).map_err(unencodable)
 }
 
 fn unencodable(error: serde_json::Error) -> Failure {

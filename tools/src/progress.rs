@@ -7,8 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use crate::escape::{printable, printable_lines};
 use crate::output::bytes;
-use crate::watch::printable;
 
 const DELAY: Duration = Duration::from_secs(1);
 /// Redrawing more often than this only makes the line flicker.
@@ -70,7 +70,7 @@ pub(crate) fn finish() {
 pub(crate) fn note(text: impl AsRef<str>) {
     let mut line = Line::lock();
     line.erase();
-    write(&format!("{}\n", text.as_ref()));
+    write(&format!("{}\n", printable_lines(text.as_ref())));
 }
 
 fn draw_until_finished() {

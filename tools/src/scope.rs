@@ -19,6 +19,14 @@ impl Scope {
     pub(crate) fn one(topic: &str, partition: i32) -> Self {
         Self { topic: topic.to_owned(), partitions: Some(BTreeSet::from([partition])) }
     }
+
+    /// The topic, with only the named partitions. Fails if one does not exist.
+    pub(crate) fn look_up(&self, cluster: &mut Cluster) -> Result<Topic, Failure> {
+        let mut topic = cluster.topic(&self.topic)?;
+        check_partitions(&topic, &self.partitions.iter().flatten().copied().collect::<Vec<_>>())?;
+        topic.partitions.retain(|it| self.partitions.as_ref().is_none_or(|named| named.contains(&it.index)));
+        Ok(topic)
+    }
 }
 
 /// The named partitions in the order of `topics`, or all without `scopes`. Fails if one does not exist.
@@ -53,7 +61,7 @@ fn index(text: &str) -> Result<i32, String> {
     index.ok_or_else(|| format!("`{text}` is not a partition; expected TOPIC or TOPIC:0,1"))
 }
 
-/// Topics, each with its partitions; who names a topic once without partitions wants all of it.
+/// The partitions by topic. A topic that is named once without partitions has all of them.
 pub(crate) fn merge(scopes: &[Scope]) -> BTreeMap<String, Option<BTreeSet<i32>>> {
     let mut merged: BTreeMap<String, Option<BTreeSet<i32>>> = BTreeMap::new();
     for scope in scopes {

@@ -2,8 +2,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use jiff::SignedDuration;
 use jiff::civil::Date;
+use jiff::fmt::strtime;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 
 const EPOCH: Date = Date::constant(1970, 1, 1);
 const MS_PER_DAY: i64 = 86_400_000;
@@ -35,34 +36,21 @@ pub(crate) fn parse(text: &str, now_ms: i64) -> Option<i64> {
     if text.len() > 4 && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }
-    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
-    let midnight = days(date)?.checked_mul(MS_PER_DAY)?;
-    let (clock, offset_ms) = split_offset(time)?;
-    Some(midnight + clock_ms(clock)? - offset_ms)
+    let text = text.replacen(' ', "T", 1).replace(['Z', 'z'], "+00:00");
+    let clocks = ["", "T%H:%M", "T%H:%M:%S%.f", "T%H:%M%:z", "T%H:%M:%S%.f%:z"];
+    let parsed = clocks.iter().find_map(|clock| strtime::parse(format!("%Y-%m-%d{clock}"), &text).ok())?;
+    let local = parsed.to_datetime().ok().filter(|time| time.date() >= EPOCH)?.duration_since(EPOCH.at(0, 0, 0, 0));
+    let offset_s = parsed.offset().map_or(0, |offset| offset.seconds());
+    (local - SignedDuration::from_secs(offset_s.into())).as_millis().try_into().ok()
 }
 
 /// Reads `90s|10m|2h|7d`, or ISO 8601's `P7D`, `PT1H30M`, `P1DT12H`, as Kafka's tools take it.
 pub(crate) fn parse_duration(text: &str) -> Option<i64> {
-    let Some(iso) = text.strip_prefix(['P', 'p']) else { return duration_ms(text) };
-    let upper = iso.to_uppercase();
-    let (days, clock) = upper.split_once('T').map_or((upper.as_str(), None), |(days, clock)| (days, Some(clock)));
-    let days_ms =
-        if days.is_empty() { 0 } else { duration_ms(&days.to_lowercase()).filter(|_| days.ends_with('D'))? };
-    let Some(clock) = clock else { return (!days.is_empty()).then_some(days_ms) };
-    days_ms.checked_add(iso_clock_ms(clock)?)
-}
-
-/// `1H30M5S`: hours, minutes and seconds in this order, at least one of them.
-fn iso_clock_ms(clock: &str) -> Option<i64> {
-    let mut total: i64 = 0;
-    let mut rest = clock;
-    for unit in ['H', 'M', 'S'] {
-        if let Some((digits, behind)) = rest.split_once(unit) {
-            total = total.checked_add(duration_ms(&format!("{digits}{}", unit.to_ascii_lowercase()))?)?;
-            rest = behind;
-        }
+    if !text.starts_with(['P', 'p']) {
+        return duration_ms(text);
     }
-    (rest.is_empty() && !clock.is_empty()).then_some(total)
+    let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    duration.as_millis().try_into().ok()
 }
 
 fn duration_ms(text: &str) -> Option<i64> {
@@ -79,36 +67,6 @@ fn duration_ms(text: &str) -> Option<i64> {
 /// Digits only: `parse` would take a sign as well.
 fn number(text: &str) -> Option<i64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
-}
-
-fn split_offset(time: &str) -> Option<(&str, i64)> {
-    if let Some(clock) = time.strip_suffix(['Z', 'z']) {
-        return Some((clock, 0));
-    }
-    let Some(at) = time.find(['+', '-']) else { return Some((time, 0)) };
-    let (clock, offset) = time.split_at(at);
-    let sign = if offset.starts_with('-') { -1 } else { 1 };
-    Some((clock, sign * clock_ms(offset.get(1..)?)?))
-}
-
-fn clock_ms(clock: &str) -> Option<i64> {
-    let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
-    let mut parts = clock.split(':');
-    let (hour, minute) = (number(parts.next()?)?, number(parts.next()?)?);
-    let second = parts.next().map_or(Some(0), number)?;
-    if hour > 23 || minute > 59 || second > 59 || parts.next().is_some() || fraction.is_empty() {
-        return None;
-    }
-    let millis = number(&format!("{fraction:0<3}").chars().take(3).collect::<String>())?;
-    Some(((hour * 60 + minute) * 60 + second) * 1000 + millis)
-}
-
-/// Days between 1970-01-01 and a date that exists.
-fn days(date: &str) -> Option<i64> {
-    let mut parts = date.split('-');
-    let (year, month, day) = (number(parts.next()?)?, number(parts.next()?)?, number(parts.next()?)?);
-    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
-    (parts.next().is_none() && date >= EPOCH).then(|| date.duration_since(EPOCH).as_hours() / 24)
 }
 
 /// [`parse_duration`] for an option.

@@ -15,6 +15,8 @@ use termion::raw::{IntoRawMode, RawTerminal};
 use termion::screen::{ToAlternateScreen, ToMainScreen};
 use termion::{clear, cursor, style};
 
+use crate::escape::printable;
+
 /// Without wrapping, double-width characters cannot spill into the next line.
 const WRAP_OFF: &str = "\x1b[?7l";
 const WRAP_ON: &str = "\x1b[?7h";
@@ -47,15 +49,6 @@ pub(crate) fn interval(text: &str) -> Result<Duration, &'static str> {
 
 pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal() && env::var_os("TERM").is_none_or(|term| term != "dumb")
-}
-
-/// Escapes control characters. Clients choose their ids, and must not control an operator's terminal with them.
-pub(crate) fn printable(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        if character.is_control() { escaped.extend(character.escape_default()) } else { escaped.push(character) }
-    }
-    escaped
 }
 
 /// Owns the terminal, and restores it when dropped. Keys and signals stay captured until the process ends.

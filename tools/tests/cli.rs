@@ -8,6 +8,8 @@ mod support;
 mod access;
 #[path = "cli/audit.rs"]
 mod audit;
+#[path = "cli/client.rs"]
+mod client;
 #[path = "cli/cluster_and_config.rs"]
 mod cluster_and_config;
 #[path = "cli/consume.rs"]
@@ -22,21 +24,23 @@ mod files;
 mod groups;
 #[path = "cli/host.rs"]
 mod host;
+#[path = "cli/cluster/local.rs"]
+mod local;
 #[path = "cli/log.rs"]
 mod log;
 #[path = "cli/logging.rs"]
 mod logging;
-#[path = "cli/members.rs"]
+#[path = "cli/cluster/members.rs"]
 mod members;
-#[path = "cli/moves.rs"]
+#[path = "cli/cluster/moves.rs"]
 mod moves;
-#[path = "cli/nodes.rs"]
+#[path = "cli/cluster/nodes.rs"]
 mod nodes;
 #[path = "cli/produce.rs"]
 mod produce;
-#[path = "cli/recover.rs"]
+#[path = "cli/cluster/recover.rs"]
 mod recover;
-#[path = "cli/recover_metadata.rs"]
+#[path = "cli/cluster/recover_metadata.rs"]
 mod recover_metadata;
 #[path = "cli/security.rs"]
 mod security;
@@ -48,6 +52,8 @@ mod top;
 mod topics;
 #[path = "cli/transactions.rs"]
 mod transactions;
+#[path = "cli/upkeep.rs"]
+mod upkeep;
 #[path = "cli/usage.rs"]
 mod usage;
 #[path = "../../broker/tests/bad_input/wire.rs"]

@@ -6,7 +6,6 @@ use anyhow::{Context, Result, bail, ensure};
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::{Moment, list_offsets};
 use thalweg_client::{Connection, check, topic_name};
-use thalweg_protocol::messages::delete_topics_request::DeleteTopicState;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{
     DeleteTopicsRequest, IncrementalAlterConfigsRequest, ProduceRequest, incremental_alter_configs_request as alter,
@@ -15,20 +14,19 @@ use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::interrupt::Interrupt;
-use crate::client::{Access, PRODUCE_VERSION};
+use crate::client::{Access, produce_version};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Kafka's config resource type for topics.
 const TOPIC: i8 = 2;
-const DELETE_TOPICS_VERSION: i16 = 6;
-const ALTER_CONFIGS_VERSION: i16 = 1;
 /// The pause between attempts to write a record.
 const RETRY: Duration = Duration::from_millis(2);
 
 pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
-    let states = topics.iter().map(|topic| DeleteTopicState::default().with_name(Some(topic_name(topic))));
-    let request = DeleteTopicsRequest::default().with_topics(states.collect()).with_timeout_ms(60_000);
-    let answer = Access::default().open(bootstrap, LIMIT)?.call_in(&request, DELETE_TOPICS_VERSION)?;
+    let names = topics.iter().map(|topic| topic_name(topic));
+    let request = DeleteTopicsRequest::default().with_topic_names(names.collect()).with_timeout_ms(60_000);
+    // Later versions have another field for the names.
+    let answer = Access::default().open(bootstrap, LIMIT)?.call_within(&request, 1..=5)?;
     Ok(answer.responses.iter().try_for_each(|topic| check("deleting a topic", topic.error_code))?)
 }
 
@@ -40,7 +38,7 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
         .with_resource_name(text(topic))
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = Access::default().open(bootstrap, LIMIT)?.call_in(&request, ALTER_CONFIGS_VERSION)?;
+    let answer = Access::default().open(bootstrap, LIMIT)?.call(&request)?;
     let answer = answer.responses.first().context("the broker's response has no resource")?;
     Ok(check(&format!("{key} of topic {topic}"), answer.error_code)?)
 }
@@ -114,7 +112,8 @@ pub(super) fn write_to(connection: &mut Connection, topic: &str, partition: i32)
     let partition = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build()?.freeze()));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
-    let answer = connection.call_in(&request, PRODUCE_VERSION)?;
+    let version = produce_version(connection)?;
+    let answer = connection.call_in(&request, version)?;
     let answer = answer.responses.first().and_then(|topic| topic.partition_responses.first());
     match answer {
         Some(partition) => Ok(check("a record", partition.error_code)?),

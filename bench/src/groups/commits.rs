@@ -12,7 +12,7 @@ use crate::client::frame;
 use crate::summary::{Summary, Timings};
 
 use super::Args;
-use super::member::{COMMIT_VERSION, Member};
+use super::member::Member;
 use super::poll::{Arrived, Poll};
 
 /// The time to wait for responses when no commit is due.
@@ -72,7 +72,7 @@ pub(super) fn commit(poll: &mut Poll, members: &[Member], args: &Args) -> Result
                 .and_then(VecDeque::pop_front)
                 .context("received a response without a request")?;
             sent.in_flight -= 1;
-            check(frame, number)?;
+            check(frame, poll.versions.commit, number)?;
             timings.record(began.elapsed().saturating_sub(schedule.due(number)));
         }
     }
@@ -85,7 +85,7 @@ fn send(poll: &mut Poll, members: &[Member], number: u64, sent: &mut Sent) -> Re
     let member = members.get(line).context("no member commits")?;
     let partition = i32::try_from(line)? % i32::try_from(member.members())?;
     let request = member.commit(partition, i64::try_from(number)?);
-    poll.send(line, &frame(&request, COMMIT_VERSION, correlation(number))?)?;
+    poll.send(line, &frame(&request, poll.versions.commit, correlation(number))?)?;
     if let Some(queue) = sent.by_line.get_mut(line) {
         queue.push_back(number);
     }
@@ -98,8 +98,8 @@ fn correlation(number: u64) -> i32 {
     (number & 0x7fff_ffff) as i32
 }
 
-fn check(frame: bytes::Bytes, number: u64) -> Result<()> {
-    let answer = decode::<OffsetCommitRequest>(frame, COMMIT_VERSION, correlation(number))?;
+fn check(frame: bytes::Bytes, version: i16, number: u64) -> Result<()> {
+    let answer = decode::<OffsetCommitRequest>(frame, version, correlation(number))?;
     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
     let code = partition.context("a commit response has no partition")?.error_code;
     error_name(code).map_or(Ok(()), |error| bail!("a commit failed with {error}"))

@@ -2,21 +2,35 @@
 
 use anyhow::{Result, bail};
 use bytes::{BufMut as _, Bytes, BytesMut};
-use thalweg_client::topic_name;
+use thalweg_client::{Versions, topic_name};
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use thalweg_protocol::messages::{
-    GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, OffsetCommitRequest,
+    ApiKey, GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, OffsetCommitRequest,
     SyncGroupRequest, SyncGroupResponse,
 };
 use thalweg_protocol::{ErrorCode, StrBytes};
 
-/// Flexible, with the member id required (KIP-394), and served by every Kafka from 2.4 on.
-pub(super) const JOIN_VERSION: i16 = 6;
-pub(super) const SYNC_VERSION: i16 = 4;
-pub(super) const HEARTBEAT_VERSION: i16 = 4;
-pub(super) const COMMIT_VERSION: i16 = 8;
+/// The versions of the members' requests. All coordinators must serve them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct GroupVersions {
+    pub(super) join: i16,
+    pub(super) sync: i16,
+    pub(super) heartbeat: i16,
+    pub(super) commit: i16,
+}
+
+impl GroupVersions {
+    pub(super) fn pick(served: &Versions) -> Result<Self> {
+        Ok(Self {
+            join: served.pick(ApiKey::JoinGroup, 2..=6)?,
+            sync: served.pick(ApiKey::SyncGroup, 0..=4)?,
+            heartbeat: served.pick(ApiKey::Heartbeat, 0..=4)?,
+            commit: served.pick(ApiKey::OffsetCommit, 2..=8)?,
+        })
+    }
+}
 
 /// Longer than any run, so that members need no heartbeats. Brokers allow up to half an hour.
 const SESSION_TIMEOUT_MS: i32 = 1_700_000;

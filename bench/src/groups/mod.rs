@@ -13,21 +13,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use thalweg_client::error_name;
+use thalweg_client::coordinator::{self, Key};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::messages::FindCoordinatorRequest;
 
 use crate::client::Access;
 use crate::summary::{Output, print};
 use crate::topic;
 
-use self::member::Member;
+use self::member::{GroupVersions, Member};
 use self::poll::Poll;
 
-/// The first version with several groups per request. Every Kafka from 3.0 on serves it.
-const FIND_COORDINATOR_VERSION: i16 = 4;
-/// Groups per FindCoordinator request.
-const KEYS_PER_REQUEST: usize = 500;
 /// Open files other than the members' connections.
 const OTHER_FILES: u64 = 64;
 
@@ -77,7 +72,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     prepare_topic(args)?;
     let names = group_names(args.groups)?;
     let coordinators = find_coordinators(&names, args)?;
-    let mut poll = Poll::new()?;
+    let mut poll = Poll::new(GroupVersions::pick(args.access.open(&args.bootstrap, args.patience())?.versions()?)?)?;
     let mut members = Vec::new();
     for (group, name) in names.iter().enumerate() {
         let coordinator = coordinators.get(name).with_context(|| format!("group {name} has no coordinator"))?;
@@ -134,23 +129,10 @@ fn prepare_topic(args: &Args) -> Result<()> {
 /// Finds each group's coordinator. The first request creates the offsets topic, which takes a moment.
 fn find_coordinators(names: &[StrBytes], args: &Args) -> Result<HashMap<StrBytes, String>> {
     let mut connection = args.access.open(&args.bootstrap, args.patience())?;
-    let deadline = std::time::Instant::now() + args.patience();
     let mut found = HashMap::new();
-    for keys in names.chunks(KEYS_PER_REQUEST) {
-        let request = FindCoordinatorRequest::default().with_coordinator_keys(keys.to_vec());
-        loop {
-            let answer = connection.call_in(&request, FIND_COORDINATOR_VERSION)?;
-            let problem = answer.coordinators.iter().find_map(|coordinator| error_name(coordinator.error_code));
-            let Some(problem) = problem else {
-                let places = answer.coordinators.into_iter();
-                found.extend(places.map(|place| (place.key, format!("{}:{}", place.host.as_str(), place.port))));
-                break;
-            };
-            if std::time::Instant::now() > deadline {
-                bail!("cannot find the group coordinators: the broker returned {problem}");
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+    for name in names {
+        let find = || coordinator::find(&mut connection, Key::Group(name)).map(|found| (0, found.address));
+        found.insert(name.clone(), coordinator::retry_while_moving(args.patience(), find)?.1);
     }
     Ok(found)
 }

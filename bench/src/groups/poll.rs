@@ -10,6 +10,7 @@ use rustix::event::Timespec;
 use rustix::event::epoll::{self, Event, EventData, EventFlags};
 use thalweg_client::Transport;
 
+use super::member::GroupVersions;
 use crate::client::Access;
 
 /// Events per poll.
@@ -18,6 +19,7 @@ const READ_BYTES: usize = 16 << 10;
 
 /// Connections, numbered from 0.
 pub(super) struct Poll {
+    pub(super) versions: GroupVersions,
     epoll: OwnedFd,
     lines: Vec<Connection>,
     events: Vec<Event>,
@@ -39,9 +41,9 @@ pub(super) struct Arrived {
 }
 
 impl Poll {
-    pub(super) fn new() -> Result<Self> {
+    pub(super) fn new(versions: GroupVersions) -> Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).context("epoll")?;
-        Ok(Self { epoll, lines: Vec::new(), events: Vec::with_capacity(EVENTS_MAX) })
+        Ok(Self { versions, epoll, lines: Vec::new(), events: Vec::with_capacity(EVENTS_MAX) })
     }
 
     /// Adds a connection.
@@ -160,7 +162,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let peer = listener.local_addr().unwrap().to_string();
         let server = echo(listener, 3);
-        let mut poll = Poll::new().unwrap();
+        let mut poll = Poll::new(GroupVersions { join: 6, sync: 4, heartbeat: 4, commit: 8 }).unwrap();
         poll.connect(&Access::default(), &peer, Duration::from_secs(10)).unwrap();
         let sizes = [5, 4 << 20, 7];
         for size in sizes {

@@ -9,7 +9,7 @@ use thalweg_protocol::messages::{HeartbeatRequest, JoinGroupRequest, SyncGroupRe
 use crate::client::frame;
 use crate::summary::Timings;
 
-use super::member::{HEARTBEAT_VERSION, JOIN_VERSION, Member, Next, SYNC_VERSION};
+use super::member::{Member, Next};
 use super::poll::{Arrived, Poll};
 
 /// The time to wait for responses between two checks of the clock.
@@ -104,11 +104,17 @@ impl Round<'_> {
         };
         let state = std::mem::replace(waiting, Waiting::Nothing);
         let next = match state {
-            Waiting::Joined => member.joined(decode::<JoinGroupRequest>(frame, JOIN_VERSION, CORRELATION)?)?,
-            Waiting::Synced => member.synced(&decode::<SyncGroupRequest>(frame, SYNC_VERSION, CORRELATION)?)?,
-            Waiting::Heartbeat => {
-                member.heartbeat_answered(&decode::<HeartbeatRequest>(frame, HEARTBEAT_VERSION, CORRELATION)?)?
+            Waiting::Joined => {
+                member.joined(decode::<JoinGroupRequest>(frame, self.poll.versions.join, CORRELATION)?)?
             }
+            Waiting::Synced => {
+                member.synced(&decode::<SyncGroupRequest>(frame, self.poll.versions.sync, CORRELATION)?)?
+            }
+            Waiting::Heartbeat => member.heartbeat_answered(&decode::<HeartbeatRequest>(
+                frame,
+                self.poll.versions.heartbeat,
+                CORRELATION,
+            )?)?,
             Waiting::Nothing => bail!("a member received a response without a request"),
         };
         self.in_flight -= 1;
@@ -129,9 +135,11 @@ impl Round<'_> {
 
     fn send(&mut self, line: usize, next: &Next) -> Result<()> {
         let (frame, waiting) = match next {
-            Next::Join(request) => (frame(request.as_ref(), JOIN_VERSION, CORRELATION)?, Waiting::Joined),
-            Next::Sync(request) => (frame(request.as_ref(), SYNC_VERSION, CORRELATION)?, Waiting::Synced),
-            Next::Heartbeat(request) => (frame(request, HEARTBEAT_VERSION, CORRELATION)?, Waiting::Heartbeat),
+            Next::Join(request) => (frame(request.as_ref(), self.poll.versions.join, CORRELATION)?, Waiting::Joined),
+            Next::Sync(request) => (frame(request.as_ref(), self.poll.versions.sync, CORRELATION)?, Waiting::Synced),
+            Next::Heartbeat(request) => {
+                (frame(request, self.poll.versions.heartbeat, CORRELATION)?, Waiting::Heartbeat)
+            }
             Next::Done => return Ok(()),
         };
         *self.waiting.get_mut(line).context("a member")? = waiting;

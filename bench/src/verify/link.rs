@@ -9,13 +9,14 @@ use thalweg_client::frame::decode;
 use thalweg_protocol::messages::{ProduceRequest, ProduceResponse};
 
 use super::leaders::Leaders;
-use crate::client::{PRODUCE_VERSION, frame};
+use crate::client::{frame, produce_version};
 
 /// After this time, the connection is dropped and the request is retried.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) struct Link {
     connection: Connection,
+    version: i16,
     correlation_id: i32,
     requests: VecDeque<Sent>,
 }
@@ -31,7 +32,13 @@ pub(crate) struct Sent {
 
 impl Link {
     pub(crate) fn open(leaders: &Leaders, peer: &str) -> Result<Self> {
-        Ok(Self { connection: leaders.open(peer, RESPONSE_TIMEOUT)?, correlation_id: 0, requests: VecDeque::new() })
+        let mut connection = leaders.open(peer, RESPONSE_TIMEOUT)?;
+        Ok(Self {
+            version: produce_version(&mut connection)?,
+            connection,
+            correlation_id: 0,
+            requests: VecDeque::new(),
+        })
     }
 
     pub(crate) fn in_flight(&self) -> usize {
@@ -50,7 +57,7 @@ impl Link {
 
     pub(crate) fn send(&mut self, request: &ProduceRequest, at: Duration, batches: Vec<(usize, u64)>) -> Result<()> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
-        let frame = frame(request, PRODUCE_VERSION, self.correlation_id)?;
+        let frame = frame(request, self.version, self.correlation_id)?;
         self.requests.push_back(Sent { correlation_id: self.correlation_id, at, batches });
         self.connection.send_bytes(&frame).context("sending a request")
     }
@@ -59,7 +66,7 @@ impl Link {
     pub(crate) fn receive(&mut self) -> Result<(Sent, ProduceResponse)> {
         let frame = self.connection.receive_frame().context("no answer came")?;
         let request = self.requests.pop_front().context("received a response without a request")?;
-        let answer = decode::<ProduceRequest>(frame, PRODUCE_VERSION, request.correlation_id)?;
+        let answer = decode::<ProduceRequest>(frame, self.version, request.correlation_id)?;
         Ok((request, answer))
     }
 }

@@ -21,7 +21,7 @@ use super::queue::{Queue, Waiting};
 use super::shared::{Backoff, Shared};
 
 /// The oldest flexible version; every Kafka from 2.4 on serves it.
-const INIT_PRODUCER_ID_VERSION: i16 = 2;
+const INIT_PRODUCER_ID_VERSIONS: std::ops::RangeInclusive<i16> = 0..=2;
 /// A request takes batches until it has this size.
 const REQUEST_BYTES: usize = 512 << 10;
 /// The longest sleep between two checks for the run's end and for failures.
@@ -99,7 +99,7 @@ impl Producer {
             let asked = self
                 .leaders
                 .any()
-                .and_then(|mut connection| Ok(connection.call_in(&request, INIT_PRODUCER_ID_VERSION)?));
+                .and_then(|mut connection| Ok(connection.call_within(&request, INIT_PRODUCER_ID_VERSIONS)?));
             let refused = match asked {
                 Ok(answer) => match ErrorCode::from_code(answer.error_code) {
                     Some(ErrorCode::None) => {

@@ -21,7 +21,7 @@ use super::record::{Format, RecordId, Unreadable};
 use super::shared::{Backoff, Shared};
 
 /// The last version with topics by name; every Kafka from 2.7 on serves it.
-const FETCH_VERSION: i16 = 12;
+const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 4..=12;
 const PARTITION_BYTES: i32 = 1 << 20;
 const ANSWER_BYTES: i32 = 16 << 20;
 /// The limit on a batch's decompressed size.
@@ -201,7 +201,7 @@ impl Reader {
             None => self.leaders.open(&leader, RESPONSE_TIMEOUT)?,
         };
         let (_, connection) = self.connection.insert((leader, open));
-        let answer = connection.call_in(&request, FETCH_VERSION)?;
+        let answer = connection.call_within(&request, FETCH_VERSIONS)?;
         if let Some(error) = error_name(answer.error_code) {
             bail!("the broker returned {error}");
         }

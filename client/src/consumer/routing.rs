@@ -1,63 +1,67 @@
 //! Finds the leader and the first offset of each partition that is not being fetched.
 
 use std::collections::btree_map::Entry;
-use std::slice;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_protocol::ErrorCode;
+use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use thalweg_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest};
 
-use super::{Consumer, Cursor, Leader};
+use super::{Consumer, Cursor, Leader, Notice, Place, no_offset};
 use crate::error::unless_retriable;
-use crate::metadata::Topic;
+use crate::fetch::Position;
+use crate::metadata::known;
 use crate::offsets::list_offsets;
 use crate::{Error, Result, check};
 
+/// From version 3 on, a consumer's right to describe the topic suffices.
+const EPOCH_END_VERSIONS: RangeInclusive<i16> = 3..=4;
+
 impl Consumer {
     pub(super) fn route(&mut self) -> Result<()> {
-        if Instant::now() < self.next_routing || self.cursors.values().all(|cursor| cursor.leader.is_some()) {
+        let unrouted = self.cursors.iter().filter(|(_, cursor)| cursor.needs_routing());
+        let topics: BTreeSet<usize> = unrouted.map(|((topic, _), _)| *topic).collect();
+        if Instant::now() < self.next_routing || topics.is_empty() {
             return Ok(());
         }
-        for (leader, mut partitions) in self.look_up_topic()?.iter().flat_map(Topic::by_leader) {
-            partitions.retain(|partition| self.cursors.get(partition).is_some_and(|cursor| cursor.leader.is_none()));
-            if !partitions.is_empty() {
-                unless_retriable(self.route_to(leader, &partitions))?;
+        let mut by_leader: BTreeMap<i32, Vec<Place>> = BTreeMap::new();
+        for (number, topic) in self.look_up_topics(&topics)? {
+            for partition in topic.partitions {
+                if let Some(cursor) = self.cursors.get_mut(&(number, partition.index))
+                    && let Some(leader) = partition.leader
+                    && cursor.needs_routing()
+                    && cursor.accept_leader_epoch(partition.leader_epoch)
+                {
+                    by_leader.entry(leader).or_default().push((number, partition.index));
+                }
             }
+        }
+        for (leader, places) in by_leader {
+            unless_retriable(self.route_to(leader, places))?;
         }
         self.next_routing = Instant::now() + self.config.retry_backoff;
         Ok(())
     }
 
-    /// A broker with stale metadata can lack the topic, so the topic counts as deleted only after the timeout.
-    fn look_up_topic(&mut self) -> Result<Option<Topic>> {
-        let found = self.cluster.topic(&self.topic.name);
-        self.is_disconnected = found.as_ref().is_err_and(|error| error.code().is_none());
-        let is_missing = match &found {
-            Ok(topic) => !self.topic.id.is_nil() && topic.id != self.topic.id,
-            Err(error) => error.code() == Some(ErrorCode::UnknownTopicOrPartition),
-        };
-        if !is_missing {
-            self.topic_missing_since = None;
-            return unless_retriable(found);
-        }
-        if self.topic_missing_since.get_or_insert_with(Instant::now).elapsed() < self.cluster.timeout() {
-            return Ok(None);
-        }
-        Err(Error::TopicDeleted { topic: self.topic.name.to_string() })
-    }
-
-    fn route_to(&mut self, id: i32, partitions: &[i32]) -> Result<()> {
+    fn route_to(&mut self, id: i32, mut places: Vec<Place>) -> Result<()> {
         for _ in 0..Cursor::LOOKUPS_MAX {
-            self.look_up_offsets(id, partitions)?;
+            self.look_up_offsets(id, &places)?;
         }
+        let unchecked = self.check_for_truncation(id, &places)?;
+        places.retain(|place| !unchecked.contains(place));
         let leader = match self.leaders.entry(id) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Leader::connect(&self.cluster, id, &self.topic, &self.config)?),
+            Entry::Vacant(entry) => {
+                entry.insert(Leader::connect(&self.cluster, id, Arc::clone(&self.topics.all), &self.config)?)
+            }
         };
-        for partition in partitions {
-            if let Some(cursor) = self.cursors.get_mut(partition)
-                && let Some(offset) = cursor.offset()
+        for place in places {
+            if let Some(cursor) = self.cursors.get_mut(&place).filter(|cursor| !cursor.is_finished())
+                && let Some(position) = cursor.position()
             {
-                leader.add(*partition, offset);
+                leader.add(place, position.offset, cursor.leader_epoch);
                 cursor.leader = Some(id);
             }
         }
@@ -65,20 +69,69 @@ impl Consumer {
     }
 
     /// Sends one ListOffsets request, for the partitions that need the same lookup as the first.
-    fn look_up_offsets(&mut self, leader: i32, partitions: &[i32]) -> Result<()> {
-        let lookup = |partition: &i32| self.cursors.get(partition)?.lookup(self.config.limits.read_committed);
-        let Some(moment) = partitions.iter().find_map(lookup) else { return Ok(()) };
-        let wanted: Vec<_> =
-            partitions.iter().filter(|index| lookup(index) == Some(moment)).map(|index| (0, *index)).collect();
-        for ((_, partition), found) in
-            list_offsets(self.cluster.node(leader)?, slice::from_ref(&self.topic), &wanted, moment)?
-        {
-            match (self.cursors.get_mut(&partition), found) {
-                (Some(cursor), Ok(offset)) => cursor.handle_lookup(offset),
-                (_, Err(code)) => drop(unless_retriable(check(&format!("partition {partition}"), code))?),
+    fn look_up_offsets(&mut self, leader: i32, places: &[Place]) -> Result<()> {
+        let lookup = |place: &Place| self.cursors.get(place)?.lookup(self.config.limits.read_committed);
+        let Some(moment) = places.iter().find_map(lookup) else { return Ok(()) };
+        let wanted: Vec<_> = places.iter().copied().filter(|place| lookup(place) == Some(moment)).collect();
+        for (place, found) in list_offsets(self.cluster.node(leader)?, &self.topics.all, &wanted, moment)? {
+            let origin = self.topics.origin(place);
+            match (self.cursors.get_mut(&place), found) {
+                (Some(cursor), Ok(offset)) => {
+                    let moved = cursor.handle_lookup(offset, &self.config).map_err(|_| no_offset(origin))?;
+                    self.notices.extend(moved.map(|(from, to)| Notice::OutOfRange {
+                        partition: origin.to_string(),
+                        from,
+                        to,
+                    }));
+                }
+                (_, Err(code)) => super::leader::check_partition(origin.partition, code)?,
                 (None, Ok(_)) => {}
             }
         }
         Ok(())
+    }
+
+    /// Asks a new leader where the epoch of each partition's last record ends, and goes back to there (KIP-320).
+    /// Returns the partitions for which it could not tell yet.
+    fn check_for_truncation(&mut self, leader: i32, places: &[Place]) -> Result<BTreeSet<Place>> {
+        let mut asked: BTreeMap<usize, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
+        let mut unchecked = BTreeSet::new();
+        for (place, cursor) in places.iter().filter_map(|place| self.cursors.get_key_value(place)) {
+            if let Some((last, current)) = cursor.epoch_to_validate().zip(cursor.leader_epoch) {
+                let partition = OffsetForLeaderPartition::default().with_partition(place.1);
+                asked
+                    .entry(place.0)
+                    .or_default()
+                    .push(partition.with_leader_epoch(last).with_current_leader_epoch(current));
+                unchecked.insert(*place);
+            }
+        }
+        if unchecked.is_empty() {
+            return Ok(unchecked);
+        }
+        let topics = asked.into_iter().filter_map(|(number, partitions)| {
+            let name = self.topics.all.get(number)?.name.clone();
+            Some(OffsetForLeaderTopic::default().with_topic(name).with_partitions(partitions))
+        });
+        let request =
+            OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect());
+        let response = match self.cluster.node(leader)?.call_within(&request, EPOCH_END_VERSIONS) {
+            Err(Error::Unsupported { .. }) => return Ok(BTreeSet::new()),
+            response => response?,
+        };
+        for (topic, end) in
+            response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |end| (topic, end)))
+        {
+            let Some(place) = self.topics.number_of(&topic.topic).map(|number| (number, end.partition)) else {
+                continue;
+            };
+            let partition = self.topics.origin(place).to_string();
+            if unless_retriable(check(&partition, end.error_code))?.is_some() && unchecked.remove(&place) {
+                let to = Position { offset: end.end_offset, epoch: known(end.leader_epoch) };
+                let from = self.cursors.get_mut(&place).and_then(|cursor| cursor.handle_epoch_end(to));
+                self.notices.extend(from.map(|from| Notice::Truncated { partition, from, to: to.offset }));
+            }
+        }
+        Ok(unchecked)
     }
 }

@@ -5,12 +5,12 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use thalweg_protocol::messages::{ApiKey, FetchRequest};
-use thalweg_protocol::{FetchView, Request as _, StrBytes};
+use thalweg_protocol::{FetchView, Request as _};
 
 use super::{FETCH_FIRST, FETCH_LAST, FETCH_NAMED_LAST, FetchLimits};
 use crate::error::api_name;
 use crate::frame::{self, PREFIX_BYTES};
-use crate::{Connection, Error, Result, Transport};
+use crate::{Connection, Error, Result};
 
 /// A response can exceed `max_bytes`, because its first batch is always complete (KIP-74). Brokers accept requests of up
 /// to 100 MiB by default.
@@ -22,11 +22,10 @@ const READ_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The buffer keeps the size of the largest response. The next request can be sent while a response is still in use.
 pub struct Fetcher {
-    stream: Transport,
-    peer: String,
-    client_id: StrBytes,
+    connection: Connection,
+    /// The connection's own read timeout.
+    timeout: Duration,
     version: i16,
-    correlation_id: i32,
     response_size_max_bytes: usize,
     buffer: Vec<u8>,
     filled: usize,
@@ -37,15 +36,13 @@ impl Fetcher {
         let newest = if has_topic_ids { FETCH_LAST } else { FETCH_NAMED_LAST };
         let fetcher = Self {
             version: connection.versions()?.pick(ApiKey::Fetch, FETCH_FIRST..=newest)?,
-            peer: connection.peer().to_owned(),
-            client_id: connection.client_id().clone(),
-            stream: connection.into_transport(),
-            correlation_id: 0,
+            timeout: connection.socket().read_timeout().ok().flatten().unwrap_or(READ_TIMEOUT),
+            connection,
             response_size_max_bytes: usize::try_from(limits.max_bytes).unwrap_or_default() + EXCESS_MAX_BYTES,
             buffer: Vec::new(),
             filled: 0,
         };
-        fetcher.stream.socket().set_read_timeout(Some(READ_TIMEOUT)).map_err(|error| fetcher.no_response(error))?;
+        fetcher.connection.set_read_timeout(READ_TIMEOUT)?;
         Ok(fetcher)
     }
 
@@ -54,15 +51,17 @@ impl Fetcher {
     }
 
     pub fn peer(&self) -> &str {
-        &self.peer
+        self.connection.peer()
     }
 
-    /// Sends a request and returns its correlation id.
+    /// Sends a request and returns its correlation id. A SASL session that nears its end is renewed first.
     pub fn send(&mut self, request: &FetchRequest) -> Result<i32> {
-        self.correlation_id = self.correlation_id.wrapping_add(1);
-        let frame = frame::encode(request, self.version, self.correlation_id, &self.client_id)?;
-        self.stream.send(&frame).map_err(|error| self.no_response(error))?;
-        Ok(self.correlation_id)
+        if self.connection.is_session_ending() {
+            self.connection.set_read_timeout(self.timeout)?;
+            self.connection.renew_session()?;
+            self.connection.set_read_timeout(READ_TIMEOUT)?;
+        }
+        self.connection.send(request, self.version)
     }
 
     /// Waits for the next response. Returns false if `give_up` ends the wait; a later call resumes it.
@@ -106,7 +105,7 @@ impl Fetcher {
                 self.buffer.resize(grown.min(wanted.max(STEP_BYTES)), 0);
             }
             // One request is in flight, so all available bytes belong to its response.
-            match self.stream.read(self.buffer.get_mut(self.filled..).unwrap_or_default()) {
+            match self.connection.transport().read(self.buffer.get_mut(self.filled..).unwrap_or_default()) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.filled += count,
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
@@ -130,13 +129,13 @@ impl Fetcher {
     }
 
     pub(crate) fn no_response(&self, error: io::Error) -> Error {
-        Error::NoResponse { peer: self.peer.clone(), request: api_name(FetchRequest::KEY), error: error.into() }
+        Error::NoResponse { peer: self.peer().to_owned(), request: api_name(FetchRequest::KEY), error: error.into() }
     }
 }
 
 impl AsFd for Fetcher {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.stream.as_fd()
+        self.connection.socket().as_fd()
     }
 }
 
@@ -147,18 +146,18 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+    use crate::Connector;
+    use crate::security::Security;
 
     #[test]
     fn a_truncated_response_is_retried_and_an_oversized_one_is_not() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         for (size_bytes, is_retriable) in [(1000_i32, true), (1001, false)] {
-            let peer = listener.local_addr().unwrap().to_string();
+            let (peer, timeout) = (listener.local_addr().unwrap().to_string(), Duration::from_secs(30));
             let mut fetcher = Fetcher {
-                stream: Transport::connect(&peer, Duration::from_secs(30), None).unwrap(),
-                peer,
-                client_id: StrBytes::default(),
+                connection: Connector::new("test", Security::default()).open(&peer, timeout).unwrap(),
+                timeout,
                 version: FETCH_LAST,
-                correlation_id: 0,
                 response_size_max_bytes: 1000,
                 buffer: Vec::new(),
                 filled: 0,

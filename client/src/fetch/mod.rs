@@ -1,6 +1,7 @@
 //! The client's side of Fetch: sessions (KIP-227), a reused response buffer, and records read in place.
 
 mod fetcher;
+mod legacy;
 mod records;
 mod session;
 
@@ -8,7 +9,7 @@ use thalweg_protocol::messages::TopicName;
 use uuid::Uuid;
 
 pub use self::fetcher::Fetcher;
-pub use self::records::{Reading, next_offset};
+pub use self::records::{Position, Reading, Visit, next_offset};
 pub use self::session::Session;
 use crate::metadata::Topic;
 use crate::topic_name;

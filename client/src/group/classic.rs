@@ -42,8 +42,10 @@ impl Membership {
         let synced = self.call_waiting(&request, self.config.session_timeout)?;
         self.check(synced.error_code, None)?;
         let assigned = embedded::decode_assignment(&synced.assignment);
-        let mut assigned = assigned.ok_or_else(|| Error::decode(SyncGroupRequest::KEY, "the assignment is damaged"))?;
-        self.assigned = assigned.remove(self.topic.name.as_str()).unwrap_or_default();
+        let assigned = assigned.ok_or_else(|| Error::decode(SyncGroupRequest::KEY, "the assignment is damaged"))?;
+        let known = assigned.into_iter().filter_map(|(name, indexes)| Some((self.number_of(&name)?, indexes)));
+        self.assigned =
+            known.flat_map(|(topic, indexes)| indexes.into_iter().map(move |index| (topic, index))).collect();
         Ok(())
     }
 
@@ -70,7 +72,7 @@ impl Membership {
     }
 
     fn send_join(&mut self, assignors: &[Assignor]) -> Result<JoinGroupResponse> {
-        let subscription = embedded::encode_subscription(&self.topic.name)?;
+        let subscription = embedded::encode_subscription(&self.topic_names())?;
         let protocol = |assignor: &Assignor| {
             JoinGroupRequestProtocol::default().with_name(text(assignor.name())).with_metadata(subscription.clone())
         };

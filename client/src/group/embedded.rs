@@ -6,16 +6,16 @@
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::Encodable;
 use thalweg_protocol::messages::consumer_protocol_assignment::TopicPartition;
-use thalweg_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use thalweg_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName};
 
 use super::{Partitions, Subscription};
-use crate::{Error, Result, text, topic_name};
+use crate::{Error, Result, topic_name};
 
 /// The first version with owned partitions. Later versions only append fields.
 const VERSION: i16 = 1;
 
-pub(super) fn encode_subscription(topic: &str) -> Result<Bytes> {
-    encode(&ConsumerProtocolSubscription::default().with_topics(vec![text(topic)]))
+pub(super) fn encode_subscription(topics: &[TopicName]) -> Result<Bytes> {
+    encode(&ConsumerProtocolSubscription::default().with_topics(topics.iter().map(|topic| topic.0.clone()).collect()))
 }
 
 pub(super) fn encode_assignment(partitions: Partitions) -> Result<Bytes> {
@@ -35,8 +35,8 @@ pub(super) fn decode_subscription(mut bytes: &[u8]) -> Option<Subscription> {
     Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?)? })
 }
 
-/// A member that the leader has left out receives no bytes.
-pub(super) fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
+/// `None` if the bytes are damaged. A member that the leader has left out receives no bytes.
+pub fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
     if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?) }
 }
 

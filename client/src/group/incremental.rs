@@ -21,20 +21,26 @@ impl Membership {
         if self.member_id.is_empty() {
             self.member_id = text(&uuid_text(uuid::Uuid::new_v4().as_bytes()));
         }
-        let owned = TopicPartitions::default().with_topic_id(self.topic.id).with_partitions(self.owned.clone());
+        let owned = self.by_topic(self.owned.iter().map(|place| (*place, place.1)));
+        let owned =
+            owned.map(|(topic, indexes)| TopicPartitions::default().with_topic_id(topic.id).with_partitions(indexes));
         let request = self
             .heartbeat_request(self.epoch.unwrap_or(EPOCH_JOIN))
             .with_rebalance_timeout_ms(millis(self.config.poll_interval_max))
-            .with_subscribed_topic_names(Some(vec![self.topic.name.clone()]))
+            .with_subscribed_topic_names(Some(self.topic_names()))
             .with_server_assignor(assignor.as_deref().map(text))
-            .with_topic_partitions(Some(if self.owned.is_empty() { Vec::new() } else { vec![owned] }));
+            .with_topic_partitions(Some(owned.collect()));
         let response = self.coordinator()?.call(&request)?;
         self.check(response.error_code, response.error_message.as_deref())?;
         self.epoch = Some(response.member_epoch);
         self.next_heartbeat =
             Instant::now() + Duration::from_millis(response.heartbeat_interval_ms.unsigned_abs().into());
         if let Some(assignment) = response.assignment {
-            self.assigned = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect();
+            let number_of = |id| self.topics.iter().position(|topic| topic.id == id);
+            let known =
+                assignment.topic_partitions.into_iter().filter_map(|it| Some((number_of(it.topic_id)?, it.partitions)));
+            self.assigned =
+                known.flat_map(|(topic, indexes)| indexes.into_iter().map(move |index| (topic, index))).collect();
             self.assigned.sort_unstable();
         }
         if self.assigned != self.owned {

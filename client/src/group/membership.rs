@@ -1,22 +1,23 @@
 //! A member's state and timers, common to both protocols.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::messages::GroupId;
+use thalweg_protocol::messages::{GroupId, TopicName};
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
 
-use super::{Assignment, Config, Protocol, TICK};
+use super::{Assignment, Change, Config, Protocol, TICK};
+use crate::consumer::Place;
 use crate::coordinator::{self, Key};
 use crate::error::check_with_message;
-use crate::fetch::FetchedTopic;
-use crate::metadata::Topic;
+use crate::fetch::{FetchedTopic, Position};
 use crate::{Cluster, Connection, Error, Result, text};
 
 pub(super) struct Membership {
     pub(super) cluster: Cluster,
-    pub(super) topic: FetchedTopic,
+    pub(super) topics: Arc<[FetchedTopic]>,
     pub(super) config: Config,
     coordinator: Option<Connection>,
     pub(super) phase: Phase,
@@ -24,10 +25,10 @@ pub(super) struct Membership {
     /// The generation or member epoch. `None` outside the group.
     pub(super) epoch: Option<i32>,
     /// The partitions that the group has last assigned.
-    pub(super) assigned: Vec<i32>,
+    pub(super) assigned: Vec<Place>,
     /// The partitions that the consumer reads.
-    pub(super) owned: Vec<i32>,
-    pub(super) uncommitted: BTreeMap<i32, i64>,
+    pub(super) owned: Vec<Place>,
+    pub(super) uncommitted: BTreeMap<Place, Position>,
     /// On the leader of a classic group: the partition counts that its assignment used, and their time.
     pub(super) assigned_from: Option<(BTreeMap<String, i32>, Instant)>,
     pub(super) next_heartbeat: Instant,
@@ -48,11 +49,11 @@ pub(super) enum Phase {
 }
 
 impl Membership {
-    pub(super) fn new(cluster: Cluster, topic: &Topic, config: Config) -> Self {
+    pub(super) fn new(cluster: Cluster, topics: Arc<[FetchedTopic]>, config: Config) -> Self {
         let now = Instant::now();
         Self {
             cluster,
-            topic: topic.into(),
+            topics,
             config,
             coordinator: None,
             phase: Phase::Joining,
@@ -69,15 +70,15 @@ impl Membership {
         }
     }
 
-    pub(super) fn poll(&mut self) -> Result<Option<Assignment>> {
+    pub(super) fn poll(&mut self) -> Result<Option<Change>> {
         let assignment = match self.phase {
             Phase::Stable | Phase::Closed => None,
             Phase::Revoking => {
                 self.commit_with_retries().unwrap_or_else(|error| self.handle_error(error));
                 self.phase = Phase::Joining;
-                Some(Assignment::new())
+                Some(Change::Revoked)
             }
-            Phase::Joining => self.join().map_err(|error| self.handle_error(error)).ok(),
+            Phase::Joining => self.join().map_err(|error| self.handle_error(error)).ok().map(Change::Assigned),
         };
         self.last_poll = Instant::now();
         self.failure.take().map_or(Ok(assignment), Err)
@@ -120,6 +121,25 @@ impl Membership {
 
     pub(super) fn instance_id(&self) -> Option<StrBytes> {
         self.config.instance_id.as_deref().map(text)
+    }
+
+    pub(super) fn topic_names(&self) -> Vec<TopicName> {
+        self.topics.iter().map(|topic| topic.name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The latest topic of this name.
+    pub(super) fn number_of(&self, name: &str) -> Option<usize> {
+        self.topics.iter().rposition(|topic| topic.name.as_str() == name)
+    }
+
+    /// Groups the values of partitions by their topic.
+    pub(super) fn by_topic<T>(
+        &self,
+        values: impl Iterator<Item = (Place, T)>,
+    ) -> impl Iterator<Item = (&FetchedTopic, Vec<T>)> {
+        let mut topics: BTreeMap<usize, Vec<T>> = BTreeMap::new();
+        values.for_each(|((topic, _), value)| topics.entry(topic).or_default().push(value));
+        topics.into_iter().filter_map(|(number, values)| Some((self.topics.get(number)?, values)))
     }
 
     pub(super) fn request_rebalance(&mut self) {
@@ -175,9 +195,10 @@ impl Membership {
         }
         let mut assignment = self.retry(Self::fetch_committed)?;
         // A commit can fail during a rebalance. A partition that stays with this member then continues without duplicates.
-        self.uncommitted
-            .retain(|partition, offset| assignment.get(partition).is_some_and(|committed| *committed < Some(*offset)));
-        assignment.extend(self.uncommitted.iter().map(|(partition, offset)| (*partition, Some(*offset))));
+        self.uncommitted.retain(|place, position| {
+            assignment.get(place).is_some_and(|committed| committed.is_none_or(|it| it.offset < position.offset))
+        });
+        assignment.extend(self.uncommitted.iter().map(|(place, position)| (*place, Some(*position))));
         self.owned.clone_from(&self.assigned);
         self.phase = Phase::Stable;
         self.next_heartbeat = Instant::now();

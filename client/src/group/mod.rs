@@ -16,8 +16,10 @@ use std::thread;
 use std::time::Duration;
 
 pub use self::assignor::{Assignor, Partitions, Subscription};
+pub use self::embedded::decode_assignment;
 use self::membership::Membership;
-use crate::metadata::Topic;
+use crate::consumer::Place;
+use crate::fetch::{FetchedTopic, Position};
 use crate::{Cluster, Result};
 
 /// The background thread's interval, and the pause after an error.
@@ -65,13 +67,18 @@ impl Config {
 }
 
 /// A member's partitions, each with the offset to continue at, if it has one.
-pub(crate) type Assignment = BTreeMap<i32, Option<i64>>;
+pub(crate) type Assignment = BTreeMap<Place, Option<Position>>;
+
+pub(crate) enum Change {
+    Revoked,
+    Assigned(Assignment),
+}
 
 pub(crate) struct Member(Arc<Mutex<Membership>>);
 
 impl Member {
-    pub(crate) fn start(cluster: Cluster, topic: &Topic, config: Config) -> Self {
-        let member = Self(Arc::new(Mutex::new(Membership::new(cluster, topic, config))));
+    pub(crate) fn start(cluster: Cluster, topics: Arc<[FetchedTopic]>, config: Config) -> Self {
+        let member = Self(Arc::new(Mutex::new(Membership::new(cluster, topics, config))));
         let weak = Arc::downgrade(&member.0);
         thread::spawn(move || {
             while let Some(membership) = weak.upgrade() {
@@ -82,14 +89,25 @@ impl Member {
         member
     }
 
-    /// Rebalances if necessary. Returns the assignment if it has changed.
-    pub(crate) fn poll(&self) -> Result<Option<Assignment>> {
+    /// Rebalances if necessary.
+    pub(crate) fn poll(&self) -> Result<Option<Change>> {
         self.lock().poll()
     }
 
-    /// Sets the offset for the next commit.
-    pub(crate) fn store(&self, partition: i32, next_offset: i64) {
-        self.lock().uncommitted.insert(partition, next_offset);
+    /// Sets positions for the next commit.
+    pub(crate) fn store(&self, positions: impl IntoIterator<Item = (Place, Position)>) {
+        let mut positions = positions.into_iter().peekable();
+        // The lock is held during heartbeats.
+        if positions.peek().is_some() {
+            self.lock().uncommitted.extend(positions);
+        }
+    }
+
+    /// Changes the subscription. The former topics must keep their numbers.
+    pub(crate) fn set_topics(&self, topics: Arc<[FetchedTopic]>) {
+        let mut membership = self.lock();
+        membership.topics = topics;
+        membership.request_rebalance();
     }
 
     pub(crate) fn close(self) -> Result<()> {

@@ -5,9 +5,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use thalweg_protocol::records::{BatchBuilder, increment_sequence};
+use thalweg_protocol::records::{BatchBuilder, BatchView, RecordError, increment_sequence};
 use thalweg_protocol::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::partitioner::Placement;
@@ -56,6 +56,8 @@ struct Batch {
     /// The end of its linger time or backoff.
     due: Instant,
     sends: u32,
+    /// It is half of a batch that the broker found too large, and must not grow.
+    is_split: bool,
     /// The id of the attempt in flight.
     in_flight: Option<u64>,
 }
@@ -149,7 +151,8 @@ impl Accumulator {
         self.size_bytes += records.size_bytes();
         let due = now + self.config.linger;
         let (records, first_record) = (Arc::new(records), self.pushed_records);
-        queue.batches.push_back(Batch { records, first_record, created: now, due, sends: 0, in_flight: None });
+        let batch = Batch { records, first_record, created: now, due, sends: 0, is_split: false, in_flight: None };
+        queue.batches.push_back(batch);
         self.pushed_records += 1;
         Ok(true)
     }
@@ -188,9 +191,18 @@ impl Accumulator {
         };
         match error.code() {
             Some(ErrorCode::DuplicateSequenceNumber) => self.succeed(attempt.partition, None),
-            // The broker has forgotten the producer. A batch that was sent only once is certainly not in the log, so it
-            // can take new sequence numbers (KIP-360).
-            Some(ErrorCode::UnknownProducerId) if batch.sends == 1 => queue.restart_sequence(),
+            // The broker has forgotten the producer, or has lost its earlier batches. It has not found this batch in its
+            // log, so the batch can take new sequence numbers (KIP-360).
+            Some(code @ (ErrorCode::UnknownProducerId | ErrorCode::OutOfOrderSequenceNumber))
+                if self.config.is_idempotent && (code == ErrorCode::UnknownProducerId || !self.config.is_gapless) =>
+            {
+                batch.due = now + self.config.retry_backoff;
+                queue.restart_sequence();
+                self.note_error(&error);
+            }
+            Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) if batch.records.records_count() > 1 => {
+                self.split(attempt.partition).unwrap_or_else(|error| self.fail(attempt.partition, error));
+            }
             _ if error.is_retriable() && batch.sends <= self.config.retries_max => {
                 batch.due = now + self.config.retry_backoff;
                 self.note_error(&error);
@@ -202,6 +214,11 @@ impl Accumulator {
     /// Remembers an error as the likely cause of a later timeout.
     pub fn note_error(&mut self, error: &Error) {
         self.last_error = Some(error.to_string());
+    }
+
+    /// Remembers a quota as the likely cause of a later timeout.
+    pub fn note_throttle(&mut self, time: Duration) {
+        self.last_error = Some(format!("a quota throttles this client for {:.1} s", time.as_secs_f64()));
     }
 
     /// Fails the batches that are older than the delivery timeout.
@@ -274,6 +291,26 @@ impl Accumulator {
         })
     }
 
+    /// Replaces the partition's oldest batch with its halves, and makes later batches no larger than those.
+    fn split(&mut self, partition: i32) -> Result<()> {
+        let Some(queue) = queue_mut(&mut self.queues, partition) else { return Ok(()) };
+        let Some(batch) = queue.batches.front() else { return Ok(()) };
+        let [first, second] = halves(&batch.records).map_err(Error::BuildBatch)?;
+        let (size_bytes, created, first_record) = (batch.records.size_bytes(), batch.created, batch.first_record);
+        self.config.batch_size_bytes = self.config.batch_size_bytes.min(size_bytes / 2);
+        self.size_bytes = self.size_bytes - size_bytes + first.size_bytes() + second.size_bytes();
+        queue.batches.pop_front();
+        // Records of other partitions may lie between, so the second position is a lower bound.
+        let second_record = first_record + u64::from(first.records_count().unsigned_abs());
+        for (records, first_record) in [(second, second_record), (first, first_record)] {
+            let records = Arc::new(records);
+            let half =
+                Batch { records, first_record, created, due: created, sends: 0, is_split: true, in_flight: None };
+            queue.batches.push_front(half);
+        }
+        Ok(())
+    }
+
     fn succeed(&mut self, partition: i32, base_offset: Option<i64>) {
         let Some(queue) = queue_mut(&mut self.queues, partition) else { return };
         let Some(batch) = queue.batches.pop_front() else { return };
@@ -312,9 +349,19 @@ impl Batch {
     /// A batch is sealed by its first send: the broker recognises a retry by its range of sequence numbers.
     fn accepts(&self, record_size_bytes: usize, config: &Config) -> bool {
         self.sends == 0
+            && !self.is_split
             && self.records.records_count() < config.batch_records_max
             && self.records.size_bytes() + record_size_bytes <= config.batch_size_bytes
     }
+}
+
+fn halves(records: &BatchBuilder) -> Result<[BatchBuilder; 2], RecordError> {
+    let (whole, mut first, mut second) = (records.clone().build()?, BatchBuilder::new(), BatchBuilder::new());
+    for record in BatchView::first(&whole)?.records(usize::MAX)? {
+        let half = if first.records_count() < records.records_count() / 2 { &mut first } else { &mut second };
+        half.push_record(&record?)?;
+    }
+    Ok([first, second])
 }
 
 fn queue_mut(queues: &mut [Queue], partition: i32) -> Option<&mut Queue> {

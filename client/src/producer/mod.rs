@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::Codec;
@@ -22,7 +22,7 @@ pub use self::partitioner::{KeyHash, Partitioner, partition_for_key};
 pub use self::request::Attempt;
 use self::sender::Shared;
 use crate::metadata::Topic;
-use crate::{Cluster, Error, Result};
+use crate::{Cluster, Error, Result, wall_clock};
 
 /// The interval at which a waiting thread checks for timeouts.
 const TICK: Duration = Duration::from_millis(100);
@@ -154,9 +154,4 @@ impl Drop for Producer {
     fn drop(&mut self) {
         self.shared.close();
     }
-}
-
-fn wall_clock() -> TimestampMs {
-    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    TimestampMs(i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX))
 }

@@ -134,6 +134,11 @@ impl Shared {
     fn run_sender(&self, leader: i32) {
         let mut idle: Option<Connection> = None;
         while let Some(address) = self.await_batches(leader) {
+            // Batches stay in the accumulator meanwhile, where a timeout leaves no doubt about them.
+            if let Some(time) = idle.as_ref().map(Connection::throttled_for).filter(|time| !time.is_zero()) {
+                thread::sleep(time.min(TICK));
+                continue;
+            }
             if idle.take_if(|connection| !connection.is_usable()).is_some() {
                 // With acks=0, a closed connection is the only sign of a new leader.
                 self.lock().is_metadata_stale = true;
@@ -169,6 +174,9 @@ impl Shared {
         }
         let response = self.produce(connection, &attempts);
         let mut state = self.lock();
+        if !connection.throttled_for().is_zero() {
+            state.accumulator.note_throttle(connection.throttled_for());
+        }
         for attempt in &attempts {
             let outcome = match &response {
                 Ok(Some(response)) => attempt.outcome(response),
@@ -184,7 +192,9 @@ impl Shared {
     fn produce(&self, connection: &mut Connection, attempts: &[Attempt]) -> Result<Option<ProduceResponse>> {
         let request = Attempt::request(attempts, &self.topic, &self.config)?;
         if self.config.acks != 0 {
-            return connection.call(&request).map(Some);
+            let response = connection.call(&request)?;
+            connection.throttle(response.throttle_time_ms);
+            return Ok(Some(response));
         }
         let version = connection.version::<ProduceRequest>()?;
         connection.renew_session()?;

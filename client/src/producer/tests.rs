@@ -92,17 +92,41 @@ fn a_batch_that_expires_in_flight_is_followed_by_a_new_epoch() {
 }
 
 #[test]
-fn a_forgotten_producer_renumbers_only_a_batch_that_cannot_be_in_the_log() {
-    use ErrorCode::{RequestTimedOut, UnknownProducerId};
-    for (errors, next) in [(&[UnknownProducerId][..], Some((1, 0, 1))), (&[RequestTimedOut, UnknownProducerId], None)] {
-        let mut driver = Driver::new(Config::default());
+fn a_broker_that_has_lost_the_producer_or_its_batches_gets_a_new_epoch() {
+    use ErrorCode::{OutOfOrderSequenceNumber, UnknownProducerId};
+    for (code, is_gapless, next) in [
+        (UnknownProducerId, true, Some((1, 0, 1))),
+        (OutOfOrderSequenceNumber, false, Some((1, 0, 1))),
+        (OutOfOrderSequenceNumber, true, None),
+    ] {
+        let mut driver = Driver::new(Config { is_gapless, ..Config::default() });
         driver.push(1);
-        for code in errors {
-            let attempt = driver.take_later(1).unwrap();
-            driver.reject(&attempt, *code);
-        }
+        let attempt = driver.take_later(1).unwrap();
+        driver.reject(&attempt, code);
         assert_eq!(driver.take_later(1).as_ref().map(numbers), next);
     }
+}
+
+#[test]
+fn a_batch_that_is_too_large_is_split_until_one_record_is_left() {
+    let mut driver = Driver::new(Config::default());
+    driver.push(3);
+    for (expected, fits) in
+        [((0, 0, 3), false), ((0, 0, 1), true), ((0, 1, 2), false), ((0, 1, 1), false), ((1, 0, 1), true)]
+    {
+        let attempt = driver.take_later(1).unwrap();
+        assert_eq!(numbers(&attempt), expected);
+        match fits {
+            true => driver.accumulator.complete(&attempt, Ok(None), driver.now),
+            false => driver.reject(&attempt, ErrorCode::MessageTooLarge),
+        }
+    }
+    let deliveries = driver.accumulator.deliveries();
+    assert_eq!(
+        (deliveries.written_records(), deliveries.failed_records, deliveries.first_failed_record),
+        (2, 1, Some(1))
+    );
+    assert!(driver.accumulator.is_empty());
 }
 
 #[test]

@@ -64,7 +64,9 @@ impl Login {
                 "or set sasl.username and sasl.password",
             )
         })?;
-        let is_token = jaas_option(jaas, "tokenauth").is_some_and(|given| given.eq_ignore_ascii_case("true"));
+        let is_token = jaas_option(jaas, "tokenauth").map_or(Ok(false), |given| given.to_ascii_lowercase().parse());
+        let is_token =
+            is_token.map_err(|_| properties.invalid("tokenauth in sasl.jaas.config must be true or false"))?;
         Ok(Self { method, user, password, is_token })
     }
 
@@ -155,7 +157,7 @@ impl<'a> Exchange<'a> {
 }
 
 /// The value of `option="value"` after a login module's name, as Java's login configuration has it.
-fn jaas_option(jaas: &str, option: &str) -> Option<String> {
+pub fn jaas_option(jaas: &str, option: &str) -> Option<String> {
     let mut rest = jaas;
     loop {
         let (before, after) = rest.split_once('=')?;

@@ -7,7 +7,7 @@ mod tls;
 
 use std::sync::Arc;
 
-pub use login::{Exchange, Login, Step};
+pub use login::{Exchange, Login, Step, jaas_option};
 pub use properties::Properties;
 
 use crate::Result;
@@ -102,6 +102,10 @@ mod tests {
             ("security.protocol=SASL_PLAINTEXT", "sasl.mechanism"),
             ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI", "GSSAPI"),
             ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN", "sasl.jaas.config"),
+            ("security.protocol=SSL\nssl.endpoint.identification.algorithm=htps", "=htps is unknown"),
+            ("security.protocol=SSL\nssl.endpoint.identification.algorithm=\"https\"", "expected https or none"),
+            ("security.protocol=SSL\nssl.truststore.type=PEN", "=PEN is unknown"),
+            ("security.protocol=SSL\nssl.enabled.protocols=TLSv1.2,TLS1.3", "TLS1.3 is unknown"),
             ("security.protocol=SSL", "ssl.truststore.location"),
             ("security.protocol=SSL\nssl.truststore.location=/nowhere", "/nowhere"),
             ("security.protocol=SSL\nssl.truststore.certificates=nothing", "ssl.truststore.certificates"),

@@ -75,7 +75,20 @@ impl Properties {
     /// Whether TLS verifies host names. Kafka's "" and librdkafka's "none" turn it off.
     pub(super) fn checks_names(&self) -> bool {
         const KEY: &str = "ssl.endpoint.identification.algorithm";
-        self.overrides.get(KEY).or(self.values.get(KEY)).is_none_or(|name| name.eq_ignore_ascii_case("https"))
+        let value = self.overrides.get(KEY).or(self.values.get(KEY));
+        !value.is_some_and(|name| name.is_empty() || name.eq_ignore_ascii_case("none"))
+    }
+
+    /// Fails unless the value is one of `known`, in any case. A key in the plural takes a list.
+    pub(super) fn check_words(&self, key: &str, known: &[&str]) -> Result<()> {
+        let Some(value) = self.get(&[key]) else { return Ok(()) };
+        let is_known = |word: &str| known.iter().any(|known| known.eq_ignore_ascii_case(word.trim()));
+        let is_valid = if key.ends_with('s') { value.split(',').all(is_known) } else { is_known(value) };
+        if is_valid {
+            return Ok(());
+        }
+        let problem = format!("{key}={value} is unknown; expected {}", known.join(" or "));
+        Err(self.invalid_with_hint(&problem, "quotes, and a comment on the same line, are part of a value"))
     }
 
     pub(super) fn invalid(&self, problem: &str) -> Error {

@@ -81,11 +81,16 @@ impl Overrides {
                 Some("largest" | "latest" | "end") => Some(Start::End),
                 Some(_) => None,
             },
+            skips_deleted: base.skips_deleted && self.get("auto.offset.reset").is_none(),
+            until: base.until,
             retry_backoff: self.millis("retry.backoff.ms").unwrap_or(base.retry_backoff),
+            metadata_age_max: self
+                .millis_or_never("topic.metadata.refresh.interval.ms")
+                .unwrap_or(base.metadata_age_max),
         }
     }
 
-    pub(crate) fn group(&self, id: &str) -> Result<group::Config, Failure> {
+    pub(crate) fn group(&self, id: &str, metadata_age_max: Duration) -> Result<group::Config, Failure> {
         let base = group::Config::new(self.get("group.id").unwrap_or(id));
         let protocol = match (self.get("group.protocol"), self.get("partition.assignment.strategy")) {
             (Some("consumer"), _) => {
@@ -105,9 +110,7 @@ impl Overrides {
             heartbeat_interval: self.millis("heartbeat.interval.ms").unwrap_or(base.heartbeat_interval),
             poll_interval_max: self.millis("max.poll.interval.ms").unwrap_or(base.poll_interval_max),
             commit_interval: commit_interval.filter(|_| self.value("enable.auto.commit").unwrap_or(true)),
-            metadata_age_max: self
-                .millis_or_never("topic.metadata.refresh.interval.ms")
-                .unwrap_or(base.metadata_age_max),
+            metadata_age_max,
         })
     }
 

@@ -18,7 +18,12 @@ pub(crate) fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster,
         None => Properties::parse("-X".to_owned(), "")?,
     };
     overrides.iter().for_each(|(key, value)| properties.set(key, value));
-    let mut connector = Connector::new("thalweg", Security::read(&properties)?);
+    // Scripts expect exit code 1 if valid values of -X cannot be used together, or name a missing file.
+    let is_overridden =
+        overrides.iter().any(|(key, _)| ["security.", "ssl.", "sasl."].iter().any(|it| key.contains(it)));
+    let security = Security::read(&properties).map_err(Failure::from);
+    let security = security.map_err(|failure| if is_overridden { failure.into_failed() } else { failure })?;
+    let mut connector = Connector::new("thalweg", security);
     for warning in connector.security.warnings() {
         progress::note(format!("warning: {warning}"));
     }
@@ -37,7 +42,7 @@ fn addresses(list: &str, security: &Security) -> Result<String, Failure> {
     let bare = list.split([',', ' ']).map(|address| match address.split_once("://") {
         None => Ok(address),
         Some((prefix, rest)) if prefix.eq_ignore_ascii_case(&protocol) => Ok(rest.trim_end_matches('/')),
-        Some(_) => Err(Failure::usage(format!("`{address}` does not match security.protocol={protocol}"))),
+        Some(_) => Err(Failure::new(format!("`{address}` does not match security.protocol={protocol}"))),
     });
     Ok(bare.collect::<Result<Vec<_>, _>>()?.join(","))
 }

@@ -65,7 +65,10 @@ fn find(name: &str) -> Option<Row> {
 /// The value in its usual spelling, if the rule allows it.
 fn normalize(rule: &str, value: &str) -> Option<String> {
     if let Some((min, max)) = rule.split_once("..") {
-        let number = value.trim().parse::<f64>().ok()?.trunc();
+        let number = match value.trim().to_ascii_lowercase().strip_prefix("0x") {
+            Some(digits) => u32::from_str_radix(digits, 16).ok()?.into(),
+            None => value.trim().parse::<f64>().ok()?.trunc(),
+        };
         return (min.parse().ok()?..=max.parse().ok()?).contains(&number).then(|| number.to_string());
     }
     match (rule, value.trim().to_ascii_lowercase().as_str()) {

@@ -12,6 +12,7 @@ use thalweg_protocol::error::ErrorCode;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::escape::printable_json;
 use crate::failure::Failure;
 use crate::near::suggestion;
 use crate::output::{Table, count};
@@ -206,7 +207,7 @@ fn print(events: &[Event], json: bool, with_heading: bool) -> Result<(), Failure
     progress::finish();
     let mut stdout = io::stdout().lock();
     let written = if json || events.is_empty() {
-        events.iter().try_for_each(|event| writeln!(stdout, "{}", serde_json::to_string(event)?))
+        events.iter().try_for_each(|event| writeln!(stdout, "{}", printable_json(&serde_json::to_string(event)?)))
     } else {
         let mut table =
             Table::new(["time", "node", "principal", "address", "client", "action", "resource", "result", "details"]);

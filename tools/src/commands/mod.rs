@@ -8,6 +8,7 @@ pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod consume;
 pub(crate) mod debug;
+pub(crate) mod drive;
 pub(crate) mod elect;
 pub(crate) mod group;
 pub(crate) mod host;
@@ -39,6 +40,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Cluster(command) => cluster::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
         Command::Reassign(command) => reassign::run(&global, command),
+        Command::Drive(command) => drive::run(&global, &command),
         Command::Elect(arguments) => elect::run(&global, &arguments),
         Command::User(command) => access::user::run(&global, &command),
         Command::Acl(command) => access::acl::run(&global, &command),

@@ -28,7 +28,8 @@ fn settings_are_shown_set_and_taken_back() {
 
     let before = get("retention.ms");
     assert_ne!(before["source"], "DYNAMIC_TOPIC_CONFIG");
-    assert_eq!((&before["type"], &before["read_only"]), (&json!("LONG"), &json!(false)));
+    let kind = if broker.is_old() { "UNKNOWN" } else { "LONG" };
+    assert_eq!((&before["type"], &before["read_only"]), (&json!(kind), &json!(false)));
     run(&["config", "set", "topic", &topic, "retention.ms=1234567", "segment.bytes=1048576"]).ok();
     let set = get("retention.ms");
     assert_eq!((&set["value"], &set["source"]), (&json!("1234567"), &json!("DYNAMIC_TOPIC_CONFIG")));

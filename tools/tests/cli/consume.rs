@@ -1,17 +1,19 @@
 //! `thalweg consume`
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use thalweg_client::consumer::{self, Start};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+use thalweg_client::consumer::{self, Notice, Start, Until};
 use thalweg_client::metadata::Topic;
 use thalweg_client::security::Security;
 use thalweg_client::{Cluster, Connector, group};
 use thalweg_testkit::{Broker, Options};
 
-use crate::support::{broker, finish, start, thalweg, thalweg_with_input, unique};
+use crate::support::{PATIENCE, broker, eventually, finish, start, thalweg, thalweg_with_input, unique};
 
 /// A topic with one partition that holds v0 to v9, with timestamps 1700000000000 to 1700000000009.
 fn topic_of_ten(bootstrap: &str, name: &str) -> String {
@@ -153,7 +155,7 @@ fn a_rebalance_skips_no_record_before_the_first_commit() {
     let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
     let often = Duration::from_millis(50);
     let group = group::Config { heartbeat_interval: often, metadata_age_max: often, ..group::Config::new("g") };
-    let mut member = consumer::Consumer::subscribe(cluster, &topic, config, group);
+    let mut member = consumer::Consumer::subscribe(cluster, topic.into(), config, group);
     let (mut values, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(50));
     let mut poll_until = |is_at_end: bool| {
         while member.is_at_end() != is_at_end {
@@ -198,7 +200,7 @@ fn a_group_gets_a_topic_that_its_first_metadata_lacked() {
     let config = consumer::Config { reset: Some(Start::End), ..consumer::Config::default() };
     let (often, deadline) = (Duration::from_millis(50), Instant::now() + Duration::from_secs(50));
     let group = group::Config { heartbeat_interval: often, ..group::Config::new("g") };
-    let mut member = consumer::Consumer::subscribe(cluster, &topic, config, group);
+    let mut member = consumer::Consumer::subscribe(cluster, topic.into(), config, group);
     let mut exists = false;
     while !member.is_at_end() {
         assert!(Instant::now() < deadline);
@@ -208,4 +210,106 @@ fn a_group_gets_a_topic_that_its_first_metadata_lacked() {
             exists = true;
         }
     }
+}
+
+#[test]
+fn reading_stops_where_it_is_told_to() {
+    let broker = broker();
+    let topic = topic_of_ten(broker.bootstrap(), "until");
+    for (until, count) in [("3", 3), ("0", 0), ("@1700000000004", 4), ("@-1s", 10), ("end", 10)] {
+        let read = thalweg(broker.bootstrap(), &["consume", &topic, "--until", until]).ok();
+        assert_eq!(read.lines().count(), count, "{until}");
+    }
+}
+
+#[test]
+fn several_topics_are_read_by_name_and_by_expression() {
+    let (broker, prefix) = (broker(), unique("several"));
+    let [a, b] = ["a", "b"].map(|name| topic_of_ten(broker.bootstrap(), &format!("{prefix}.{name}")));
+    let expression = format!(r"{prefix}\.b.*");
+    for more in [&[b.as_str()][..], &["-r", &expression], &["-r", &expression, "--group", &prefix, "--timeout", "30"]] {
+        let read = thalweg(broker.bootstrap(), &[&["consume", &a, "-e", "-f", "%t\n"], more].concat()).ok();
+        assert_eq!([&a, &b].map(|topic| read.lines().filter(|line| line == topic).count()), [10, 10], "{more:?}");
+    }
+}
+
+/// A consumer of the library, which the test polls.
+fn follower(
+    bootstrap: &str,
+    topic: &str,
+    config: consumer::Config,
+    pattern: Option<consumer::Pattern>,
+) -> consumer::Consumer {
+    let mut cluster = Cluster::connect(Connector::new("test", Security::default()), bootstrap, PATIENCE).unwrap();
+    let selection = consumer::Selection { pattern, ..cluster.topic(topic).unwrap().into() };
+    consumer::Consumer::assign(cluster, selection, config, Start::Beginning)
+}
+
+fn next_record(consumer: &mut consumer::Consumer) -> String {
+    eventually(|| {
+        let mut found = Err("no record came".to_owned());
+        let polled = consumer.poll(Duration::from_millis(50), |origin, record| {
+            found = Ok(format!("{origin}@{}", record.offset));
+            ControlFlow::Break(())
+        });
+        polled.map(|()| found).unwrap()
+    })
+}
+
+#[test]
+fn added_partitions_and_topics_are_followed_and_deleted_records_are_a_notice() {
+    let broker = broker();
+    let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments).ok();
+    let topic = topic_of_ten(broker.bootstrap(), "follow");
+    let (later, often) = (format!("{topic}.later"), Duration::from_millis(50));
+    let config = consumer::Config { skips_deleted: true, metadata_age_max: often, ..consumer::Config::default() };
+    let wanted = later.clone();
+    let mut consumer = follower(broker.bootstrap(), &topic, config, Some(Arc::new(move |topic| topic.name == wanted)));
+    assert_eq!(next_record(&mut consumer), format!("{topic}-0@0"));
+    run(&["topic", "trim", &topic, "--before", "9"]);
+    assert_eq!(next_record(&mut consumer), format!("{topic}-0@9"));
+    assert_eq!(consumer.take_notices(), [Notice::OutOfRange { partition: format!("{topic}-0"), from: 1, to: 9 }]);
+    run(&["topic", "add-partitions", &topic, "1"]);
+    run(&["produce", &topic, "-p", "1", "added"]);
+    assert_eq!(next_record(&mut consumer), format!("{topic}-1@0"));
+    run(&["topic", "create", &later, "-p", "1"]);
+    run(&["produce", &later, "created"]);
+    assert_eq!(next_record(&mut consumer), format!("{later}-0@0"));
+}
+
+#[test]
+fn the_end_is_the_one_that_was_found_first() {
+    let broker = broker();
+    let topic = topic_of_ten(broker.bootstrap(), "busy");
+    let config = consumer::Config { until: Until { end: true, ..Until::default() }, ..consumer::Config::default() };
+    let mut consumer = follower(broker.bootstrap(), &topic, config, None);
+    for offset in 0..10 {
+        assert!(!consumer.is_finished());
+        assert_eq!(next_record(&mut consumer), format!("{topic}-0@{offset}"));
+        thalweg(broker.bootstrap(), &["produce", &topic, "more"]).ok();
+    }
+    assert!(consumer.is_finished());
+}
+
+#[test]
+fn a_group_commits_past_markers_and_aborted_records() {
+    let (broker, name) = (broker(), unique("markers"));
+    thalweg(broker.bootstrap(), &["topic", "create", &name, "-p", "1"]).ok();
+    let mut config = ClientConfig::new();
+    let producer: BaseProducer =
+        config.set("bootstrap.servers", broker.bootstrap()).set("transactional.id", &name).create().unwrap();
+    producer.init_transactions(PATIENCE).unwrap();
+    for commits in [true, false] {
+        producer.begin_transaction().unwrap();
+        producer.send(BaseRecord::<(), _>::to(&name).payload("value")).unwrap();
+        producer.flush(PATIENCE).unwrap();
+        if commits { producer.commit_transaction(PATIENCE) } else { producer.abort_transaction(PATIENCE) }.unwrap();
+    }
+    let offset = |command: &[&str], path| thalweg(broker.bootstrap(), command).json().pointer(path).cloned().unwrap();
+    eventually(|| {
+        let end = offset(&["topic", "describe", &name, "--json"], "/topics/0/partitions/0/end_offset");
+        (end == 4).then_some(()).ok_or_else(|| format!("the partition ends at {end}"))
+    });
+    assert_eq!(thalweg(broker.bootstrap(), &["consume", &name, "-g", &name, "-e", "--timeout", "30"]).ok(), "value\n");
+    assert_eq!(offset(&["group", "lag", &name, "--json"], "/groups/0/partitions/0/committed"), 4);
 }

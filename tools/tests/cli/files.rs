@@ -34,6 +34,15 @@ fn line_ends_marks_and_encodings_make_no_difference() {
         ("--json-values --key-field id", "[{\"id\":1},{\"id\":\"x\"}]\n", "1={\"id\":1}[];x={\"id\":\"x\"}[];"),
         ("--csv --key-field id", "id,a\n1,\"x,\"\"y\"\"\"\n,\n", r#"1={"id":"1","a":"x,\"y\""}[];"#),
         ("--csv", "\"a,b\";c;\n1,5;\u{e4};\n", "NULL={\"a,b\":\"1,5\",\"c\":\"\u{e4}\"}[];"),
+        ("--csv", "n;a (net, EUR)\nAda;12,50\n", r#"NULL={"n":"Ada","a (net, EUR)":"12,50"}[];"#),
+        ("--csv", "n,a;b\nAda,1\nBob,2\n", r#"NULL={"n":"Ada","a;b":"1"}[];NULL={"n":"Bob","a;b":"2"}[];"#),
+        (
+            "--csv",
+            "id, n\n1, \"A, da\"\n  \n2, 5\" disk\n",
+            r#"NULL={"id":"1","n":"A, da"}[];NULL={"id":"2","n":"5\" disk"}[];"#,
+        ),
+        ("--csv", "id,n\n1, x\n", r#"NULL={"id":"1","n":" x"}[];"#),
+        ("--csv --skip-lines 2", "Title\n\na;b\n1;2\n", r#"NULL={"a":"1","b":"2"}[];"#),
         ("--csv", "sep=|\na|b\n1|2\n", r#"NULL={"a":"1","b":"2"}[];"#),
         ("--csv", "a\tb\n1\t2\n", r#"NULL={"a":"1","b":"2"}[];"#),
     ];
@@ -59,7 +68,7 @@ fn line_ends_marks_and_encodings_make_no_difference() {
 
 #[test]
 fn a_mistake_in_a_file_is_named_and_writes_nothing() {
-    let cases: [(_, &[u8], _); 12] = [
+    let cases: [(_, &[u8], _); 15] = [
         ("-K :", b"a:1\r\n\r\nb\r\n", "input: line 3: there is no key separator"),
         ("--json-lines", b"{\"value\":\"a\"}\n{\"vaule\":\"b\"}\n", "did you mean `value`"),
         ("--json-lines", b"{\n\"value\":\"a\"}\n{\"partition\":1}", "line 3: topic"),
@@ -69,6 +78,9 @@ fn a_mistake_in_a_file_is_named_and_writes_nothing() {
         ("--json-lines", b"{\"partition\":-1}", "not negative"),
         ("--csv", b"a,b\r\n1,2\r\n3\r\n", "row 3: it has 1 cells"),
         ("--csv", b"a,b\n1,\"2\n3,4\n", "row 2: a quote is never closed"),
+        ("--csv", b"a,b\n1,\"x\n2,y\n3,\"z\n", "text follows a closing quote in line 4"),
+        ("--csv", b"Orders\n\na;b\n1;2\n", "--skip-lines 2"),
+        ("--csv", b"Orders,,\na,b,c\n1,2,3\n", "looks like a title"),
         ("--csv", b"a\nM\xfcller\n", "CSV UTF-8"),
         ("--csv --key-field id", b"a,b\n1,2\n", "it has: a, b"),
         ("--csv", b"PK\x03\x04\x14\0\x06\0", "save it as CSV"),

@@ -104,5 +104,5 @@ fn an_unsigned_bearer_token_names_the_user() {
     produce("principal=admin scope=a,b lifeSeconds=600 extension_trace=1").ok();
     assert!(produce("principal=guest").failed().contains("TOPIC_AUTHORIZATION_FAILED"));
     assert!(produce("principal=admin principalClaimName=azp").failed().contains("`admin` cannot log in"));
-    assert!(produce("scope=a").refused().contains("principal=NAME"));
+    assert!(produce("scope=a").failed().contains("principal=NAME"));
 }

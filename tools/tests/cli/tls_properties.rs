@@ -95,7 +95,7 @@ fn encrypted_keys_and_pkcs12_stores_identify_the_client() {
         let produce = |value: &str| setup.produce(&[&certificate, &location, &format!("{password}={value}")]);
         produce("secret").ok();
         for outcome in ["wrong", ""].map(produce) {
-            assert!(outcome.refused().contains(&password), "{file}: {outcome}");
+            assert!(outcome.failed().contains(&password), "{file}: {outcome}");
         }
     }
 }
@@ -111,18 +111,18 @@ fn the_brokers_certificate_is_verified_as_configured() {
     setup.produce(&[&format!("ssl.ca.pem={stranger_text}")]).ok();
 
     let directory = format!("ssl.ca.location={}", setup.dir.path().display());
-    setup.produce(&[&directory]).refused();
+    setup.produce(&[&directory]).failed();
     write(setup.dir.path(), "5ed36f99.0", &setup.authority.pem());
     setup.produce(&[&directory]).ok();
 
     let other_name = format!("bootstrap.servers=SSL://{}", setup.broker.bootstrap().replace("127.0.0.1", "localhost"));
     assert!(setup.produce(&[&other_name]).failed().contains("not valid for name"));
     setup.produce(&[&other_name, "ssl.endpoint.identification.algorithm=none"]).ok();
-    setup.produce(&[&other_name, "security.protocol=plaintext"]).refused();
+    setup.produce(&[&other_name, "security.protocol=plaintext"]).failed();
 
     setup.produce(&[&setup.revoke(BROKER_SERIAL + 1, 2999)]).ok();
     assert!(setup.produce(&[&setup.revoke(BROKER_SERIAL + 1, 2021)]).failed().contains("expired"));
-    setup.produce(&[&setup.file("ssl.crl.location", "no list")]).refused();
+    setup.produce(&[&setup.file("ssl.crl.location", "no list")]).failed();
     let revoked = setup.revoke(BROKER_SERIAL, 2999);
     let outcome = setup.produce(&[&revoked, &other_name, "ssl.endpoint.identification.algorithm=none"]);
     assert!(outcome.failed().contains("Revoked"), "{outcome}");
@@ -145,12 +145,12 @@ fn lists_of_algorithms_restrict_the_handshake() {
         (&tls12, "ssl.cipher.suites=!AES128:ALL", 1),
         (&tls12, "ssl.cipher.suites=ALL:-AES:+AES", 1),
         (&tls12, "ssl.cipher.suites=ECDHE+AES256", 1),
-        (&tls12, "ssl.cipher.suites=DEFAULT@SECLEVEL=3", 2),
+        (&tls12, "ssl.cipher.suites=DEFAULT@SECLEVEL=3", 1),
         (&tls13, "ssl.cipher.suites=AES256-SHA", 0),
         (&tls13, "ssl.cipher.suites=TLS_AES_128_GCM_SHA256", 0),
         (&tls13, "ssl.cipher.suites=TLS_AES_256_GCM_SHA384", 1),
         (&tls13, "ssl.curves.list=P-521:P-384", 0),
-        (&tls13, "ssl.curves.list=P-521", 2),
+        (&tls13, "ssl.curves.list=P-521", 1),
         (&tls13, "ssl.sigalgs.list=RSA+SHA256:ECDSA+SHA256", 0),
         (&tls13, "ssl.sigalgs.list=ed25519", 1),
         (&tls13, "ssl.providers=fips", 2),

@@ -14,8 +14,8 @@ fn a_topic_lives_from_create_to_delete() {
     assert_eq!(created["topics"][0]["name"], json!(topic));
     assert_eq!(created["topics"][0]["partitions"], 2);
     assert_eq!(created["topics"][0]["created"], true);
-    let id = created["topics"][0]["id"].as_str().unwrap().to_owned();
-    assert_eq!(id.len(), 22);
+    let id = created["topics"][0]["id"].as_str();
+    assert_eq!(id.map(str::len), (!broker.is_old()).then_some(22));
 
     let list = run(&["topic", "list", &topic, "--json"]).json();
     assert_eq!(
@@ -58,7 +58,8 @@ fn refusals_say_why_and_what_to_do() {
     let bad_key = run(&["topic", "create", &unique("bad-key"), "-c", "retention.mss=1"]);
     assert!(bad_key.failed().contains("did you mean `retention.ms`"), "{bad_key}");
     let bad_value = run(&["topic", "alter", &topic, "--set", "retention.ms=soon"]);
-    assert!(bad_value.failed().contains("INVALID_CONFIG"), "{bad_value}");
+    let code = if broker.is_old() { "INVALID_REQUEST" } else { "INVALID_CONFIG" };
+    assert!(bad_value.failed().contains(code), "{bad_value}");
     let bad_name = run(&["topic", "create", "a/b"]);
     assert!(bad_name.failed().contains("249"), "{bad_name}");
     let too_many = run(&["topic", "create", &unique("replicas"), "-r", "99"]);

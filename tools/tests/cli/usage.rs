@@ -40,6 +40,17 @@ fn a_wrong_command_line_exits_with_2_and_says_what_is_near() {
 }
 
 #[test]
+fn no_destructive_command_is_suggested() {
+    for command in [["topic", "rmm"], ["topic", "trim-suffix"], ["group", "describ-offsets"], ["node", "forge"]] {
+        let outcome = thalweg(NOBODY, &command);
+        assert!(
+            !["'rm'", "'trim'", "'trim-prefix'", "'delete", "'forget'"].iter().any(|it| outcome.refused().contains(it)),
+            "{outcome}"
+        );
+    }
+}
+
+#[test]
 fn a_broker_that_is_not_there_is_named() {
     for command in [&["topic", "list"][..], &["produce", "t", "v"], &["consume", "t"], &["cluster", "info"]] {
         let outcome = thalweg(NOBODY, command);

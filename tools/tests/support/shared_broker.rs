@@ -42,6 +42,12 @@ impl SharedBroker {
         }
     }
 
+    /// Whether it is a Kafka before 2.8, which has no topic ids and reports fewer details.
+    pub(crate) fn is_old(&self) -> bool {
+        let apis = || super::thalweg(self.bootstrap(), &["cluster", "info", "--apis"]).ok();
+        matches!(self, Self::External(_)) && !apis().contains("DescribeCluster")
+    }
+
     /// For checks that only a broker of the test's own allows. With an external one, they are skipped.
     pub(crate) fn data_dir(&self) -> Option<PathBuf> {
         let Self::Own(broker) = self else {

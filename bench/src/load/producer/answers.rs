@@ -90,14 +90,14 @@ impl Producer {
     fn conclude(&mut self, batch: Batch, code: i16, sent_ns: u64, now_ns: u64) -> Result<()> {
         let error = ErrorCode::from_code(code);
         let idempotent = self.session.is_some();
+        if matches!(error, Some(ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition)) {
+            self.lost_ns.get_or_insert(now_ns);
+        }
         match error {
             Some(ErrorCode::None) => {}
             // An earlier attempt was written, but its response was lost.
             Some(ErrorCode::DuplicateSequenceNumber) if idempotent => {}
             Some(error) if idempotent && self.is_retriable(&batch, error) => {
-                if error == ErrorCode::NotLeaderOrFollower || error == ErrorCode::UnknownTopicOrPartition {
-                    self.lost_ns.get_or_insert(now_ns);
-                }
                 let partition = batch.partition;
                 if self.backlog.failed(batch) {
                     self.retries.push_back((now_ns + BACKOFF_NS, partition));

@@ -1,18 +1,36 @@
 //! The records of a fetched partition that a consumer may see. Sans-IO.
 
-use std::ops::ControlFlow;
-
 use thalweg_protocol::records::{
     BatchView, ControlRecord, DECOMPRESSED_SIZE_MAX_BYTES, Marker, Record, RecordError, RecordRefs, batches,
 };
 use thalweg_protocol::{FetchedPartition, KafkaOffset, ProducerId};
 
+use super::legacy::upgraded;
+use crate::metadata::known;
 use crate::{Error, Result};
+
+/// The next offset to read, and the leader epoch of the record before it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Position {
+    pub offset: i64,
+    pub epoch: Option<i32>,
+}
+
+/// A visitor's verdict on a record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Visit {
+    /// It is consumed.
+    Next,
+    /// It is consumed, and the next visible one is not.
+    Last,
+    /// It is not consumed.
+    Leave,
+}
 
 /// The offset after the last whole batch, from the batches' headers alone; `None` if there is none.
 pub fn next_offset(records: &[u8]) -> Result<Option<i64>, RecordError> {
     let mut next = None;
-    for batch in batches(records) {
+    for batch in batches(&upgraded(records)?) {
         next = Some(batch?.header.next_offset().0);
     }
     Ok(next)
@@ -55,7 +73,7 @@ impl Reading {
         mut visit: impl FnMut(Option<&[u8]>) -> Result<(), E>,
     ) -> Result<(), E> {
         self.start(partition);
-        for batch in batches(partition.records) {
+        for batch in batches(&upgraded(partition.records).map_err(corrupt_at(KafkaOffset(from)))?) {
             let batch = batch.map_err(corrupt_at(KafkaOffset(from)))?;
             let corrupt = corrupt_at(batch.header.base_offset);
             if !self.is_wanted(&batch, from).map_err(corrupt)? {
@@ -72,29 +90,43 @@ impl Reading {
         Ok(())
     }
 
-    /// Passes each record from `position` on to `visit`, until it breaks. `position` moves past visited and hidden records.
+    /// Passes each record from `position` on to `visit`. `position` moves past consumed and hidden records.
     pub fn records(
         &mut self,
         partition: &FetchedPartition<'_>,
-        position: &mut i64,
-        mut visit: impl FnMut(&Record) -> ControlFlow<()>,
-    ) -> Result<ControlFlow<()>> {
+        position: &mut Position,
+        mut visit: impl FnMut(&Record) -> Visit,
+    ) -> Result<Visit> {
         self.start(partition);
-        for batch in batches(partition.records) {
-            let batch = batch.map_err(corrupt_at(KafkaOffset(*position)))?;
-            let corrupt = corrupt_at(batch.header.base_offset);
-            if self.is_wanted(&batch, *position).map_err(corrupt)? {
+        let mut last = Visit::Next;
+        for batch in batches(&upgraded(partition.records).map_err(corrupt_at(KafkaOffset(position.offset)))?) {
+            let batch = batch.map_err(corrupt_at(KafkaOffset(position.offset)))?;
+            let (corrupt, epoch) = (corrupt_at(batch.header.base_offset), known(batch.header.leader_epoch.0));
+            if self.is_wanted(&batch, position.offset).map_err(corrupt)? {
+                if last != Visit::Next {
+                    return Ok(last);
+                }
                 for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES).map_err(corrupt)? {
                     let record = record.map_err(corrupt)?;
-                    if record.offset.0 >= *position && visit(&record).is_break() {
-                        *position = record.offset.0.saturating_add(1);
-                        return Ok(ControlFlow::Break(()));
+                    if record.offset.0 < position.offset {
+                        continue;
                     }
+                    if last == Visit::Next {
+                        last = visit(&record);
+                    } else {
+                        return Ok(last);
+                    }
+                    if last == Visit::Leave {
+                        return Ok(last);
+                    }
+                    *position = Position { offset: record.offset.0.saturating_add(1), epoch };
                 }
             }
-            *position = batch.header.next_offset().0.max(*position);
+            if batch.header.next_offset().0 > position.offset {
+                *position = Position { offset: batch.header.next_offset().0, epoch };
+            }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(last)
     }
 
     fn start(&mut self, partition: &FetchedPartition<'_>) {

@@ -18,6 +18,8 @@ struct Slot {
     topic: usize,
     index: i32,
     position: i64,
+    /// -1 if it is unknown.
+    leader_epoch: i32,
     /// The broker has not been told its position.
     changed: bool,
     /// It is being fetched; a removed partition keeps its slot.
@@ -74,7 +76,7 @@ impl Session {
         let Some(places) = self.places.get_mut(topic) else { return next };
         let slot = *places.entry(index).or_insert(next);
         if slot == next {
-            self.slots.push(Slot { topic, index, position, changed: false, live: false });
+            self.slots.push(Slot { topic, index, position, leader_epoch: -1, changed: false, live: false });
         }
         self.forgotten.retain(|forgotten| *forgotten != slot);
         if let Some(known) = self.slots.get_mut(slot) {
@@ -83,6 +85,11 @@ impl Session {
         }
         self.seek(slot, position);
         slot
+    }
+
+    /// Makes a leader of another epoch refuse the partition (KIP-320). Call it after [`Self::add`].
+    pub fn expect_leader_epoch(&mut self, slot: usize, epoch: Option<i32>) {
+        self.slots.get_mut(slot).into_iter().for_each(|slot| slot.leader_epoch = epoch.unwrap_or(-1));
     }
 
     pub fn seek(&mut self, slot: usize, position: i64) {
@@ -177,6 +184,7 @@ impl Session {
             }
             let partition = FetchPartition::default()
                 .with_partition(slot.index)
+                .with_current_leader_epoch(slot.leader_epoch)
                 .with_fetch_offset(slot.position)
                 .with_partition_max_bytes(limits.partition_max_bytes);
             topics.last_mut().into_iter().for_each(|topic| topic.partitions.push(partition.clone()));

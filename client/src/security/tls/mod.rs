@@ -19,7 +19,20 @@ use crate::Result;
 /// These apply as overrides only. A file is shared with other clients, whose values need not suit this one.
 const RESTRICTIONS: [&str; 4] = [trust::CRL, algorithms::SUITES, algorithms::CURVES, algorithms::SIGNATURES];
 
+const STORE_TYPES: &[&str] = &["PEM", "PKCS12", "JKS", "JCEKS"];
+const PROTOCOLS: &[&str] = &["TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "TLS", "SSL", "SSLv3", "SSLv2Hello"];
+/// The properties with a fixed set of values.
+const CHOICES: [(&str, &[&str]); 6] = [
+    ("ssl.endpoint.identification.algorithm", &["https", "none"]),
+    ("enable.ssl.certificate.verification", &["true", "false"]),
+    ("ssl.truststore.type", STORE_TYPES),
+    ("ssl.keystore.type", STORE_TYPES),
+    ("ssl.protocol", PROTOCOLS),
+    ("ssl.enabled.protocols", PROTOCOLS),
+];
+
 pub(super) fn client_config(properties: &Properties) -> Result<ClientConfig> {
+    CHOICES.iter().try_for_each(|(key, known)| properties.check_words(key, known))?;
     let provider = Arc::new(algorithms::provider(properties)?);
     let verifier = Verifier::read(properties, &provider)?;
     let invalid = |error: rustls::Error| properties.invalid(&error.to_string());

@@ -3,10 +3,10 @@
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::principal;
 use super::rights::{Resources, Rights};
 use super::roles::{self, Roles};
 use super::rules::{self, Change, Permission, Rule, Rules};
+use super::{principal, unknown};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -88,6 +88,7 @@ fn create(global: &Global, Create { users, rights }: &Create, permission: Permis
         wanted.extend(rights.rules(user, permission)?);
     }
     let mut cluster = Cluster::connect(global)?;
+    unknown::note_in_rules(&mut cluster, &wanted);
     let created = wanted.difference(&rules::list(cluster.any()?)?).cloned().collect();
     let change = Change { created, dry_run: rights.dry_run, ..Change::default() };
     change.apply(&mut cluster)?;

@@ -7,6 +7,7 @@ pub(crate) mod role;
 mod roles;
 mod rules;
 pub(crate) mod token;
+mod unknown;
 pub(crate) mod user;
 
 /// The principal of a user's name. `User:alice` and `alice` mean the same.

@@ -153,7 +153,10 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     }
     let mut cluster = Cluster::connect(global)?;
     match command {
-        Command::Set { limits, .. } => alter(&mut cluster, &entity, &limits.given().collect::<Vec<_>>())?,
+        Command::Set { limits, .. } => {
+            super::unknown::note_users(&mut cluster, entity.get("user").into_iter().flatten().map(String::as_str));
+            alter(&mut cluster, &entity, &limits.given().collect::<Vec<_>>())?;
+        }
         Command::Delete { kinds, .. } => {
             let has = limits_of(cluster.any()?, &entity)?;
             let keys = has.keys().filter(|key| kinds.is_empty() || kinds.iter().any(|kind| kind.key() == *key));

@@ -77,6 +77,13 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         (None, _) => return Err(unknown(name, &roles)),
     };
     let change = Change { dry_run, ..roles.change(&existing, name, &role) };
+    match command {
+        Command::Grant(edit) => super::unknown::note_in_rules(&mut cluster, &edit.rights.rules("", Permission::Allow)?),
+        Command::Assign(it) => {
+            super::unknown::note_users(&mut cluster, it.users.iter().filter_map(|it| it.strip_prefix("User:")))
+        }
+        _ => {}
+    }
     change.apply(&mut cluster)?;
     global.output().emit(&change, |change| {
         let (rules, members) = (count(role.rules.len() as u64, "rule"), count(role.members.len() as u64, "member"));

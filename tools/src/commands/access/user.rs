@@ -187,7 +187,7 @@ fn alter(cluster: &mut Cluster, name: &str, request: &AlterUserScramCredentialsR
     results.iter().try_for_each(|result| Failure::check(&what, result.error_code, result.error_message.as_deref()))
 }
 
-fn list(connection: &mut Connection) -> Result<Users, Failure> {
+pub(super) fn list(connection: &mut Connection) -> Result<Users, Failure> {
     let response = connection.call(&DescribeUserScramCredentialsRequest::default().with_users(None))?;
     Failure::check("cannot list the users", response.error_code, response.error_message.as_deref())?;
     let users = response.results.iter().map(|user| {

@@ -10,10 +10,12 @@ use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, PlannedMo
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
+use crate::metrics::{Query, rates};
 use crate::output::{Table, bytes, commas, count, or_dash};
 use crate::progress;
 
-/// How often it is looked how far it is, and said.
+const TRAFFIC: Query = Query { prefixes: &["produced_", "fetched_", "requests_total"], detail: "node" };
+/// The interval of checks for progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
@@ -37,7 +39,7 @@ enum Command {
 
 #[derive(Serialize)]
 struct Balanced {
-    /// What would move, or what it began with: more may follow from what is there then.
+    /// The first plan. Further moves may follow from it.
     moves: Vec<PlannedMove>,
     done: bool,
 }
@@ -45,7 +47,7 @@ struct Balanced {
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     if let Some(Command::Status) = arguments.command {
-        return global.output().emit(&report(&mut cluster)?, text_of);
+        return global.output().emit(&with_current_traffic(report(&mut cluster)?, cluster), text_of);
     }
     let AdminReply::Plan(moves) = cluster.admin(&AdminRequest::Plan { without: None })? else {
         return Err(Failure::new("cannot fetch the reassignment plan"));
@@ -65,6 +67,18 @@ fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
         AdminReply::Balance(report) => Ok(report),
         _ => Err(Failure::new("cannot fetch the balance status")),
     }
+}
+
+/// The balancer's own figures are averages over its interval. These are the ones that `thalweg top` shows.
+fn with_current_traffic(mut report: BalanceReport, cluster: Cluster) -> BalanceReport {
+    for sampled in rates(cluster, TRAFFIC).iter().flat_map(|sample| &sample.nodes) {
+        let rate = |name| sampled.metrics().rate(name).unwrap_or(0.0).round() as u64;
+        if let Some(node) = report.nodes.iter_mut().find(|node| node.node == sampled.id) {
+            node.bytes_per_second = rate("produced_bytes_total") + rate("fetched_bytes_total");
+            node.requests_per_second = rate("requests_total");
+        }
+    }
+    report
 }
 
 fn wait(cluster: &mut Cluster) -> Result<(), Failure> {

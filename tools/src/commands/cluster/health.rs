@@ -14,7 +14,7 @@ use crate::nodes;
 use crate::output::commas;
 use crate::repeat::Repeat;
 
-/// Partitions that the text names; JSON has all of them.
+/// The limit on the partitions that the text names. JSON has all of them.
 const NAMED_MAX: usize = 10;
 
 #[derive(Serialize)]
@@ -22,27 +22,27 @@ pub(crate) struct Health {
     healthy: bool,
     nodes: usize,
     nodes_down: Vec<i32>,
-    /// These lead nothing because somebody said so; nothing is wrong with them.
+    /// These lead nothing on purpose, which is healthy.
     nodes_in_maintenance: Vec<i32>,
     nodes_decommissioning: Vec<i32>,
-    /// These have no room on their drives: they lead nothing that others could.
+    /// Nodes with full drives. They lead only partitions that no other node can lead.
     nodes_full: Vec<i32>,
-    /// These voted on the metadata before they lost their data: until they do again, fewer nodes may fail.
+    /// Voters of the controller that lost their data, and have not regained their vote.
     nodes_owed_votes: Vec<i32>,
-    /// These have replicas with files that are missing or not what was written.
+    /// These have replicas with missing or damaged files.
     nodes_with_damage: Vec<i32>,
-    /// These go on without some of their drives.
+    /// Running nodes that have lost a drive.
     nodes_with_dead_drives: Vec<i32>,
-    /// Who leads the controller's group; `null` while nobody does, and then nothing of the metadata can change.
+    /// The controller's leader. The metadata cannot change without one.
     controller: Option<i32>,
     partitions: usize,
-    /// As `topic-partition`: neither read nor written now.
+    /// As `topic-partition`. They can be neither read nor written.
     without_leader: Vec<String>,
     /// A replica is out of sync and not being added, or a recovery has left fewer replicas than there were.
     under_replicated: Vec<String>,
     /// These have a leader, which refuses records with acks=all or lets them time out.
     refusing_writes: BTreeSet<RefusingPartition>,
-    /// Whoever reaches these can become a node. The cluster works all the same.
+    /// These accept unauthenticated peers, which does not count as unhealthy.
     nodes_open_to_strangers: Vec<i32>,
     /// The nodes that are up, by version. Several versions are healthy: a rolling upgrade waits for health at each step.
     versions: BTreeMap<String, Vec<i32>>,
@@ -70,7 +70,7 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
     let (_, brokers) = nodes::nodes(cluster)?;
     let nodes_down: Vec<i32> =
         brokers.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id.0).collect();
-    let controller = nodes::quorum(cluster)?.map(|quorum| quorum.leader_id.0).filter(|leader| *leader >= 0);
+    let controller = nodes::controller(cluster)?;
     let duties = cluster.duties()?;
     let those = |wanted| duties.iter().filter(|duty| duty.state == wanted).map(|duty| duty.node).collect();
     let nodes_full: Vec<i32> = duties.iter().filter(|duty| duty.is_full).map(|duty| duty.node).collect();
@@ -186,7 +186,7 @@ fn refusing_lines(refusing: &BTreeSet<RefusingPartition>) -> String {
     by_reason.iter().map(|(reason, names)| format!("refusing writes   {}: {reason}\n", named(names))).collect()
 }
 
-/// How many, and the first of them.
+/// The count, and the first names.
 fn named(partitions: &[String]) -> String {
     let first: Vec<&str> = partitions.iter().take(NAMED_MAX).map(String::as_str).collect();
     let more = if partitions.len() > NAMED_MAX { ", …" } else { "" };

@@ -2,13 +2,15 @@
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_client::metadata::{join, known};
+use thalweg_client::metadata::join;
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::ApiKey;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
+use crate::{nodes, progress};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -58,7 +60,13 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn gather(cluster: &mut Cluster, apis: bool) -> Result<Info, Failure> {
     let metadata = cluster.metadata(None)?;
     let partitions: Vec<_> = metadata.topics.iter().flat_map(|topic| &topic.partitions).collect();
-    let controller = known(metadata.controller_id.0);
+    let controller = match nodes::controller(cluster) {
+        Err(failure) if failure.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+            progress::note("note: the controller is shown to users who may describe the cluster");
+            None
+        }
+        controller => controller?,
+    };
     let mut brokers: Vec<Broker> = metadata
         .brokers
         .iter()

@@ -13,9 +13,9 @@ const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 #[derive(Serialize)]
 struct JoinInfo {
     cluster_id: String,
-    /// As the nodes of the cluster have it; the new one needs the same.
+    /// The cluster's value, which the joining node needs too.
     bootstrap_servers: String,
-    /// The lowest above all that there are.
+    /// One above the highest id.
     node_id: i32,
     nodes: Vec<i32>,
 }

@@ -22,7 +22,7 @@ struct Member {
     address: String,
     rack: Option<String>,
     up: bool,
-    /// What it is to do; `null` from brokers that are no Thalweg.
+    /// `null` from brokers other than Thalweg.
     state: Option<NodeState>,
     /// `leader`, `voter` or `observer` of the controller's group; `null` for a node that is not in it.
     controller: Option<&'static str>,

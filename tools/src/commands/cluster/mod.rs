@@ -1,10 +1,13 @@
 //! `thalweg cluster …`
 
 mod balance;
+mod connections;
+mod features;
 pub(super) mod health;
 mod info;
 mod init;
 mod join_info;
+mod local;
 pub(super) mod members;
 mod recover;
 mod recover_metadata;
@@ -32,6 +35,12 @@ pub(crate) enum Command {
     Recover(recover::Arguments),
     /// Print the settings that a new node needs to join
     JoinInfo,
+    /// List the open connections of clients
+    Connections(connections::Arguments),
+    /// Show or change the levels of features, such as transaction.version
+    Features(features::Arguments),
+    /// Run three nodes on this machine, to try failures
+    Local(local::Arguments),
 }
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
@@ -42,6 +51,9 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Init(arguments) => init::run(global, arguments),
         Command::Members => members::run(global),
         Command::Recover(arguments) => recover::run(global, arguments),
+        Command::Connections(arguments) => connections::run(global, arguments),
+        Command::Features(arguments) => features::run(global, arguments),
+        Command::Local(arguments) => local::run(global, arguments),
         Command::JoinInfo => join_info::run(global),
     }
 }

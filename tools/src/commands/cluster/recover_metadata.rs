@@ -15,7 +15,7 @@ use crate::time::format_ms;
 struct Report {
     #[serde(flatten)]
     metadata: MetadataReport,
-    /// The node that went on alone.
+    /// The node whose metadata was kept.
     kept: Option<i32>,
 }
 
@@ -76,7 +76,7 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
             ),
         },
     };
-    // A text takes whatever is written.
+    // Writing to a `String` cannot fail.
     let _ = said;
     text
 }
@@ -103,7 +103,7 @@ fn changes_of(metadata: &MetadataReport) -> String {
     table.render()
 }
 
-/// What others that answer have, and this node does not.
+/// The changes that other responding nodes have and this node lacks.
 fn losses(metadata: &MetadataReport, node: i32) -> Vec<String> {
     let end = |of: &MetadataNode| Some((of.term?, of.index?));
     let own = metadata.nodes.iter().find(|one| one.node == node).and_then(end);

@@ -10,7 +10,7 @@ const PROTOCOL: &str = "security.inter.broker.protocol";
 const SECRET: &str = "thalweg.rpc.secret.file";
 const REQUIRED: &str = "thalweg.rpc.secret.required";
 
-/// Of these nodes. One that does not say is left out: whoever asks may have no right to know.
+/// The open ones among these nodes. A node that does not reveal its settings is omitted.
 pub(super) fn open_nodes(cluster: &mut Cluster, nodes: impl Iterator<Item = i32>) -> Vec<i32> {
     let keys = [LISTENER, PROTOCOL, SECRET, REQUIRED].map(str::to_owned);
     nodes
@@ -18,7 +18,7 @@ pub(super) fn open_nodes(cluster: &mut Cluster, nodes: impl Iterator<Item = i32>
         .collect()
 }
 
-/// Releases that know no secret do not name its settings.
+/// Releases without a peer secret do not list its settings.
 fn is_open(entries: &[Entry]) -> bool {
     let value = |key: &str| {
         let entry = entries.iter().find(|entry| entry.key == key);

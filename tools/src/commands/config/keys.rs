@@ -15,7 +15,7 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The broker refused settings of a topic that does not exist yet: keys are compared with those of any topic there is.
+/// Adds a suggestion to the refusal of a new topic's settings. The known keys come from any existing topic.
 pub(crate) fn with_suggestion<'a>(
     failure: Failure,
     cluster: &mut Cluster,
@@ -28,7 +28,7 @@ pub(crate) fn with_suggestion<'a>(
     with_suggestion_for(failure, cluster, &Resource::Topic(topic.name), keys)
 }
 
-/// The broker refused settings: if a key is unknown, which ones are spelt nearly so?
+/// Adds the keys with a similar spelling to the refusal of an unknown key.
 pub(crate) fn with_suggestion_for<'a>(
     failure: Failure,
     cluster: &mut Cluster,
@@ -45,7 +45,7 @@ pub(crate) fn with_suggestion_for<'a>(
     failure.hint(hint(unknown, &known, resource))
 }
 
-/// What to say about a key that nobody knows.
+/// The hint for an unknown key.
 pub(crate) fn hint(key: &str, known: &[Entry], resource: &Resource) -> String {
     if let Some(suggestion) = suggestion(key, known.iter().map(|entry| entry.key.as_str())) {
         return suggestion;
@@ -53,6 +53,7 @@ pub(crate) fn hint(key: &str, known: &[Entry], resource: &Resource) -> String {
     match resource {
         Resource::Topic(name) => format!("`thalweg config get topic {name} --all` lists all settings"),
         Resource::Group(name) => format!("`thalweg config get group {name} --all` lists all settings"),
+        Resource::ClientMetrics(_) => "a subscription has the settings metrics, interval.ms and match".to_owned(),
         Resource::Broker(id) => format!("`thalweg config get broker {id} --all` lists all settings"),
         Resource::Brokers => "`thalweg config get broker ID --all` lists all settings".to_owned(),
     }

@@ -4,6 +4,7 @@ mod diff;
 mod get;
 pub(crate) mod keys;
 mod set;
+mod subscriptions;
 mod unset;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,10 @@ use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigs
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::commands::group::find;
 use crate::failure::Failure;
+
+const VERSION_WITH_DOCUMENTATION: i16 = 3;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -32,6 +36,8 @@ pub(crate) enum Command {
     Unset(unset::Arguments),
     /// Compare the settings of brokers, topics, clusters or a file
     Diff(diff::Arguments),
+    /// List the client-metrics subscriptions (KIP-714)
+    Subscriptions,
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
@@ -39,6 +45,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Get(arguments) => get::run(global, &arguments),
         Command::Set(arguments) => set::run(global, &arguments),
         Command::Diff(arguments) => diff::run(global, &arguments),
+        Command::Subscriptions => subscriptions::run(global),
         Command::Unset(arguments) => unset::run(global, &arguments),
     }
 }
@@ -49,13 +56,16 @@ pub(crate) enum Kind {
     Topic,
     Broker,
     Group,
+    ClientMetrics,
 }
 
-/// What settings belong to.
+/// The owner of settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Resource {
     Topic(String),
     Group(String),
+    /// A subscription, which exists while it has settings.
+    ClientMetrics(String),
     Broker(i32),
     /// The defaults of all brokers.
     Brokers,
@@ -66,6 +76,7 @@ impl Resource {
         match kind {
             Kind::Topic => Ok(Self::Topic(name.to_owned())),
             Kind::Group => Ok(Self::Group(name.to_owned())),
+            Kind::ClientMetrics => Ok(Self::ClientMetrics(name.to_owned())),
             Kind::Broker if name == "default" => Ok(Self::Brokers),
             Kind::Broker => i32::from_str(name).map(Self::Broker).map_err(|_| {
                 Failure::usage(format!("`{name}` is not a broker id"))
@@ -78,6 +89,7 @@ impl Resource {
     const fn kafka_type(&self) -> i8 {
         match self {
             Self::Topic(_) => 2,
+            Self::ClientMetrics(_) => 16,
             Self::Group(_) => 32,
             Self::Broker(_) | Self::Brokers => 4,
         }
@@ -85,17 +97,17 @@ impl Resource {
 
     fn kafka_name(&self) -> String {
         match self {
-            Self::Topic(name) | Self::Group(name) => name.clone(),
+            Self::Topic(name) | Self::Group(name) | Self::ClientMetrics(name) => name.clone(),
             Self::Broker(id) => id.to_string(),
             Self::Brokers => String::new(),
         }
     }
 
-    /// A broker's own settings must be asked of that broker; everything else of any.
+    /// The broker that must be asked. Any broker serves the settings of other resources.
     fn node(&self) -> Option<i32> {
         match self {
             Self::Broker(id) => Some(*id),
-            Self::Topic(_) | Self::Group(_) | Self::Brokers => None,
+            Self::Topic(_) | Self::Group(_) | Self::ClientMetrics(_) | Self::Brokers => None,
         }
     }
 }
@@ -105,6 +117,7 @@ impl std::fmt::Display for Resource {
         match self {
             Self::Topic(name) => write!(f, "topic `{name}`"),
             Self::Group(name) => write!(f, "group `{name}`"),
+            Self::ClientMetrics(name) => write!(f, "subscription `{name}`"),
             Self::Broker(id) => write!(f, "broker {id}"),
             Self::Brokers => f.write_str("all brokers"),
         }
@@ -189,11 +202,13 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
         cluster.topic(name)?;
     }
     let wanted = to_describe(resource, keys);
-    let request = DescribeConfigsRequest::default().with_resources(vec![wanted]).with_include_documentation(true);
-    let answer = match resource.node() {
-        Some(node) => cluster.node(node)?.call(&request)?,
-        None => cluster.any()?.call(&request)?,
+    let connection = match resource.node() {
+        Some(node) => cluster.node(node)?,
+        None => cluster.any()?,
     };
+    let has_documentation = connection.version::<DescribeConfigsRequest>()? >= VERSION_WITH_DOCUMENTATION;
+    let request = DescribeConfigsRequest::default().with_resources(vec![wanted]);
+    let answer = connection.call(&request.with_include_documentation(has_documentation))?;
     let result =
         answer.results.first().ok_or_else(|| Failure::new(format!("the broker's response omits {resource}")))?;
     if result.error_code != 0 {
@@ -229,7 +244,7 @@ fn to_describe(resource: &Resource, keys: &[String]) -> DescribeConfigsResource 
         .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()))
 }
 
-/// One setting to change; no value takes it back to its default.
+/// A change of one setting. Without a value, it returns to its default.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Change {
     key: String,
@@ -268,7 +283,7 @@ struct AlteredResource<'a> {
     name: String,
 }
 
-/// Changes settings (KIP-339: only those named) and says which.
+/// Changes the named settings (KIP-339), and prints the changes.
 pub(crate) fn alter_and_say(
     cluster: &mut Cluster,
     global: &Global,
@@ -276,10 +291,16 @@ pub(crate) fn alter_and_say(
     changes: &[Change],
     validate_only: bool,
 ) -> Result<(), Failure> {
+    if let Resource::Group(name) = resource
+        && let Ok(groups) = find::all(cluster)
+    {
+        find::note_if_unknown(&groups, name, "the settings apply once it exists");
+    }
     alter(cluster, resource, changes, validate_only)?;
     let kind = match resource {
         Resource::Topic(_) => "topic",
         Resource::Group(_) => "group",
+        Resource::ClientMetrics(_) => "client-metrics",
         Resource::Broker(_) | Resource::Brokers => "broker",
     };
     let altered = Altered { resource: AlteredResource { kind, name: resource.kafka_name() }, changes, validate_only };

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use regex::Regex;
 use thalweg_client::Error;
-use thalweg_client::consumer::{Config, Consumer, Start};
+use thalweg_client::consumer::{Config, Consumer, Origin, Pattern, Selection, Start, Until};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Record;
 
@@ -23,6 +25,8 @@ use super::show::{Message, Show};
 const POLL: Duration = Duration::from_millis(100);
 /// With a slow reader of stdout, a poll ends after this time, so that the group can commit and rebalance.
 const POLL_TIME_MAX: Duration = Duration::from_secs(5);
+/// The time until an added partition or a new topic is found.
+const METADATA_AGE_MAX: Duration = Duration::from_secs(10);
 /// The output is also written when it reaches this size.
 const OUTPUT_SIZE_BYTES: usize = 64 << 10;
 
@@ -34,8 +38,8 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
         count: 0,
         size_bytes: 0,
         out: Vec::new(),
-        unwritten: BTreeMap::new(),
-        written: BTreeMap::new(),
+        unwritten: Vec::new(),
+        written: Vec::new(),
     };
     let read = printer.run(&mut consumer);
     consumer.close().map_err(|error| Failure::from(error).context("cannot commit the group's offsets"))?;
@@ -45,23 +49,44 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
 fn consumer(global: &Global, arguments: &Arguments) -> Result<Consumer, Failure> {
     let overrides = Overrides::parse(&arguments.property)?;
     let mut cluster = Cluster::connect_with(global, &overrides)?;
-    let topic = cluster.topic(&arguments.topic)?;
-    check_partitions(&topic, &arguments.partition)?;
-    let mut base = Config { reset: arguments.group.is_some().then_some(arguments.from), ..Config::default() };
+    let selection = select(&mut cluster, arguments)?;
+    let until = arguments.until.unwrap_or_default();
+    let mut base = Config {
+        reset: arguments.group.is_some().then_some(arguments.from),
+        skips_deleted: true,
+        until: Until { end: until.end || arguments.until_end, ..until },
+        metadata_age_max: METADATA_AGE_MAX,
+        ..Config::default()
+    };
     base.limits.read_committed = !arguments.uncommitted;
     let config = overrides.consumer(&base);
     match (&arguments.group, arguments.from) {
         (Some(group), Start::Beginning | Start::End) => {
-            Ok(Consumer::subscribe(cluster.into_client(), &topic, config, overrides.group(group)?))
+            let group = overrides.group(group, config.metadata_age_max)?;
+            Ok(Consumer::subscribe(cluster.into_client(), selection, config, group))
         }
         (Some(_), _) => Err(Failure::usage("a group begins where it left off, or at --from start|end when it is new")
             .hint("leave out --group to begin at an offset or a time")),
-        (None, start) => {
-            let all: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
-            let partitions = if arguments.partition.is_empty() { &all } else { &arguments.partition };
-            Ok(Consumer::assign(cluster.into_client(), &topic, config, partitions, start))
-        }
+        (None, start) => Ok(Consumer::assign(cluster.into_client(), selection, config, start)),
     }
+}
+
+fn select(cluster: &mut Cluster, arguments: &Arguments) -> Result<Selection, Failure> {
+    let mut topics = BTreeMap::new();
+    for name in &arguments.topics {
+        let topic = cluster.topic(name)?;
+        check_partitions(&topic, &arguments.partition)?;
+        topics.insert(name.clone(), topic);
+    }
+    let matches = |regex: Regex| -> Pattern { Arc::new(move |topic| !topic.internal && regex.is_match(&topic.name)) };
+    let pattern = arguments.regex.clone().map(matches);
+    if let Some(matches) = &pattern {
+        topics.extend(cluster.topics()?.into_iter().filter(|topic| matches(topic)).map(|it| (it.name.clone(), it)));
+    }
+    if topics.is_empty() {
+        return Err(Failure::new("no topic matches").hint("the expression must match a whole name, such as 'orders.*'"));
+    }
+    Ok(Selection { topics: topics.into_values().collect(), partitions: arguments.partition.clone(), pattern })
 }
 
 struct Printer<'a> {
@@ -70,16 +95,16 @@ struct Printer<'a> {
     count: u64,
     size_bytes: u64,
     out: Vec<u8>,
-    /// The last offset of each partition in `out`.
-    unwritten: BTreeMap<i32, i64>,
-    /// The last offsets on stdout. Only these may be committed.
-    written: BTreeMap<i32, i64>,
+    /// The last offset of each run of a partition's records in `out`.
+    unwritten: Vec<(String, i32, i64)>,
+    /// The same for the records on stdout. Only these may be committed.
+    written: Vec<(String, i32, i64)>,
 }
 
 impl Printer<'_> {
     fn run(&mut self, consumer: &mut Consumer) -> Result<(), Failure> {
         let mut progress = Progress::new("records", None, !io::stdout().is_terminal());
-        while !(self.has_enough() || self.arguments.until_end && consumer.is_at_end()) {
+        while !(self.has_enough() || consumer.is_finished()) {
             let was_disconnected = consumer.is_disconnected();
             self.poll(consumer)?;
             if consumer.is_disconnected() && !was_disconnected {
@@ -96,8 +121,8 @@ impl Printer<'_> {
 
     fn poll(&mut self, consumer: &mut Consumer) -> Result<(), Failure> {
         let (started, mut written) = (Instant::now(), Ok(()));
-        let polled = consumer.poll(POLL, |partition, record| {
-            self.add(partition, record);
+        let polled = consumer.poll(POLL, |origin, record| {
+            self.add(origin, record);
             let mut stops = self.has_enough();
             if self.out.len() >= OUTPUT_SIZE_BYTES {
                 written = self.write();
@@ -106,17 +131,24 @@ impl Printer<'_> {
             if stops { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         let written = written.and_then(|()| self.write());
-        for (partition, offset) in std::mem::take(&mut self.written) {
-            consumer.mark_processed(partition, offset);
+        for (topic, partition, offset) in std::mem::take(&mut self.written) {
+            consumer.mark_processed_up_to(Origin { topic: &topic, partition }, offset);
         }
-        polled.map_err(|error| read_failure(error, &self.arguments.topic)).and(written)
+        if written.is_ok() {
+            consumer.mark_processed();
+        }
+        consumer.take_notices().iter().for_each(|notice| progress::note(format!("warning: {notice}")));
+        polled.map_err(read_failure).and(written)
     }
 
-    fn add(&mut self, partition: i32, record: &Record) {
-        self.unwritten.insert(partition, record.offset.0);
+    fn add(&mut self, Origin { topic, partition }: Origin<'_>, record: &Record) {
+        match self.unwritten.last_mut().filter(|last| last.0 == topic && last.1 == partition) {
+            Some(last) => last.2 = record.offset.0,
+            None => self.unwritten.push((topic.to_owned(), partition, record.offset.0)),
+        }
         self.count += 1;
         self.size_bytes += record.key.iter().chain(&record.value).map(|bytes| bytes.len() as u64).sum::<u64>();
-        self.show.render(&Message { topic: &self.arguments.topic, partition, record }, &mut self.out);
+        self.show.render(&Message { topic, partition, record }, &mut self.out);
     }
 
     fn write(&mut self) -> Result<(), Failure> {
@@ -128,9 +160,9 @@ impl Printer<'_> {
     }
 }
 
-fn read_failure(error: Error, topic: &str) -> Failure {
+fn read_failure(error: Error) -> Failure {
     match error {
-        Error::NoOffset { .. } => Failure::new(format!("topic `{topic}` has no such offset"))
+        Error::NoOffset { topic, .. } => Failure::new(format!("topic `{topic}` has no such offset"))
             .with_code(ErrorCode::OffsetOutOfRange)
             .hint(format!("`thalweg topic describe {topic}` shows where each partition starts and ends")),
         other => Failure::from(other).context("cannot read"),

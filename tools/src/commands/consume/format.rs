@@ -1,10 +1,8 @@
 //! Templates for records, with kcat's letters.
 
-use crate::encoding::Encoding;
+use super::show::{Appearance, Message};
 
-use super::show::Message;
-
-/// What kcat prints where there is no key or value.
+/// kcat's text for a null key or value.
 const NULL: &[u8] = b"NULL";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,19 +74,19 @@ fn escape(letters: &mut std::str::Chars<'_>) -> Result<Vec<u8>, String> {
 }
 
 impl Format {
-    pub(super) fn render(&self, message: &Message<'_>, encoding: Encoding, out: &mut Vec<u8>) {
+    pub(super) fn render(&self, message: &Message<'_>, appearance: Appearance, out: &mut Vec<u8>) {
         for piece in &self.pieces {
             match piece {
                 Piece::Literal(bytes) => out.extend_from_slice(bytes),
-                Piece::Value => bytes(message.record.value.as_deref(), encoding, out),
-                Piece::Key => bytes(message.record.key.as_deref(), encoding, out),
+                Piece::Value => bytes(message.record.value.as_deref(), appearance, out),
+                Piece::Key => bytes(message.record.key.as_deref(), appearance, out),
                 Piece::ValueSize => number(size(message.record.value.as_deref()), out),
                 Piece::KeySize => number(size(message.record.key.as_deref()), out),
                 Piece::Topic => out.extend_from_slice(message.topic.as_bytes()),
                 Piece::Partition => number(message.partition.into(), out),
                 Piece::Offset => number(message.record.offset.0, out),
                 Piece::Timestamp => number(message.record.timestamp.0, out),
-                Piece::Headers => headers(message, encoding, out),
+                Piece::Headers => headers(message, appearance, out),
             }
         }
     }
@@ -103,21 +101,21 @@ fn number(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(number.to_string().as_bytes());
 }
 
-pub(super) fn bytes(bytes: Option<&[u8]>, encoding: Encoding, out: &mut Vec<u8>) {
+pub(super) fn bytes(bytes: Option<&[u8]>, appearance: Appearance, out: &mut Vec<u8>) {
     match bytes {
-        Some(bytes) => out.extend_from_slice(&encoding.encode(bytes)),
+        Some(bytes) => appearance.put(&appearance.encoding.encode(bytes), out),
         None => out.extend_from_slice(NULL),
     }
 }
 
-fn headers(message: &Message<'_>, encoding: Encoding, out: &mut Vec<u8>) {
+fn headers(message: &Message<'_>, appearance: Appearance, out: &mut Vec<u8>) {
     for (number, (key, value)) in message.record.headers.iter().enumerate() {
         if number > 0 {
             out.push(b',');
         }
-        out.extend_from_slice(key);
+        appearance.put(key, out);
         out.push(b'=');
-        bytes(value.as_deref(), encoding, out);
+        bytes(value.as_deref(), appearance, out);
     }
 }
 

@@ -3,10 +3,11 @@
 mod client;
 mod format;
 mod show;
-mod start;
+pub(super) mod start;
 
 use clap::Args;
-use thalweg_client::consumer::Start;
+use regex::Regex;
+use thalweg_client::consumer::{Start, Until};
 
 use crate::cli::Global;
 use crate::client::property;
@@ -19,7 +20,11 @@ use format::Format;
 /// at the group's committed offsets, and the printed records are committed.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    topic: String,
+    #[arg(value_name = "TOPIC", required_unless_present = "regex")]
+    topics: Vec<String>,
+    /// Also read the topics whose whole name matches, including those that are created later
+    #[arg(short, long, value_name = "EXPRESSION", value_parser = whole_name)]
+    regex: Option<Regex>,
     /// The first record: start, end, an offset, -N (the last N of each partition), or @TIME
     ///
     /// TIME is 2026-11-20, 2026-11-20T07:00:00Z, milliseconds since 1970, or how long ago: -90s, -10m, -2h, -7d
@@ -28,7 +33,10 @@ pub(crate) struct Arguments {
     /// Stop after N records
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
-    /// Stop at the end of every partition instead of waiting for more
+    /// Stop each partition before this offset, or before its first record at or after @TIME
+    #[arg(long, value_name = "WHERE", value_parser = start::parse_until)]
+    until: Option<Until>,
+    /// Stop at the ends that the partitions have now, instead of waiting for more
     #[arg(short = 'e', long)]
     until_end: bool,
     /// Only this partition; may be repeated
@@ -52,6 +60,10 @@ pub(crate) struct Arguments {
     /// A client property, with librdkafka's name; may be repeated
     #[arg(short = 'X', long, value_name = "KEY=VALUE", value_parser = property)]
     property: Vec<(String, String)>,
+}
+
+fn whole_name(expression: &str) -> Result<Regex, regex::Error> {
+    Regex::new(expression).and_then(|_| Regex::new(&format!("^(?:{expression})$")))
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {

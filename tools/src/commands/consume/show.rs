@@ -1,12 +1,14 @@
 //! Records on stdout.
 
 use std::borrow::Cow;
+use std::io::{self, IsTerminal as _};
 
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use thalweg_protocol::{TimestampMs, records};
 
 use crate::encoding::{Encoding, base64, hex};
+use crate::escape::{printable_json, printable_lines};
 
 use super::Arguments;
 use super::format::{self, Format};
@@ -20,7 +22,25 @@ pub(super) struct Message<'a> {
 
 pub(super) struct Show {
     style: Style,
-    encoding: Encoding,
+    appearance: Appearance,
+}
+
+/// The form of keys, values and headers.
+#[derive(Clone, Copy)]
+pub(super) struct Appearance {
+    pub(super) encoding: Encoding,
+    /// A pipe gets the bytes as they are.
+    is_terminal: bool,
+}
+
+impl Appearance {
+    pub(super) fn put(self, bytes: &[u8], out: &mut Vec<u8>) {
+        if self.is_terminal {
+            out.extend_from_slice(printable_lines(&String::from_utf8_lossy(bytes)).as_bytes());
+        } else {
+            out.extend_from_slice(bytes);
+        }
+    }
 }
 
 enum Style {
@@ -38,19 +58,19 @@ impl Show {
             None if arguments.key => Style::KeyAndValue,
             None => Style::Value,
         };
-        Self { style, encoding: arguments.bytes }
+        Self { style, appearance: Appearance { encoding: arguments.bytes, is_terminal: io::stdout().is_terminal() } }
     }
 
-    /// Appends one record to what is to be written.
+    /// Appends one record to the output buffer.
     pub(super) fn render(&self, message: &Message<'_>, out: &mut Vec<u8>) {
         match &self.style {
-            Style::Template(format) => return format.render(message, self.encoding, out),
+            Style::Template(format) => return format.render(message, self.appearance, out),
             Style::Json => self.json(message, out),
-            Style::Value => format::bytes(message.record.value.as_deref(), self.encoding, out),
+            Style::Value => format::bytes(message.record.value.as_deref(), self.appearance, out),
             Style::KeyAndValue => {
-                format::bytes(message.record.key.as_deref(), self.encoding, out);
+                format::bytes(message.record.key.as_deref(), self.appearance, out);
                 out.push(b'\t');
-                format::bytes(message.record.value.as_deref(), self.encoding, out);
+                format::bytes(message.record.value.as_deref(), self.appearance, out);
             }
         }
         out.push(b'\n');
@@ -64,18 +84,19 @@ impl Show {
             partition: message.partition,
             offset: message.record.offset.0,
             timestamp: Some(message.record.timestamp.0).filter(|ms| *ms != TimestampMs::NONE.0),
-            key: Field { name: "key", bytes: message.record.key.as_deref(), encoding: self.encoding },
-            value: Field { name: "value", bytes: message.record.value.as_deref(), encoding: self.encoding },
+            key: Field { name: "key", bytes: message.record.key.as_deref(), encoding: self.appearance.encoding },
+            value: Field { name: "value", bytes: message.record.value.as_deref(), encoding: self.appearance.encoding },
             headers: headers
                 .map(|(key, value)| RecordHeader {
                     key: String::from_utf8_lossy(key),
                     key_base64: std::str::from_utf8(key).is_err().then(|| base64(key)),
-                    value: Field { name: "value", bytes: value.as_deref(), encoding: self.encoding },
+                    value: Field { name: "value", bytes: value.as_deref(), encoding: self.appearance.encoding },
                 })
                 .collect(),
         };
         // Neither step of writing strings and numbers to memory can fail.
         if let Ok(line) = serde_json::to_string(&record) {
+            let line = if self.appearance.is_terminal { printable_json(&line) } else { line };
             out.extend_from_slice(line.as_bytes());
         }
     }

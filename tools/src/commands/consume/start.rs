@@ -1,11 +1,21 @@
-//! Where reading begins.
+//! The values of `--from` and `--until`.
 
-use thalweg_client::consumer::Start;
+use thalweg_client::consumer::{Start, Until};
 
 use crate::time;
 
 pub(super) fn parse(text: &str) -> Result<Start, String> {
     parse_at(text, time::now_ms())
+}
+
+pub(crate) fn parse_until(text: &str) -> Result<Until, String> {
+    match parse(text) {
+        Ok(Start::End) => Ok(Until { end: true, ..Until::default() }),
+        Ok(Start::Offset(offset)) => Ok(Until { offset: Some(offset), ..Until::default() }),
+        Ok(Start::Time(time)) => Ok(Until { unix_ms: Some(time), ..Until::default() }),
+        Err(problem) if text.starts_with('@') => Err(problem),
+        _ => Err("expected end, an offset or @TIME".to_owned()),
+    }
 }
 
 fn parse_at(text: &str, now_ms: i64) -> Result<Start, String> {

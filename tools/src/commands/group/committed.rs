@@ -22,14 +22,14 @@ pub(crate) struct Committed {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: Option<i32>,
     pub(crate) metadata: Option<String>,
-    /// Where the coordinator tells it; elsewhere it is what lies between the offset and the partition's end.
+    /// The lag that the coordinator reports. Without it, the lag is the distance to the partition's end.
     pub(crate) lag: Option<i64>,
 }
 
 /// By topic and partition.
 pub(crate) type Offsets = BTreeMap<(String, i32), Committed>;
 
-/// Where a group is, of whatever type.
+/// The offsets of a group of any type.
 pub(crate) fn of(cluster: &mut Cluster, group: &str, is_share: bool) -> Result<Offsets, Failure> {
     if is_share { share_offsets::fetch(cluster, group) } else { fetch(cluster, group) }
 }
@@ -46,7 +46,7 @@ fn fetch(cluster: &mut Cluster, group: &str) -> Result<Offsets, Failure> {
     };
     let answer = cluster.call_coordinator(Key::Group(group), &request, code_of)?;
     match ErrorCode::from_code(code_of(&answer)) {
-        Some(ErrorCode::None) => Ok(read(answer)),
+        Some(ErrorCode::None) => read(&answer).map_err(|failure| failure.context(format_args!("group `{group}`"))),
         Some(ErrorCode::GroupIdNotFound) => Ok(Offsets::new()),
         _ => Err(Failure::refused(format!("cannot fetch the offsets of group `{group}`"), code_of(&answer), None)),
     }
@@ -56,37 +56,28 @@ fn code_of(answer: &OffsetFetchResponse) -> i16 {
     answer.groups.first().map_or(answer.error_code, |group| group.error_code)
 }
 
-/// Old versions have the topics beside the groups. An offset of -1 is none.
-fn read(answer: OffsetFetchResponse) -> Offsets {
+/// Versions before 8 have the topics at the top level. An offset of -1 means none.
+fn read(answer: &OffsetFetchResponse) -> Result<Offsets, Failure> {
     let mut offsets = Offsets::new();
-    let mut add = |topic: &str, partition: i32, offset: i64, epoch: i32, metadata: Option<&StrBytes>| {
-        if offset >= 0 {
-            let metadata = metadata.filter(|text| !text.is_empty()).map(StrBytes::to_string);
-            let committed = Committed { offset, leader_epoch: known(epoch), metadata, lag: None };
-            offsets.insert((topic.to_owned(), partition), committed);
-        }
-    };
-    for topic in answer.groups.iter().flat_map(|group| &group.topics) {
-        for at in topic.partitions.iter().filter(|at| at.error_code == 0) {
-            add(
-                &topic.name.0,
-                at.partition_index,
-                at.committed_offset,
-                at.committed_leader_epoch,
-                at.metadata.as_ref(),
-            );
-        }
+    macro_rules! add {
+        ($topics:expr) => {
+            for (topic, at) in
+                $topics.flat_map(|topic| topic.partitions.iter().map(move |at| (topic.name.as_str(), at)))
+            {
+                Failure::check(
+                    format_args!("cannot fetch the offset of {topic}-{}", at.partition_index),
+                    at.error_code,
+                    None,
+                )?;
+                let metadata = at.metadata.as_ref().filter(|text| !text.is_empty()).map(StrBytes::to_string);
+                let leader_epoch = known(at.committed_leader_epoch);
+                let committed =
+                    known(at.committed_offset).map(|offset| Committed { offset, leader_epoch, metadata, lag: None });
+                offsets.extend(committed.map(|committed| ((topic.to_owned(), at.partition_index), committed)));
+            }
+        };
     }
-    for topic in &answer.topics {
-        for at in topic.partitions.iter().filter(|at| at.error_code == 0) {
-            add(
-                &topic.name.0,
-                at.partition_index,
-                at.committed_offset,
-                at.committed_leader_epoch,
-                at.metadata.as_ref(),
-            );
-        }
-    }
-    offsets
+    add!(answer.groups.iter().flat_map(|group| &group.topics));
+    add!(answer.topics.iter());
+    Ok(offsets)
 }

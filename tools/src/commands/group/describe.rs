@@ -7,6 +7,7 @@ use super::find;
 use super::members::{self, Assigned, Described};
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::escape::printable;
 use crate::failure::Failure;
 use crate::output::{Table, commas, count, or_dash};
 
@@ -34,14 +35,14 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn text_of(group: &Described) -> String {
     let mut text = format!(
         "group {}\n{}, {}, {}, coordinator {}\n",
-        group.group,
+        printable(&group.group),
         group.kind,
         group.state,
         count(group.members.len() as u64, "member"),
         group.coordinator
     );
     if let Some(assignor) = &group.assignor {
-        text.push_str(&format!("assignor {assignor}\n"));
+        text.push_str(&format!("assignor {}\n", printable(assignor)));
     }
     if let (Some(epoch), Some(assignment)) = (group.epoch, group.assignment_epoch) {
         text.push_str(&format!("epoch {epoch}, of the assignment {assignment}\n"));

@@ -4,11 +4,12 @@ use thalweg_client::coordinator::retry_while_moving;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ListGroupsRequest;
 
+use super::members;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::near::suggestion;
+use crate::near::{note_unknown, suggestion};
 
-/// What a broker that knows no types of groups has.
+/// The type of all groups on brokers that report none.
 const CLASSIC: &str = "Classic";
 
 /// A group as its coordinator lists it.
@@ -17,15 +18,14 @@ pub(crate) struct Listed {
     pub(crate) group: String,
     /// Kafka's word: Classic, Consumer, Share or Streams.
     pub(crate) kind: String,
-    /// `consumer` for groups of consumers, what a client made up for others; empty for simple ones that only commit.
+    /// The protocol type, such as `consumer`. Empty for a group that only commits.
     pub(crate) protocol: String,
-    /// `None` from brokers older than KIP-518.
     pub(crate) state: Option<String>,
     pub(crate) coordinator: i32,
 }
 
 impl Listed {
-    /// Where it is stands with the share coordinator.
+    /// The share coordinator has such a group's offsets.
     pub(crate) fn is_share(&self) -> bool {
         self.kind == "Share"
     }
@@ -51,6 +51,10 @@ pub(crate) fn all(cluster: &mut Cluster) -> Result<Vec<Listed>, Failure> {
             coordinator: broker,
         }));
     }
+    for listed in groups.iter_mut().filter(|listed| listed.state.is_none()) {
+        // Brokers before Kafka 2.6 list no states. A user may be allowed to list a group, but not to describe it.
+        listed.state = members::describe(cluster, listed).ok().map(|described| described.state);
+    }
     groups.sort_by(|a, b| a.group.cmp(&b.group));
     Ok(groups)
 }
@@ -60,14 +64,19 @@ pub(crate) fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Fa
     groups.iter().find(|listed| listed.group == name).ok_or_else(|| unknown(groups, name))
 }
 
-/// There is no such group; which ones are spelt nearly so?
+/// A mistyped name would otherwise go unnoticed.
+pub(crate) fn note_if_unknown(groups: &[Listed], name: &str, consequence: &str) {
+    note_unknown("group", name, groups.iter().map(|listed| listed.group.as_str()), consequence);
+}
+
+/// The error for a missing group, with similar names.
 pub(crate) fn unknown(groups: &[Listed], name: &str) -> Failure {
     let hint = suggestion(name, groups.iter().map(|listed| listed.group.as_str()))
         .unwrap_or_else(|| "`thalweg group list` shows all groups".to_owned());
     Failure::new(format!("there is no group `{name}`")).with_code(ErrorCode::GroupIdNotFound).hint(hint)
 }
 
-/// Brokers write the type of a group in capitals here and small letters there.
+/// Brokers differ in the case of a group's type.
 fn capitalized(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())

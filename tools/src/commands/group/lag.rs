@@ -1,17 +1,18 @@
 //! `thalweg group lag`
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_client::offsets::Moment;
+use thalweg_client::offsets::{Moment, TopicOffsets};
 use thalweg_protocol::error::ErrorCode;
 
 use super::committed::{self, Offsets};
 use super::find::{self, Listed};
 use super::members::{self, Described};
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, offset_or_warn};
+use crate::escape::printable;
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
 use crate::repeat::Repeat;
@@ -56,8 +57,8 @@ struct PartitionLag {
     host: Option<String>,
 }
 
-/// End offsets by topic; a topic that is gone has none.
-type Ends = BTreeMap<String, HashMap<i32, i64>>;
+/// End offsets by topic. A deleted topic has none.
+type Ends = BTreeMap<String, TopicOffsets>;
 
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
@@ -96,7 +97,7 @@ fn lag(cluster: &mut Cluster, listed: &Listed, topics: &[String], ends: &mut End
     Ok(GroupLag { group: listed.group.clone(), state: described.state, lag, partitions })
 }
 
-/// What was committed, and what is assigned and not committed yet.
+/// The partitions that have a committed offset or are assigned.
 fn shown(described: &Described, committed: &Offsets) -> BTreeSet<(String, i32)> {
     let assigned = described.members.iter().flat_map(|member| &member.assigned);
     let assigned = assigned.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.clone(), *index)));
@@ -107,18 +108,18 @@ fn end_offset(cluster: &mut Cluster, ends: &mut Ends, topic: &str, partition: i3
     if !ends.contains_key(topic) {
         let found = match cluster.topic(topic) {
             Ok(topic) => cluster.offsets(&topic, Moment::Latest { read_committed: false })?,
-            Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => HashMap::new(),
+            Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => TopicOffsets::default(),
             Err(failure) => return Err(failure),
         };
         ends.insert(topic.to_owned(), found);
     }
-    Ok(ends.get(topic).and_then(|ends| ends.get(&partition)).copied())
+    Ok(ends.get(topic).and_then(|ends| offset_or_warn(ends, topic, partition)))
 }
 
 fn row(described: &Described, committed: &Offsets, topic: String, partition: i32, end: Option<i64>) -> PartitionLag {
     let key = (topic, partition);
     let commit = committed.get(&key);
-    // Several members of a share group may read a partition: then it is none's.
+    // No member is shown if several members of a share group read the partition.
     let mut readers = described.members.iter().filter(|member| member.reads(&key.0, partition));
     let member = readers.next().filter(|_| readers.next().is_none());
     PartitionLag {
@@ -126,7 +127,7 @@ fn row(described: &Described, committed: &Offsets, topic: String, partition: i32
         committed_leader_epoch: commit.and_then(|commit| commit.leader_epoch),
         metadata: commit.and_then(|commit| commit.metadata.clone()),
         end_offset: end,
-        // A topic that was deleted and made again may end before what was committed of the old one.
+        // A recreated topic may end before the offset that was committed for its predecessor.
         lag: commit.and_then(|commit| commit.lag.or(end.map(|end| (end - commit.offset).max(0)))),
         member: member.map(|member| member.member.clone()),
         client_id: member.map(|member| member.client_id.clone()),
@@ -137,7 +138,7 @@ fn row(described: &Described, committed: &Offsets, topic: String, partition: i32
 }
 
 fn text_of(group: &GroupLag) -> String {
-    let mut text = format!("group {}: {}, lag {}\n", group.group, group.state, group.lag);
+    let mut text = format!("group {}: {}, lag {}\n", printable(&group.group), group.state, group.lag);
     if group.partitions.is_empty() {
         return text + "nothing committed\n";
     }

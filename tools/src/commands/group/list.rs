@@ -67,7 +67,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     })
 }
 
-/// Without a wish, everything is wanted. Kafka's tools compare states and types without regard to case, and so do we.
+/// An empty list matches everything. Case is ignored, as in Kafka's tools.
 fn among(wanted: &[String], found: &str) -> bool {
     wanted.is_empty() || wanted.iter().any(|word| word.eq_ignore_ascii_case(found))
 }

@@ -1,14 +1,15 @@
 //! A group's members and assignments, for every group protocol.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use serde::Serialize;
 use thalweg_client::coordinator::Key;
+use thalweg_client::group::decode_assignment;
 use thalweg_client::text;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
-    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
 };
-use thalweg_protocol::{Decodable, Message, StrBytes};
 
 use super::find::Listed;
 use crate::cluster::Cluster;
@@ -22,9 +23,9 @@ pub(crate) struct Described {
     pub(crate) kind: String,
     pub(crate) state: String,
     pub(crate) protocol: Option<String>,
-    /// Who shares out the partitions, as the group names it.
+    /// The name of the group's assignor.
     pub(crate) assignor: Option<String>,
-    /// Counts changes of the group; classic groups do not tell theirs.
+    /// The group epoch. Classic groups do not report one.
     pub(crate) epoch: Option<i32>,
     pub(crate) assignment_epoch: Option<i32>,
     pub(crate) coordinator: i32,
@@ -58,7 +59,7 @@ pub(crate) fn describe(cluster: &mut Cluster, listed: &Listed) -> Result<Describ
         "Classic" => classic(cluster, listed),
         "Consumer" => consumer(cluster, listed),
         "Share" => share(cluster, listed),
-        // What members of other types have are no partitions; what the group committed can be had all the same.
+        // Members of other types have no partition assignments, but the group may have offsets.
         _ => Ok(base(listed, &text(listed.state.as_deref().unwrap_or_default()))),
     }
 }
@@ -153,7 +154,7 @@ fn with_epochs(
     }
 }
 
-/// Asks a group's coordinator to describe it; `group_of` gives the group in the answer, and its error.
+/// Describes a group at its coordinator. `group_of` extracts the group and its error from the response.
 fn ask<C: thalweg_protocol::Request, G: Clone>(
     cluster: &mut Cluster,
     listed: &Listed,
@@ -190,23 +191,9 @@ fn assigned<'a>(topics: impl Iterator<Item = (&'a str, &'a Vec<i32>)>) -> Vec<As
     assigned
 }
 
-/// What a classic consumer was given, as the consumers wrote it themselves: the broker does not look into it. Bytes that
-/// are not an assignment are none.
+/// The members of a classic group write these bytes, and the broker does not check them. Damaged ones assign nothing.
 fn read_assignment(bytes: &Bytes) -> Vec<Assigned> {
-    let mut bytes = bytes.clone();
-    if bytes.len() < 2 {
-        return Vec::new();
-    }
-    // Consumers of the future only add to the end.
-    let version = bytes.get_i16().min(ConsumerProtocolAssignment::VERSIONS.max);
-    // The decoder makes room for what the first length claims, and no assignment has more topics than bytes.
-    let claimed = bytes.get(..4).and_then(|length| length.try_into().ok()).map_or(0, i32::from_be_bytes);
-    if usize::try_from(claimed).is_ok_and(|topics| topics > bytes.len()) {
-        return Vec::new();
-    }
-    let decoded = ConsumerProtocolAssignment::decode(&mut bytes, version).ok();
-    let topics = decoded.map(|decoded| decoded.assigned_partitions).unwrap_or_default();
-    assigned(topics.iter().map(|topic| (topic.topic.0.as_str(), &topic.partitions)))
+    assigned(decode_assignment(bytes).unwrap_or_default().iter().map(|(topic, indexes)| (topic.as_str(), indexes)))
 }
 
 #[cfg(test)]

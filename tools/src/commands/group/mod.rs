@@ -2,8 +2,9 @@
 
 mod committed;
 mod delete;
+mod delete_offsets;
 mod describe;
-mod find;
+pub(super) mod find;
 mod lag;
 mod list;
 mod members;
@@ -28,7 +29,11 @@ pub(crate) enum Command {
     /// Show consumer lag
     Lag(lag::Arguments),
     /// Reset the offsets of an inactive group
+    #[command(visible_alias = "seek")]
     ResetOffsets(reset::Arguments),
+    /// Delete a group's offsets for topics that it no longer reads
+    #[command(alias = "offset-delete")]
+    DeleteOffsets(delete_offsets::Arguments),
     /// Delete groups and their offsets
     #[command(visible_alias = "rm")]
     Delete(delete::Arguments),
@@ -40,6 +45,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Describe(arguments) => describe::run(global, &arguments),
         Command::Lag(arguments) => lag::run(global, arguments),
         Command::ResetOffsets(arguments) => reset::run(global, &arguments),
+        Command::DeleteOffsets(arguments) => delete_offsets::run(global, &arguments),
         Command::Delete(arguments) => delete::run(global, &arguments),
     }
 }

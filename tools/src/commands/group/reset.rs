@@ -1,11 +1,11 @@
 //! `thalweg group reset-offsets`
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_client::offsets::Moment;
+use thalweg_client::offsets::{Moment, TopicOffsets};
 use thalweg_protocol::error::ErrorCode;
 
 use super::committed::{self, Offsets};
@@ -81,7 +81,7 @@ pub(super) struct Change {
     pub(super) after: i64,
 }
 
-/// One group's reset: what is known of the group, and what of the partitions.
+/// One group's reset.
 struct Plan<'a> {
     cluster: &'a mut Cluster,
     arguments: &'a Arguments,
@@ -89,9 +89,6 @@ struct Plan<'a> {
     group: &'a str,
     committed: Offsets,
 }
-
-/// An offset for each partition of a topic.
-type ByPartition = HashMap<i32, i64>;
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let file = arguments.from_file.as_ref().map_or_else(|| Ok(Vec::new()), |path| read(path, &arguments.groups))?;
@@ -101,6 +98,9 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let is_share = |group: &str| all.iter().any(|listed| listed.group == group && listed.is_share());
     for group in &arguments.groups {
         check_idle(&all, group)?;
+        if !arguments.all_topics {
+            find::note_if_unknown(&all, group, "--execute creates it");
+        }
         let committed = committed::of(&mut cluster, group, is_share(group))?;
         let mut plan = Plan { cluster: &mut cluster, arguments, file: &file, group, committed };
         offsets.extend(plan.changes()?);
@@ -132,7 +132,7 @@ fn read(path: &std::path::Path, groups: &[String]) -> Result<Vec<Row>, Failure> 
     Ok(rows)
 }
 
-/// A group whose members run would go on from where they are and commit over it. One that does not exist has none.
+/// Running members would continue at their own positions, and overwrite the reset.
 fn check_idle(all: &[Listed], group: &str) -> Result<(), Failure> {
     let Some(listed) = all.iter().find(|listed| listed.group == group) else { return Ok(()) };
     match listed.state.as_deref() {
@@ -152,20 +152,20 @@ impl Plan<'_> {
             let ends = self.cluster.offsets(&found, Moment::Latest { read_committed: false })?;
             let times = match self.target() {
                 Some(Target::Time(when)) => {
-                    self.cluster.offsets(&found, Moment::Time { unix_ms: when, read_committed: false })?
+                    Some(self.cluster.offsets(&found, Moment::Time { unix_ms: when, read_committed: false })?)
                 }
-                _ => ByPartition::new(),
+                _ => None,
             };
             let wanted =
                 partitions.unwrap_or_else(|| found.partitions.iter().map(|partition| partition.index).collect());
             for partition in wanted {
-                changes.push(self.change(&topic, partition, [&starts, &ends, &times])?);
+                changes.push(self.change(&topic, partition, [&starts, &ends], times.as_ref())?);
             }
         }
         Ok(changes)
     }
 
-    /// What to move: topics, and which of their partitions unless all.
+    /// The partitions to reset, by topic. `None` stands for all.
     fn partitions(&mut self) -> Result<BTreeMap<String, Option<BTreeSet<i32>>>, Failure> {
         if !self.arguments.topics.is_empty() {
             return Ok(scope::merge(&self.arguments.topics));
@@ -192,7 +192,7 @@ impl Plan<'_> {
         self.file.iter().filter(|row| row.group.as_deref().is_none_or(|group| group == self.group))
     }
 
-    /// `None`: the file says it for each partition.
+    /// `None` if a file gives each partition's offset.
     fn target(&self) -> Option<Target> {
         let arguments = self.arguments;
         let flags = [
@@ -207,18 +207,28 @@ impl Plan<'_> {
             .or_else(|| arguments.by_duration.map(|ago| Target::Time(time::now_ms().saturating_sub(ago).max(0))))
     }
 
-    fn change(&self, topic: &str, partition: i32, known: [&ByPartition; 3]) -> Result<Change, Failure> {
-        let [starts, ends, times] = known;
-        let (Some(earliest), Some(latest)) = (starts.get(&partition), ends.get(&partition)) else {
-            return Err(Failure::new(format!(
-                "partition {partition} of topic `{topic}` does not exist or has no leader"
-            ))
-            .with_code(ErrorCode::UnknownTopicOrPartition)
-            .hint(format!("`thalweg topic describe {topic}` shows them")));
+    fn change(
+        &self,
+        topic: &str,
+        partition: i32,
+        [starts, ends]: [&TopicOffsets; 2],
+        times: Option<&TopicOffsets>,
+    ) -> Result<Change, Failure> {
+        let look_up = |offsets: &TopicOffsets| {
+            offsets.get(partition).map_err(|error| match error.code() {
+                Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable) => {
+                    Failure::new(format!("partition {partition} of topic `{topic}` does not exist or has no leader"))
+                        .with_code(ErrorCode::UnknownTopicOrPartition)
+                        .hint(format!("`thalweg topic describe {topic}` shows them"))
+                }
+                _ => Failure::from(error)
+                    .context(format_args!("cannot look up an offset in topic `{topic}`"))
+                    .also("nothing was changed"),
+            })
         };
+        let (earliest, latest, at_time) = (look_up(starts)?, look_up(ends)?, times.map(look_up).transpose()?);
         let before = self.committed.get(&(topic.to_owned(), partition)).map(|committed| committed.offset);
-        let known =
-            Known { earliest: *earliest, latest: *latest, committed: before, at_time: times.get(&partition).copied() };
+        let known = Known { earliest, latest, committed: before, at_time };
         let target = match self.target() {
             Some(target) => target,
             None => Target::Offset(self.as_in_file(topic, partition)?),

@@ -52,7 +52,7 @@ fn request(group: &str, changes: &[&Change]) -> OffsetCommitRequest {
         .with_topics(topics.collect())
 }
 
-/// The first error. What concerns the group as a whole stands at every partition.
+/// The first error. An error of the whole group is repeated for every partition.
 fn code_of(answer: &OffsetCommitResponse) -> i16 {
     let codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
     codes.into_iter().find(|code| *code != ErrorCode::None.code()).unwrap_or(0)
@@ -63,7 +63,7 @@ fn check(group: &str, answer: &OffsetCommitResponse) -> Result<(), Failure> {
         for partition in &topic.partitions {
             match ErrorCode::from_code(partition.error_code) {
                 Some(ErrorCode::None) => {}
-                // That is what the coordinator calls a nobody in a group that has members.
+                // The coordinator's error for a commit without a member id, in a group that has members.
                 Some(code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                     return Err(Failure::new(format!("group `{group}` has members again: {}", code.name()))
                         .with_code(code)

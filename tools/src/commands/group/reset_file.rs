@@ -11,7 +11,7 @@ pub(crate) struct Row {
     pub(crate) offset: i64,
 }
 
-/// Every line of a file; empty lines count for nothing.
+/// The rows of a file. Empty lines are skipped.
 pub(crate) fn parse(text: &str) -> Result<Vec<Row>, String> {
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     lines.map(|(at, line)| row(line).ok_or_else(|| wrong(at + 1, line))).collect()
@@ -25,12 +25,12 @@ fn row(line: &str) -> Option<Row> {
     let mut fields = fields(line)?;
     let offset = fields.pop()?.trim().parse().ok().filter(|offset| *offset >= 0)?;
     let partition = fields.pop()?.trim().parse().ok().filter(|partition| *partition >= 0)?;
-    let topic = fields.pop().filter(|topic| !topic.is_empty())?;
-    let group = fields.pop();
+    let topic = fields.pop().map(without_guard).filter(|topic| !topic.is_empty())?;
+    let group = fields.pop().map(without_guard);
     fields.is_empty().then_some(Row { group, topic, partition, offset })
 }
 
-/// The fields of a line; quotes, doubled within, hold what has commas.
+/// The fields of a line. A field with a separator is quoted, and quotes inside it are doubled.
 fn fields(line: &str) -> Option<Vec<String>> {
     let mut fields = vec![String::new()];
     let mut quoted = false;
@@ -58,8 +58,20 @@ pub(crate) fn render(rows: &[Row]) -> String {
     lines.collect()
 }
 
+/// A spreadsheet would run a cell that begins with one of these. An apostrophe before it makes the cell text.
+const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
+
+fn is_formula(field: &str) -> bool {
+    field.trim_start_matches('\'').starts_with(FORMULA_STARTS)
+}
+
 fn quote(field: &str) -> String {
-    if field.contains([',', '"', ' ']) { format!("\"{}\"", field.replace('"', "\"\"")) } else { field.to_owned() }
+    let field = format!("{}{field}", if is_formula(field) { "'" } else { "" });
+    if field.contains([',', ';', '"', ' ', '\t']) { format!("\"{}\"", field.replace('"', "\"\"")) } else { field }
+}
+
+fn without_guard(field: String) -> String {
+    field.strip_prefix('\'').filter(|rest| is_formula(rest)).map(str::to_owned).unwrap_or(field)
 }
 
 #[cfg(test)]
@@ -79,6 +91,13 @@ mod tests {
         assert_eq!(parse(text).unwrap(), rows);
         assert_eq!(parse("\n \"a\",0,5 \n").map_err(|_| ()), Err(()));
         assert_eq!(parse("\n\"a\",0,5\n").unwrap(), [row(None, "a", 0, 5)]);
+    }
+
+    #[test]
+    fn a_name_is_no_formula() {
+        let rows = [row(Some("=1+1"), "-a", 0, 5), row(Some("'@x"), "b", 0, 5), row(Some("'y"), "b", 0, 5)];
+        assert_eq!(render(&rows), "'=1+1,'-a,0,5\n''@x,b,0,5\n'y,b,0,5\n");
+        assert_eq!(parse(&render(&rows)).unwrap(), rows);
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-/// Where offsets shall go.
+/// The target of a reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
     Earliest,
     Latest,
-    /// Where they are; at the end where there are none.
+    /// The committed offset, or the end if there is none.
     Current,
     Offset(i64),
     Shift(i64),
@@ -15,7 +15,7 @@ pub(crate) enum Target {
     Time(i64),
 }
 
-/// What is known of a partition.
+/// A partition's current offsets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Known {
     pub(crate) earliest: i64,
@@ -29,11 +29,11 @@ pub(crate) struct Known {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Moved {
     pub(crate) offset: i64,
-    /// What was asked for, where the partition has no such offset and the nearest is taken.
+    /// The requested offset, if it was out of range and the nearest one was taken.
     pub(crate) wanted: Option<i64>,
 }
 
-/// There is nothing to shift.
+/// A shift needs a committed offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NothingCommitted;
 

@@ -49,7 +49,7 @@ pub(super) fn fetch(cluster: &mut Cluster, group: &str) -> Result<Offsets, Failu
     Ok(offsets)
 }
 
-/// Has one group go on elsewhere.
+/// Sets a share group's start offsets.
 pub(super) fn alter(cluster: &mut Cluster, group: &str, changes: &[&Change]) -> Result<(), Failure> {
     let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
     for change in changes {

@@ -51,7 +51,7 @@ struct HeaderLine {
     value: Option<String>,
 }
 
-/// What is wrong with a batch, if anything: its checksum, its compression, every record's structure.
+/// Checks a batch's checksum, its compression and the structure of every record.
 pub(super) fn check(batch: &Batch) -> Result<(), RecordError> {
     let view = BatchView { header: batch.header, bytes: &batch.bytes };
     view.check_crc()?;

@@ -12,7 +12,9 @@ use super::index;
 use super::segment::{Next, Reader};
 use super::wal;
 use crate::cli::Global;
+use crate::escape::{printable, printable_lines};
 use crate::failure::Failure;
+use crate::output::json_line;
 
 /// Reads segments (.log), their indexes (.index, .timeindex, .txnindex), the write-ahead log (.wal) and its checkpoint.
 /// With --json, prints one line of JSON per batch or entry.
@@ -75,15 +77,14 @@ impl Out {
         if self.json {
             return Ok(());
         }
-        self.line(&format!("{} ({}, {} B)", file.path.display(), file.kind.name(), file.size_bytes))
+        self.line(&printable(&format!("{} ({}, {} B)", file.path.display(), file.kind.name(), file.size_bytes)))
     }
 
     fn item<T: Serialize>(&mut self, file: &DataFile, item: T, text: impl FnOnce(&T) -> String) -> Result<(), Failure> {
         if !self.json {
-            return self.line(&text(&item));
+            return self.line(&printable_lines(&text(&item)));
         }
-        let line = serde_json::to_string(&Line { file: &file.path, item });
-        self.line(&line.map_err(|error| Failure::new(format!("cannot write JSON: {error}")))?)
+        self.line(&json_line(&Line { file: &file.path, item })?)
     }
 
     fn line(&mut self, text: &str) -> Result<(), Failure> {
@@ -91,7 +92,7 @@ impl Out {
     }
 }
 
-/// Shows a segment; gives how many damaged batches it met.
+/// Prints a segment, and returns the number of damaged batches.
 fn segment(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usize, Failure> {
     let mut reader = Reader::open(file)?;
     let (mut shown, mut damaged) = (0, 0);
@@ -130,7 +131,7 @@ fn entries(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usiz
     Ok(0)
 }
 
-/// Shows a file of the write-ahead log; gives how many damaged places it met.
+/// Prints a file of the write-ahead log, and returns the number of damaged places.
 fn write_ahead(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usize, Failure> {
     let (mut shown, mut damaged, mut result) = (0, 0, Ok(()));
     wal::read(file, &mut |finding| {

@@ -55,7 +55,7 @@ pub(super) struct DataFile {
     /// From the file's name: a partition's files are named after their first offset, the write-ahead log's are numbered.
     pub(super) base_offset: i64,
     pub(super) size_bytes: u64,
-    /// No newer file of the kind is in the directory: only here may writing have been interrupted.
+    /// It is the newest file of its kind in the directory. Only that one can end in an interrupted write.
     pub(super) newest: bool,
 }
 
@@ -95,7 +95,7 @@ fn collect(path: &Path, depth: usize, found: &mut Vec<DataFile>) -> io::Result<(
     let mut entries: Vec<PathBuf> = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?;
     entries.sort();
     for entry in entries {
-        // Of a broker that runs, files may vanish between listing and reading.
+        // A running broker may delete files after they were listed.
         match collect(&entry, depth - 1, found) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             result => result?,

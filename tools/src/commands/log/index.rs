@@ -9,7 +9,7 @@ use thalweg_protocol::records::BatchHeader;
 use super::files::{DataFile, Kind, unreadable};
 use crate::failure::Failure;
 
-/// Kafka's brokers reserve `segment.index.bytes`, 10 MiB, and cut the rest later; ours never write more.
+/// Kafka preallocates `segment.index.bytes`, 10 MiB by default. Thalweg's indexes are no larger.
 const INDEX_SIZE_MAX_BYTES: u64 = 1 << 30;
 const OFFSET_ENTRY_LEN: usize = 8;
 const TIME_ENTRY_LEN: usize = 12;
@@ -18,12 +18,12 @@ const TRANSACTION_ENTRY_LEN: usize = 34;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub(super) enum Entry {
-    /// The batch that begins at `position` ends at or behind `offset`.
+    /// The batch at `position` ends at or after `offset`.
     Offset { offset: i64, position: u32 },
     /// Up to `offset`, no record is newer than `timestamp`.
     Time { timestamp: i64, offset: i64 },
-    /// The producer's transaction from `first_offset` on was aborted by the marker at `last_offset`; readers of committed
-    /// records stopped at `last_stable_offset` then.
+    /// The marker at `last_offset` aborted the producer's transaction from `first_offset`. `last_stable_offset` is the
+    /// value at that time.
     Aborted { version: i16, producer_id: i64, first_offset: i64, last_offset: i64, last_stable_offset: i64 },
 }
 
@@ -58,7 +58,7 @@ pub(super) fn read(file: &DataFile) -> Result<Vec<Entry>, Failure> {
     Ok(entries(&bytes, file))
 }
 
-/// Unwritten entries at the end are zeros; there is no zero entry behind the first.
+/// Unwritten entries at the end are zeros. Only the first entry can validly be zero.
 fn entries(bytes: &[u8], file: &DataFile) -> Vec<Entry> {
     let length = match file.kind {
         Kind::TimeIndex => TIME_ENTRY_LEN,
@@ -101,7 +101,7 @@ fn parse_aborted(entry: &[u8]) -> Option<Entry> {
     })
 }
 
-/// What is wrong with an index taken alone: its entries must rise.
+/// Checks that the index's entries increase.
 pub(super) fn problem(entries: &[Entry]) -> Option<String> {
     entries.windows(2).enumerate().find_map(|(number, pair)| match pair {
         [before, after] if after.order() <= before.order() => Some(format!("entry {} is out of order", number + 1)),
@@ -109,8 +109,8 @@ pub(super) fn problem(entries: &[Entry]) -> Option<String> {
     })
 }
 
-/// The first entry that points to no batch of its offset. What the segment does not hold yet is passed over, as is a
-/// segment that is not there: an index may be looked at alone.
+/// The first entry that does not point to a batch with its offset. Entries beyond the segment's end are skipped, and so
+/// is an index without its segment.
 pub(super) fn problem_in_segment(file: &DataFile, entries: &[Entry]) -> Option<String> {
     let segment = fs::File::open(file.path.with_extension("log")).ok()?;
     entries.iter().enumerate().find_map(|(number, entry)| {

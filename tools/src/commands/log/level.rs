@@ -94,7 +94,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn ask(global: &Global, target: &Target, request: &DiagnosticsRequest) -> Result<Vec<Logger>, Failure> {
     match diagnostics::ask(&mut target.connect(global)?, request.clone())? {
         DiagnosticsReply::Loggers(loggers) => Ok(loggers),
-        DiagnosticsReply::Files(_) => Err(diagnostics::unexpected_response()),
+        _ => Err(diagnostics::unexpected_response()),
     }
 }
 

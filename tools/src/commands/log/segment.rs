@@ -21,7 +21,7 @@ pub(super) struct Reader {
     written_bytes: u64,
 }
 
-/// One whole batch, with where it lies.
+/// A whole batch and its position.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) position: u64,
@@ -43,7 +43,7 @@ pub(super) enum Next {
     Zeros {
         bytes: u64,
     },
-    /// What stands here is no batch; where another begins cannot be known.
+    /// The bytes are no batch, so the start of the next one is unknown.
     Damaged(RecordError),
 }
 

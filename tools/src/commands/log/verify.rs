@@ -34,7 +34,7 @@ struct Report {
     wal_records: u64,
     size_bytes: u64,
     problems: Vec<Problem>,
-    /// Nothing wrong, but worth knowing.
+    /// Findings that are no damage.
     notes: Vec<Problem>,
 }
 
@@ -146,7 +146,7 @@ fn verify_checkpoint(file: &DataFile, report: &mut Report) {
     }
 }
 
-/// Records may go from one file into the next, so a write-ahead log is read by its directory.
+/// A record can span two files, so a write-ahead log is verified by directory.
 fn verify_write_ahead(files: &[DataFile], report: &mut Report) -> Result<(), Failure> {
     let logs: BTreeSet<&Path> = files
         .iter()

@@ -16,7 +16,7 @@ fn unreadable(error: &StorageError) -> Failure {
     Failure::new(error.to_string())
 }
 
-/// Hands over what one file holds.
+/// Calls `found` for each item in one file.
 pub(super) fn read(file: &DataFile, found: &mut dyn FnMut(Finding)) -> Result<(), Failure> {
     let name = WalFileName { number: u64::try_from(file.base_offset).unwrap_or(0), path: file.path.clone() };
     inspect_file(&name, found).map_err(|error| unreadable(&error))
@@ -108,17 +108,17 @@ fn describe(record: &WalRecord) -> String {
 
 type Place = (PathBuf, u64, String);
 
-/// What a whole write-ahead log looks like.
+/// The result of verifying a write-ahead log.
 #[derive(Default)]
 pub(super) struct Verified {
     pub(super) records: u64,
     pub(super) problems: Vec<Place>,
     pub(super) notes: Vec<Place>,
-    /// Number, and the highest block known durable when it was written, with its place.
+    /// Each block's number, the highest durable block when it was written, its file and its position.
     blocks: Vec<(u64, u64, PathBuf, u64)>,
 }
 
-/// Reads a write-ahead log as recovery would: a block that a later one knows durable must be there.
+/// Reads a write-ahead log as recovery does. A block must exist if a later one records it as durable.
 pub(super) fn verify(dir: &Path) -> Result<Verified, Failure> {
     let mut verified = Verified::default();
     inspect(dir, &mut |file, finding| verified.add(&file.path, finding)).map_err(|error| unreadable(&error))?;
@@ -170,7 +170,7 @@ pub(super) struct CheckpointLine {
 }
 
 impl CheckpointLine {
-    /// What a checkpoint says, and whether it is damaged.
+    /// A checkpoint's summary, and whether it is damaged.
     pub(super) fn of(file: &DataFile) -> (Self, bool) {
         match inspect_checkpoint(&file.path) {
             Ok(head) => {

@@ -1,7 +1,7 @@
 //! `thalweg node decommission`
 //!
-//! Says that the node is to leave, waits until the cluster has moved all its replicas elsewhere, and then gives its vote on the
-//! cluster's metadata to another one. It may be interrupted and run again: what was asked for goes on in the cluster.
+//! Marks the node as decommissioning, waits until its replicas have moved, and hands its controller vote to another
+//! node. The cluster continues after an interruption, and the command can be run again.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,10 +18,10 @@ use crate::failure::Failure;
 use crate::output::commas;
 use crate::progress;
 
-/// How often it is looked how far it is.
+/// The time between two checks of the progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Elections take less: what has no leader for so long gets none by itself.
+/// A partition that is leaderless for this long has lost its majority. Elections take less.
 const STUCK_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
@@ -42,11 +42,11 @@ pub(crate) struct Arguments {
 #[derive(Serialize)]
 struct Decommissioned {
     node: i32,
-    /// Where its replicas go, as far as that can be said now.
+    /// The moves that can be planned now.
     moved: Vec<PlannedMove>,
     /// Replicas that the node still has.
     left: usize,
-    /// Who votes on the cluster's metadata in its place from now on.
+    /// The node that replaces it as a controller voter.
     successor: Option<i32>,
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&Decommissioned { node, moved, left, successor }, |done| text_of(done, arguments))
 }
 
-/// What would leave the node; refused where too few others would stay.
+/// The moves that would empty the node. Fails if too few nodes would remain.
 fn plan(cluster: &mut Cluster, node: i32) -> Result<Vec<PlannedMove>, Failure> {
     let planned = cluster.admin(&AdminRequest::Plan { without: Some(node) }).map_err(|failure| {
         if failure.code() == Some(ErrorCode::InvalidReplicationFactor) {
@@ -90,7 +90,7 @@ fn hosted(cluster: &mut Cluster, node: i32) -> Result<usize, Failure> {
     Ok(left_on(cluster, node)?.0)
 }
 
-/// How many replicas the node has, and the partitions among them that nobody leads: nothing about those can change.
+/// The node's number of replicas, and those of its partitions that are leaderless and so cannot move.
 fn left_on(cluster: &mut Cluster, node: i32) -> Result<(usize, Vec<String>), Failure> {
     let (mut count, mut stuck) = (0, Vec::new());
     for topic in cluster.topics()? {
@@ -102,7 +102,7 @@ fn left_on(cluster: &mut Cluster, node: i32) -> Result<(usize, Vec<String>), Fai
     Ok((count, stuck))
 }
 
-/// Until the node has nothing, or nothing that can move.
+/// Waits until the node has no replica that can move.
 fn wait(cluster: &mut Cluster, node: i32) -> Result<usize, Failure> {
     let mut moved = Instant::now();
     loop {

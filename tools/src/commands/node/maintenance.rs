@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::count;
 
-/// How often it is looked what the node still leads.
+/// The time between two checks of the node's leaders.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
@@ -34,14 +34,14 @@ struct Standing {
     state: NodeState,
     /// Partitions that it leads.
     leads: usize,
-    /// Those of them that nobody else could lead now.
+    /// The number of those that no other node can lead now.
     alone: usize,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let id = arguments.id;
-    // Refuses what is no node before anything is asked for.
+    // An unknown node fails here, before any change.
     let before = cluster.state_of(id)?;
     let wanted =
         arguments.switch.map(|switch| if switch == Switch::On { NodeState::Maintenance } else { NodeState::Active });

@@ -1,6 +1,6 @@
 //! `thalweg node voter`: adds and removes controller voters (KIP-853).
 //!
-//! One change at a time, each refused unless most of those that vote behind it are up.
+//! Voters change one at a time. A change is refused unless a majority of the resulting voters is up.
 
 use clap::Args;
 use serde::Serialize;
@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
 struct Standing {
     node: i32,
     votes: bool,
-    /// All that do.
+    /// All voters.
     voters: Vec<i32>,
 }
 
@@ -46,8 +46,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&Standing { node, votes: voters.contains(&node), voters }, text_of)
 }
 
-/// Takes the vote of a node that leaves, and says which one has it from then on. An even number of voters bears no more failures than
-/// one less: where it is even already, as after a run that was interrupted here, nobody gets it.
+/// Removes a leaving node's vote, and returns its successor. There is none if the number of voters is even, as after an
+/// interrupted run: an even number tolerates no more failures than one less.
 pub(super) fn hand_over(cluster: &mut Cluster, node: i32) -> Result<Option<i32>, Failure> {
     let quorum = quorum(cluster)?;
     let Some(leaving) = voter(&quorum, node) else { return Ok(None) };
@@ -59,7 +59,7 @@ pub(super) fn hand_over(cluster: &mut Cluster, node: i32) -> Result<Option<i32>,
     Ok(successor.map(|successor| successor.replica_id.0))
 }
 
-/// One that is up and is to stay, best in a rack from which nobody votes.
+/// A running, active node, preferably in a rack without a voter.
 fn successor<'a>(
     cluster: &mut Cluster,
     quorum: &'a PartitionData,

@@ -2,53 +2,84 @@
 
 use std::io::{BufRead, Cursor, Read};
 
-use csv::{ByteRecord, ReaderBuilder};
-
 use super::Arguments;
 use super::input::{Numbered, unreadable};
 use super::record::Record;
+use super::rows::{Cells, Dialect, Rows};
 use crate::failure::Failure;
 
-/// Appended to the input. The parser accepts a quote that is never closed, and this then ends up inside a cell.
-const END: &[u8] = b"\n\0";
+/// In order of preference. Cells and headings often have commas without quotes, and rarely the other two.
+const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
+/// The part of a file whose rows decide the delimiter.
+const SAMPLE_BYTES: u64 = 4 << 20;
 
+/// A pipe's delimiter is judged by the rows that have arrived with the first one.
 pub(super) fn records(
     mut text: impl BufRead,
+    is_file: bool,
     arguments: &Arguments,
 ) -> Result<impl Iterator<Item = Numbered>, Failure> {
-    let mut first = Vec::new();
-    text.read_until(b'\n', &mut first).map_err(unreadable)?;
-    // Excel's way to name the delimiter.
-    let named = first.trim_ascii_end().strip_prefix(b"sep=").and_then(|rest| <[u8; 1]>::try_from(rest).ok());
-    let delimiter = arguments.delimiter.or(named.map(|[byte]| byte)).unwrap_or_else(|| guess_delimiter(&first));
-    if named.is_some() {
-        first.clear();
+    let mut sample = Vec::new();
+    for _ in 0..=arguments.skip_lines {
+        sample.clear();
+        if text.read_until(b'\n', &mut sample).map_err(unreadable)? == 0 {
+            break;
+        }
     }
-    let mut reader = ReaderBuilder::new();
-    let reader = reader.delimiter(delimiter).has_headers(false).flexible(true);
-    let rows = reader.from_reader(Cursor::new(first).chain(text).chain(END)).into_byte_records();
-    let rows = (1..).zip(rows.map(|row| cells(&row.map_err(|error| unreadable(error.into()))?)));
-    let mut rows = rows.filter(|(_, row)| !row.as_ref().is_ok_and(|cells| cells.iter().all(String::is_empty)));
+    // Excel's way to name the delimiter.
+    let named = sample.trim_ascii_end().strip_prefix(b"sep=").and_then(|rest| <[u8; 1]>::try_from(rest).ok());
+    if named.is_some() {
+        sample.clear();
+    }
+    let more_bytes = if is_file { SAMPLE_BYTES } else { text.fill_buf().map_err(unreadable)?.len() as u64 };
+    if text.by_ref().take(more_bytes).read_to_end(&mut sample).map_err(unreadable)? > 0 && !sample.ends_with(b"\n") {
+        text.read_until(b'\n', &mut sample).map_err(unreadable)?;
+    }
+    let delimiter = arguments.delimiter.or(named.map(|[byte]| byte)).unwrap_or_else(|| guess_delimiter(&sample));
+    let dialect = Dialect { delimiter, skips_spaces: has_spaces_after(delimiter, &sample) };
+    let skipped_lines = arguments.skip_lines as u64 + u64::from(named.is_some());
+    check_no_title(&sample, dialect, skipped_lines)?;
+    let rows = Rows::new(Cursor::new(sample).chain(text), dialect, skipped_lines);
+    let mut rows = rows.map(|(number, row)| (number, row.and_then(cells)));
     let headings = rows.next().map_or(Ok(Vec::new()), |(_, row)| row).and_then(check_headings);
     let headings = headings.map_err(|failure| failure.context("the headings"))?;
     Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&headings, cells, arguments)))))
 }
 
-/// The most frequent candidate outside quotes. A tie goes to the comma.
-fn guess_delimiter(line: &[u8]) -> u8 {
-    let unquoted = || line.split(|byte| *byte == b'"').step_by(2).flatten();
-    let count = |candidate: &u8| unquoted().filter(|byte| *byte == candidate).count();
-    [b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',')
+/// The candidate that splits the most rows into as many cells as the first row that it splits at all.
+fn guess_delimiter(sample: &[u8]) -> u8 {
+    let even_rows = |delimiter: &u8| {
+        let rows = Rows::new(sample, Dialect { delimiter: *delimiter, skips_spaces: false }, 0);
+        let widths: Vec<usize> = rows.map_while(|(_, row)| Some(row.ok()?.len())).collect();
+        let columns = widths.iter().find(|width| **width > 1);
+        (widths.first() == columns && columns.is_some(), widths.iter().filter(|width| Some(*width) == columns).count())
+    };
+    let best = DELIMITERS.into_iter().rev().max_by_key(|it| (even_rows(it).1, even_rows(it).0));
+    // A single column stays whole whatever its cells contain, unless they have commas.
+    best.filter(|best| even_rows(best).0 || even_rows(best).1 > 1).unwrap_or(b',')
 }
 
-fn cells(row: &ByteRecord) -> Result<Vec<String>, Failure> {
-    if row.as_slice() == b"\0" {
-        return Ok(Vec::new());
-    }
-    if row.as_slice().ends_with(END) {
-        return Err(Failure::new("a quote is never closed").hint("a quote inside a cell is written twice: \"\""));
-    }
-    let cells = row.iter().map(|cell| String::from_utf8(cell.to_vec())).collect::<Result<_, _>>();
+/// Whether a space follows each delimiter in the headings.
+fn has_spaces_after(delimiter: u8, sample: &[u8]) -> bool {
+    let first = sample.split(|byte| *byte == b'\n').find(|line| !line.trim_ascii().is_empty()).unwrap_or_default();
+    let unquoted = first.split(|byte| *byte == b'"').step_by(2);
+    let mut after = unquoted.flat_map(|part| part.split(|byte| *byte == delimiter).skip(1)).peekable();
+    after.peek().is_some() && after.all(|cell| cell.starts_with(b" "))
+}
+
+/// A title has one filled cell, above a row with several.
+fn check_no_title(sample: &[u8], dialect: Dialect, skipped_lines: u64) -> Result<(), Failure> {
+    let filled = |cells: Cells| cells.iter().filter(|cell| !cell.is_empty()).count();
+    let mut rows = Rows::new(sample, dialect, skipped_lines).map_while(|(line, row)| Some((line, filled(row.ok()?))));
+    let first = rows.next().filter(|(_, filled)| *filled == 1);
+    let Some((line, _)) = first.and_then(|_| rows.take(5).find(|(_, filled)| *filled > 1)) else { return Ok(()) };
+    Err(Failure::new(format!("the first row looks like a title: it has one cell, and line {line} has several")).hint(
+        format!("--skip-lines {} takes that line for the headings; a cell with the delimiter needs quotes", line - 1),
+    ))
+}
+
+fn cells(row: Cells) -> Result<Vec<String>, Failure> {
+    let cells = row.into_iter().map(String::from_utf8).collect::<Result<_, _>>();
     cells.map_err(|_| {
         Failure::new("the text is neither UTF-8 nor UTF-16")
             .hint("save it as \"CSV UTF-8\", or convert it: iconv -f WINDOWS-1252 -t UTF-8 FILE")

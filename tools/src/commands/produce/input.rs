@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::record::Record;
+use super::text::Content;
 use super::{Arguments, csv, json, lines, text};
 use crate::failure::Failure;
 use crate::files;
@@ -96,9 +97,14 @@ impl<'a> Input<'a> {
             input.read_to_end(&mut bytes).map_err(unreadable)?;
             return Ok(Box::new(std::iter::once((1, Record::from_text(bytes, arguments)))));
         }
-        let text = if arguments.raw { text::buffered(input) } else { text::decode(input).map_err(unreadable)? };
+        let is_structured = arguments.csv || arguments.json_lines || arguments.json_values;
+        let text = match (arguments.raw, is_structured || arguments.named_file().is_some()) {
+            (true, _) => text::buffered(input),
+            (false, true) => text::decode(input, Content::Text).map_err(unreadable)?,
+            (false, false) => text::decode(input, Content::AnyBytes).map_err(unreadable)?,
+        };
         Ok(if arguments.csv {
-            Box::new(csv::records(text, arguments)?)
+            Box::new(csv::records(text, self.is_repeatable(), arguments)?)
         } else if arguments.json_lines || arguments.json_values {
             Box::new(json::records(text, arguments))
         } else {

@@ -6,6 +6,7 @@ mod input;
 mod json;
 mod lines;
 mod record;
+mod rows;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -64,6 +65,9 @@ pub(crate) struct Arguments {
     /// With --csv: the character between cells, if not a comma, a semicolon or a tab
     #[arg(long, value_name = "CHARACTER", requires = "csv", value_parser = delimiter)]
     delimiter: Option<u8>,
+    /// With --csv: leave out the first N lines, such as a title above the headings
+    #[arg(long, value_name = "N", requires = "csv", default_value_t = 0)]
+    skip_lines: usize,
     /// With --csv or --json-values: the column or field that is the key
     #[arg(long, value_name = "NAME", requires = "objects", conflicts_with = "key")]
     key_field: Option<String>,

@@ -1,8 +1,11 @@
 //! One record, with the parts that the command line adds.
 
+use std::sync::Once;
+
 use super::Arguments;
 use crate::encoding::Encoding;
 use crate::failure::Failure;
+use crate::progress;
 
 pub(super) type Header = (Vec<u8>, Option<Vec<u8>>);
 
@@ -54,6 +57,14 @@ impl Record {
                 Failure::new(format!("there is no field `{wanted}`")).hint(format!("it has: {}", names.join(", ")))
             })?,
         };
+        if let Some(field) = arguments.key_field.as_ref().filter(|_| key.as_ref().is_some_and(Vec::is_empty)) {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                progress::note(format!(
+                    "warning: `{field}` is empty in some records; compaction keeps only one of them"
+                ));
+            });
+        }
         Ok(Self::new(key, Some(json.into_bytes()), arguments))
     }
 

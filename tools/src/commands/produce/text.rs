@@ -2,8 +2,14 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::sync::Once;
 
 use thalweg_protocol::java_text::Utf16;
+
+use crate::progress;
+
+/// Stdin is read twice if it is a file.
+static WARNING: Once = Once::new();
 
 const BUFFER_SIZE_BYTES: usize = 64 << 10;
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -21,23 +27,46 @@ pub(super) fn buffered<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     Box::new(BufReader::with_capacity(BUFFER_SIZE_BYTES, input))
 }
 
-/// Fails with [`io::ErrorKind::InvalidData`], here or in a later read, if the input is no text.
-pub(super) fn decode<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Text,
+    /// Lines on stdin, which scripts fill with binary values too.
+    AnyBytes,
+}
+
+/// Fails with [`io::ErrorKind::InvalidData`], here or in a later read, if text is expected and the input is none.
+pub(super) fn decode<'a>(mut input: impl Read + 'a, content: Content) -> io::Result<Box<dyn BufRead + 'a>> {
     let mut head = read_head(&mut input)?;
     if head.is_empty() {
         // A terminal would wait for a second Ctrl-D.
         return Ok(Box::new(io::empty()));
     }
-    if let Some((_, reason)) = REFUSED.iter().find(|(start, _)| head.starts_with(start)) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, *reason));
+    match REFUSED.iter().find(|(start, _)| head.starts_with(start)) {
+        Some((_, reason)) if content == Content::Text => {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, *reason));
+        }
+        Some((_, reason)) => {
+            WARNING.call_once(|| progress::note(format!("warning: stdin is sent as it is, but {reason}")))
+        }
+        None => {}
     }
-    let Some((order, mark_bytes)) = Utf16::detect(&head) else {
+    let utf16 = Utf16::detect(&head).filter(|(order, mark_bytes)| {
+        content == Content::Text || *mark_bytes > 0 && is_line_of_text(&order.units(&head))
+    });
+    let Some((order, mark_bytes)) = utf16 else {
         head.drain(..if head.starts_with(UTF_8_MARK) { UTF_8_MARK.len() } else { 0 });
         return Ok(buffered(Cursor::new(head).chain(input)));
     };
     head.drain(..mark_bytes);
     let input = buffered(Cursor::new(head).chain(input));
     Ok(buffered(Utf16Reader { input, order, undecoded: Vec::new(), decoded: VecDeque::new() }))
+}
+
+/// Whether the units are a whole line or begin with ASCII, and have no control characters.
+fn is_line_of_text(units: &[u16]) -> bool {
+    let is_control = |unit: &u16| *unit < 0x20 && !matches!(unit, 0x09 | 0x0a | 0x0d);
+    let begins_with_ascii = units.get(1..4).is_some_and(|first| first.iter().all(|unit| *unit < 0x7f));
+    (units.contains(&0x0a) || begins_with_ascii) && !units.iter().any(is_control)
 }
 
 /// Reads enough to tell the encoding, but never waits after a whole line.
@@ -96,7 +125,7 @@ mod tests {
     }
 
     fn text_of(bytes: &[u8]) -> Result<String, String> {
-        decode(Drip(bytes)).and_then(io::read_to_string).map_err(|error| error.to_string())
+        decode(Drip(bytes), Content::Text).and_then(io::read_to_string).map_err(|error| error.to_string())
     }
 
     #[test]

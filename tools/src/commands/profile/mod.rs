@@ -1,6 +1,7 @@
 //! `thalweg profile …`
 
 mod create;
+mod show;
 
 use std::path::PathBuf;
 
@@ -20,6 +21,12 @@ pub(crate) enum Command {
     /// List profiles; `*` marks the one in use
     #[command(visible_alias = "ls")]
     List,
+    /// Show a profile's properties, without its secrets
+    Show {
+        /// Default: the profile in use
+        #[arg(value_parser = parse_name)]
+        name: Option<String>,
+    },
     /// Choose the profile for commands without -b, --command-config and --profile
     Use {
         #[arg(value_parser = parse_name, required_unless_present = "none")]
@@ -55,6 +62,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
     let said = match command {
         Command::Create(arguments) => create::run(global, &profiles, &arguments)?,
         Command::List => return global.output().emit(&list(&profiles), text_of),
+        Command::Show { name } => return show::run(global, &profiles, name),
         Command::Use { name, .. } => {
             name.iter().try_for_each(|name| profiles.check_exists(name))?;
             profiles.set_current(name.as_deref())?;

@@ -1,6 +1,7 @@
 //! `thalweg reassign …`
 
 pub(super) mod moves;
+mod pinned;
 mod plan;
 mod planner;
 mod throttle;
@@ -70,6 +71,14 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "rate")]
         off: bool,
     },
+    /// List the partitions that were placed by hand, and that the balancer leaves alone
+    Pinned,
+    /// Return partitions that were placed by hand to the balancer
+    Release {
+        /// Only this topic, or these partitions of it; may be repeated
+        #[arg(long = "topic", value_name = "TOPIC[:0,1]", value_parser = scope::parse)]
+        topics: Vec<Scope>,
+    },
     /// Stop moves, and return their partitions to the old replicas
     Cancel {
         /// Only this topic, or these partitions of it; may be repeated
@@ -121,6 +130,8 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
             start(&mut cluster, moves, throttle, no_wait)?
         }
         Command::Status(repeat) => return repeat.run(global.output(), move || status(&mut cluster), Report::text),
+        Command::Pinned => return pinned::list(global, &mut cluster),
+        Command::Release { topics } => return pinned::release(global, &mut cluster, &topics),
         Command::Wait => {
             let moves = in_progress(&mut cluster, &[])?;
             finish(&mut cluster, moves, true)?
@@ -150,14 +161,18 @@ fn start(cluster: &mut Cluster, moves: Vec<Move>, rate: Option<u64>, no_wait: bo
     if no_wait { Ok(Report::new("moving", moves, rate)) } else { finish(cluster, moves, rate.is_some()) }
 }
 
-/// Thalweg's balancer does not know which placements were chosen by hand.
+/// Below cluster level 5, the balancer does not know which placements were chosen by hand.
 pub(super) fn note_balancer(cluster: &mut Cluster) {
-    if matches!(cluster.admin(&AdminRequest::Balance), Ok(AdminReply::Balance(report)) if report.enabled) {
-        progress::note(
-            "note: the balancer may undo an uneven placement. To keep it: thalweg config set broker default \
-             thalweg.balance.enable=false",
-        );
+    if !matches!(cluster.admin(&AdminRequest::Balance), Ok(AdminReply::Balance(report)) if report.enabled) {
+        return;
     }
+    progress::note(match cluster.admin(&AdminRequest::Pinned) {
+        Ok(_) => "note: the balancer leaves these partitions alone until `thalweg reassign release`",
+        Err(_) => {
+            "note: the balancer may undo an uneven placement. To keep it: thalweg config set broker default \
+             thalweg.balance.enable=false"
+        }
+    });
 }
 
 fn finish(cluster: &mut Cluster, moves: Vec<Move>, clears_throttle: bool) -> Result<Report, Failure> {

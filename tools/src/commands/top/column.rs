@@ -5,8 +5,8 @@ use std::iter;
 use serde_json::Value;
 
 use super::report::sort_descending;
+use crate::escape::printable;
 use crate::output::bytes;
-use crate::watch::printable;
 
 const GAP: &str = "  ";
 /// Names are not shortened below this width.

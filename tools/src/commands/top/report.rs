@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::Arguments;
 use super::column::{self, Column};
+use crate::escape::printable;
 use crate::failure::Failure;
 use crate::metrics::{NodeSample, Query, Sample};
-use crate::watch::printable;
 
 pub(super) struct Definition {
     pub(super) name: &'static str,

@@ -46,7 +46,7 @@ struct Created {
 #[derive(Serialize)]
 struct CreatedTopic {
     name: String,
-    /// False for one that existed, with `--if-not-exists`, and with `--validate-only`.
+    /// False for an existing topic with `--if-not-exists`, and with `--validate-only`.
     created: bool,
     id: Option<String>,
     partitions: Option<i32>,
@@ -118,7 +118,7 @@ fn text_of(created: &Created) -> String {
         if !topic.created {
             return format!("topic {} exists already\n", topic.name);
         }
-        // Who may create a topic but not read its settings is not told.
+        // The broker omits these for a user who may create the topic but not describe its settings.
         let (Some(partitions), Some(replicas)) = (topic.partitions, topic.replication_factor) else {
             return format!("created topic {}\n", topic.name);
         };
@@ -128,7 +128,7 @@ fn text_of(created: &Created) -> String {
             count(u64::try_from(partitions).unwrap_or(0), "partition"),
             count(u64::try_from(replicas).unwrap_or(0), "replica")
         );
-        // A majority of two is both.
+        // A majority of two replicas needs both.
         let warning = if replicas == 2 {
             "with 2 replicas, writes stop while either is down; 3 replicas tolerate one failure\n"
         } else {

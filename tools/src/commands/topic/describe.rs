@@ -7,7 +7,7 @@ use thalweg_client::offsets::Moment;
 use thalweg_protocol::ErrorCode;
 
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, offset_or_warn};
 use crate::commands::config::{Entry, Resource, describe};
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
@@ -80,8 +80,8 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         replicas: partition.replicas.clone(),
         in_sync: partition.in_sync.clone(),
         offline: partition.offline.clone(),
-        start_offset: starts.get(&partition.index).copied(),
-        end_offset: ends.get(&partition.index).copied(),
+        start_offset: starts.get(partition.index).ok(),
+        end_offset: offset_or_warn(&ends, name, partition.index),
         size_bytes: sizes.on_leader(name, partition),
     };
     Ok(DescribedTopic {

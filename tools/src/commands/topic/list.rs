@@ -1,8 +1,5 @@
 //! `thalweg topic list`
 
-use std::thread;
-use std::time::Duration;
-
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::metadata::Topic;
@@ -10,13 +7,11 @@ use thalweg_client::metadata::Topic;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::metrics::{NodeSample, Query, Sample, Sampler};
+use crate::metrics::{Query, rates};
 use crate::output::{Table, bytes, or_dash};
-use crate::progress;
 use crate::sizes::Sizes;
 
 const RATES: Query = Query { prefixes: &["topic_produced_", "topic_fetched_"], detail: "topic" };
-const RATES_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -60,7 +55,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     topics.retain(|topic| (arguments.all || !topic.internal) && topic.name.contains(wanted));
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it)));
     let (sizes, sample) = if arguments.long {
-        (Sizes::of_leaders(&mut cluster, partitions)?, rates(cluster))
+        (Sizes::of_leaders(&mut cluster, partitions)?, rates(cluster, RATES))
     } else {
         (Sizes::default(), None)
     };
@@ -83,18 +78,6 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     };
     global.output().emit(&List { topics: topics.iter().map(row).collect() }, |list| text_of(list, arguments.long))
-}
-
-/// Other brokers have sizes but no rates, so a failure is only a note.
-fn rates(cluster: Cluster) -> Option<Sample> {
-    let mut sampler = Sampler::new(cluster);
-    let sample = sampler.sample(RATES).and_then(|_| {
-        thread::sleep(RATES_INTERVAL);
-        sampler.sample(RATES)
-    });
-    let sample = sample.inspect_err(|failure| progress::note(format!("note: no rates: {failure}"))).ok()?;
-    sample.nodes.iter().filter_map(NodeSample::note).for_each(|note| progress::note(format!("note: {note}")));
-    Some(sample)
 }
 
 fn text_of(list: &List, is_long: bool) -> String {

@@ -6,10 +6,12 @@ mod create;
 mod delete;
 mod describe;
 mod list;
+mod trim;
 
 use clap::Subcommand;
 
 use crate::cli::Global;
+use crate::commands::{consume, produce};
 use crate::failure::Failure;
 
 #[derive(Debug, Subcommand)]
@@ -28,6 +30,15 @@ pub(crate) enum Command {
     Delete(delete::Arguments),
     /// Add partitions to a topic
     AddPartitions(add_partitions::Arguments),
+    /// Delete the records before an offset or a time
+    #[command(visible_alias = "trim-prefix")]
+    Trim(trim::Arguments),
+    /// The same as `thalweg produce`
+    #[command(hide = true)]
+    Produce(Box<produce::Arguments>),
+    /// The same as `thalweg consume`
+    #[command(hide = true)]
+    Consume(Box<consume::Arguments>),
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
@@ -37,6 +48,9 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Describe(arguments) => describe::run(global, &arguments),
         Command::Alter(arguments) => alter::run(global, &arguments),
         Command::Delete(arguments) => delete::run(global, &arguments),
+        Command::Trim(arguments) => trim::run(global, &arguments),
+        Command::Produce(arguments) => produce::run(global, &arguments),
+        Command::Consume(arguments) => consume::run(global, &arguments),
         Command::AddPartitions(arguments) => add_partitions::run(global, &arguments),
     }
 }

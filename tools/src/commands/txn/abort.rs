@@ -23,7 +23,7 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 
-/// While the transaction is being aborted, the coordinator asks to come back.
+/// The pause before a retry. The coordinator answers CONCURRENT_TRANSACTIONS while it aborts.
 const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
@@ -61,9 +61,9 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&aborted, text_of)
 }
 
-/// A producer with the same id is initialised; nobody ever uses it.
+/// Initialises a producer with the same id, and never uses it.
 fn by_id(cluster: &mut Cluster, global: &Global, id: &str) -> Result<Aborted, Failure> {
-    // Without this, the id would come into being by the attempt.
+    // InitProducerId would create an unknown id.
     let before = find::describe(cluster, id)?;
     let was_running = matches!(&*before.transaction_state, "Ongoing" | "PrepareAbort");
     let request = InitProducerIdRequest::default()
@@ -112,7 +112,7 @@ fn by_partition(cluster: &mut Cluster, topic: &str, partition: i32, start_offset
     })
 }
 
-/// As Kafka's own tool writes it: with the producer's epoch, and the coordinator's that the partition has seen.
+/// The marker that Kafka's tool writes: with the producer's epoch, and the last coordinator epoch in the partition.
 fn marker(producer: &ProducerState, topic: &str, partition: i32) -> WritableTxnMarker {
     let topic = WritableTxnMarkerTopic::default().with_name(topic_name(topic)).with_partition_indexes(vec![partition]);
     WritableTxnMarker::default()

@@ -31,7 +31,7 @@ struct Transaction {
     timeout_ms: i32,
     started_ms: Option<i64>,
     running_ms: Option<i64>,
-    /// Of a transaction that is being ended, those that do not know it yet.
+    /// While a transaction ends, only the partitions that still lack their marker.
     partitions: Vec<Partitions>,
 }
 

@@ -1,8 +1,7 @@
 //! `thalweg txn hanging`
 //!
-//! A transaction hangs when a partition waits for its end and no coordinator will bring it: its producer is unknown to all
-//! of them, or has another epoch, or its transaction does not have that partition. Only those that are older than any
-//! transaction may be are looked at.
+//! A transaction hangs if it is open in a partition and no coordinator will end it: its producer is unknown, has
+//! another epoch, or has not added that partition. Only transactions older than the maximum timeout are checked.
 
 use std::collections::BTreeMap;
 
@@ -82,7 +81,7 @@ fn row(topic: String, partition: i32, producer: &ProducerState) -> Row {
     }
 }
 
-/// Those to be looked at: the named ones, or all there are.
+/// The named partitions, or all.
 fn partitions(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<(String, i32)>, Failure> {
     if let (Some(topic), Some(partition)) = (&arguments.topic, arguments.partition) {
         return Ok(vec![(topic.clone(), partition)]);

@@ -23,7 +23,7 @@ pub(crate) fn leader(cluster: &mut Cluster, topic: &str, partition: i32) -> Resu
         .ok_or_else(|| Failure::new(format!("{topic}-{partition} has no leader now")).hint("try again in a moment"))
 }
 
-/// What the leader of a partition knows of its producers.
+/// The producers of a partition, from its leader.
 pub(crate) fn of(cluster: &mut Cluster, topic: &str, partition: i32) -> Result<Vec<ProducerState>, Failure> {
     let leader = leader(cluster, topic, partition)?;
     let asked = TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(vec![partition]);
