@@ -8,6 +8,7 @@ mod compaction;
 mod connect;
 mod dump;
 mod expiry;
+mod manual;
 mod members;
 mod mirror;
 mod mixed;
@@ -436,6 +437,14 @@ fn logins_and_rules() {
         ("sasl-kafkajs", 3, node_program("login.js")),
     ];
     sasl::run(&java, programs);
+}
+
+#[test]
+#[ignore = "long form: .ci/full java"]
+fn programs_of_the_manual() {
+    if have("manual", &[JAVA, MAVEN, GO, PYTHON, NODE, NPM]) {
+        manual::run(&java_jars());
+    }
 }
 
 #[test]
