@@ -90,6 +90,7 @@ fn records_bytes_errors_and_stages_are_counted_exactly() {
             ("request_stage_seconds_count Produce device", 6),
             ("request_errors_total Produce UNKNOWN_TOPIC_OR_PARTITION", 1),
             ("clients_failed_requests_total 127.0.0.1", 1),
+            ("clients_last_errors UNKNOWN_TOPIC_OR_PARTITION", 1),
         ],
     );
     let waited = page.sum("request_stage_seconds_sum Fetch waited");

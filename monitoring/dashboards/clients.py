@@ -5,6 +5,8 @@ from .promql import CLUSTER, top
 
 CLIENTS = CLUSTER.where('user=~"$user", client_id=~"$client_id"')
 CLIENT = "client_id, user, address"
+SENDER = "client_id, address"
+ERROR = f"topk by ({SENDER}) (1, group by ({SENDER}, error) ({CLUSTER.metric('clients_last_errors')}))"
 
 DASHBOARD = board(
     "Clients",
@@ -20,10 +22,10 @@ DASHBOARD = board(
         ),
         ranking(
             "Failed requests",
-            "Responses with an error code. The panel Errors shows the codes.",
+            "Responses with an error code. The error is the client's latest on one node; the panel Errors has all.",
             Unit.PER_SECOND,
             "failures",
-            top(CLIENTS.rate("clients_failed_requests_total", CLIENT)),
+            f"{top(CLIENTS.rate('clients_failed_requests_total', CLIENT))} * on ({SENDER}) group_left (error) {ERROR}",
         ),
         ranking(
             "New connections",
@@ -120,7 +122,7 @@ DASHBOARD = board(
             "Size of Produce requests, mean",
             "Larger batches cost less CPU for each record.",
             Unit.BYTES,
-            {"{{instance}}": CLUSTER.where('api="Produce"').mean("request_size_bytes", "instance")},
+            {"node {{node_id}}": CLUSTER.where('api="Produce"').mean("request_size_bytes", "instance")},
         ),
     ],
 )

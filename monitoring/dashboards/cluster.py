@@ -1,7 +1,7 @@
 """The first dashboard to open: is the cluster healthy, and why is produce slow?"""
 
 from .panels import Unit, board, graph, number, ranking
-from .promql import CLUSTER, aggregate, top
+from .promql import CLUSTER, aggregate, top, with_node_id
 
 TARGETS = CLUSTER.where('job="thalweg"').series("up")
 ALERTS = CLUSTER.where('alertname=~"Thalweg.+", alertstate="firing"').series("ALERTS")
@@ -69,7 +69,7 @@ DASHBOARD = board(
             "Produce latency, p99",
             "Time inside the broker. If it is low, look at the network, linger.ms and quotas.",
             Unit.SECONDS,
-            {"{{instance}}": CLUSTER.where('api="Produce"').p99("request_duration_seconds", "instance")},
+            {"node {{node_id}}": CLUSTER.where('api="Produce"').p99("request_duration_seconds", "instance")},
         ),
         ranking(
             "Where Produce spends its time",
@@ -77,7 +77,7 @@ DASHBOARD = board(
             "replicated: the followers. answered: sending the response.",
             Unit.SECONDS,
             "mean per request",
-            top(CLUSTER.stages("Produce")),
+            with_node_id(top(CLUSTER.stages("Produce"))),
         ),
     ],
     [
@@ -85,19 +85,23 @@ DASHBOARD = board(
             "Stages queued, executed: busiest core",
             "A partition lives on one core, so one busy core delays it even if the others are idle.",
             Unit.RATIO,
-            {"{{instance}}": aggregate("max", CLUSTER.rate("core_busy_seconds_total", "instance, core"), "instance")},
+            {
+                "node {{node_id}}": aggregate(
+                    "max", CLUSTER.rate("core_busy_seconds_total", "instance, core"), "instance"
+                )
+            },
         ),
         graph(
             "Stage device: durable writes, p99",
             "Unlike Kafka, Thalweg acknowledges only records that are on a drive.",
             Unit.SECONDS,
-            {"{{instance}}": CLUSTER.where('operation="durable_write"').p99("drive_operation_seconds", "instance")},
+            {"node {{node_id}}": CLUSTER.where('operation="durable_write"').p99("drive_operation_seconds", "instance")},
         ),
         graph(
             "Stage replicated: commits, p99",
             "Time until enough replicas have a batch with acks=all, by leader.",
             Unit.SECONDS,
-            {"{{instance}}": CLUSTER.p99("raft_commit_seconds", "instance")},
+            {"node {{node_id}}": CLUSTER.p99("raft_commit_seconds", "instance")},
         ),
     ],
     "Is the load even?",
@@ -106,19 +110,19 @@ DASHBOARD = board(
             "Bytes in",
             "Record batches that each node accepts as a leader.",
             Unit.BYTES_PER_SECOND,
-            {"{{instance}}": CLUSTER.rate("produced_bytes_total", "instance")},
+            {"node {{node_id}}": CLUSTER.rate("produced_bytes_total", "instance")},
         ),
         graph(
             "Requests",
             "Requests of all APIs.",
             Unit.PER_SECOND,
-            {"{{instance}}": CLUSTER.rate("requests_total", "instance")},
+            {"node {{node_id}}": CLUSTER.rate("requests_total", "instance")},
         ),
         graph(
             "Leaders",
             "`thalweg cluster balance` evens them out.",
             Unit.COUNT,
-            {"{{instance}}": CLUSTER.sum("leaders", "instance")},
+            {"node {{node_id}}": CLUSTER.sum("leaders", "instance")},
         ),
     ],
     "Does replication keep up?",

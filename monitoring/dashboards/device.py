@@ -1,11 +1,11 @@
 """Which drive fills when, and which is slow?"""
 
 from .panels import Unit, any_of, board, graph, number, ranking
-from .promql import CLUSTER, aggregate, top
+from .promql import CLUSTER, aggregate, top, with_node_id
 
 NODES = CLUSTER.where('instance=~"$nodes"')
 DRIVE = "instance, dir"
-LEGEND = "{{instance}} {{dir}}"
+LEGEND = "node {{node_id}} {{dir}}"
 USED = NODES.series("dir:thalweg_drive_used:ratio")
 WAL_USED = f"{NODES.metric('wal_used_bytes')} / {NODES.metric('wal_limit_bytes')}"
 
@@ -37,7 +37,7 @@ DASHBOARD = board(
             "At the last hour's growth. Retention may start to delete before then.",
             Unit.SECONDS,
             "full in",
-            aggregate("min", NODES.series("dir:thalweg_drive_full_in_seconds:deriv1h"), DRIVE),
+            with_node_id(aggregate("min", NODES.series("dir:thalweg_drive_full_in_seconds:deriv1h"), DRIVE)),
             ascending=True,
             empty="No drive is filling",
         ),
@@ -46,14 +46,14 @@ DASHBOARD = board(
             "Growth in the last 10 minutes, after retention and compaction.",
             Unit.BYTES_PER_SECOND,
             "growth",
-            top(NODES.growth("topic_size_bytes", "instance, topic")),
+            with_node_id(top(NODES.growth("topic_size_bytes", "instance, topic"))),
         ),
         ranking(
             "Largest topics",
             "The topic's replicas on each node.",
             Unit.BYTES,
             "size",
-            top(NODES.sum("topic_size_bytes", "instance, topic")),
+            with_node_id(top(NODES.sum("topic_size_bytes", "instance, topic"))),
         ),
     ],
     [
@@ -124,7 +124,7 @@ DASHBOARD = board(
             "Write-ahead log in use",
             "The fullest core. A checkpoint empties the log, and at 100 % producers wait for one.",
             Unit.RATIO,
-            {"{{instance}}": aggregate("max", WAL_USED, "instance")},
+            {"node {{node_id}}": aggregate("max", WAL_USED, "instance")},
         ),
         graph(
             "Background work",

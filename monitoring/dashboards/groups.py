@@ -74,7 +74,7 @@ DASHBOARD = board(
             "Idle time of open transactions",
             "Consumers with read_committed cannot read past an open transaction.",
             Unit.SECONDS,
-            {"{{instance}}": CLUSTER.max("transaction_oldest_open_seconds", "instance")},
+            {"node {{node_id}}": CLUSTER.max("transaction_oldest_open_seconds", "instance")},
         ),
     ],
     "All groups and transactions",

@@ -9,6 +9,8 @@ from grafana_foundation_sdk.models import common as style
 from grafana_foundation_sdk.models import dashboard as model
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
+from .promql import with_node_id
+
 Panel = stat.Panel | table.Panel | timeseries.Panel
 
 DATA_SOURCE = model.DataSourceRef(type_val="prometheus", uid="${datasource}")
@@ -45,7 +47,7 @@ def number(title: str, description: str, unit: Unit, query: str, *, alarm: bool 
 
 
 def graph(title: str, description: str, unit: Unit, queries: dict[str, str], *, empty: str = "None") -> Panel:
-    """Lines over time. `queries` maps legends to queries."""
+    """Lines over time. `queries` maps legends to queries. A legend may name the `node_id` of an `instance`."""
     legend = common.VizLegendOptions().show_legend(True).display_mode(style.LegendDisplayMode.LIST)
     panel = (
         timeseries.Panel()
@@ -59,7 +61,8 @@ def graph(title: str, description: str, unit: Unit, queries: dict[str, str], *, 
         .tooltip(common.VizTooltipOptions().mode(style.TooltipDisplayMode.MULTI).sort(style.SortOrder.DESCENDING))
     )
     for letter, (name, query) in zip(ascii_uppercase, queries.items(), strict=False):
-        panel.with_target(prometheus.Dataquery().ref_id(letter).expr(query).legend_format(name).range())
+        expression = with_node_id(query) if "{{node_id}}" in name else query
+        panel.with_target(prometheus.Dataquery().ref_id(letter).expr(expression).legend_format(name).range())
     return panel
 
 

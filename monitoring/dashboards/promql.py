@@ -55,3 +55,8 @@ def top(query: str) -> str:
 
 
 CLUSTER = Scope('cluster="$cluster"')
+
+
+def with_node_id(query: str) -> str:
+    """Adds the id that commands take to each series with the label `instance`."""
+    return f"({query}) * on (instance) group_left (node_id) {CLUSTER.max('node_info', 'instance, node_id')}"

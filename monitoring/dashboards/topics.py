@@ -1,7 +1,7 @@
 """Traffic, size and health by topic and partition."""
 
 from .panels import NEEDS_PARTITIONS, Unit, any_of, board, graph, ranking
-from .promql import CLUSTER, top
+from .promql import CLUSTER, top, with_node_id
 
 TOPICS = CLUSTER.where('topic=~"$topic"')
 PARTITION = "topic, partition"
@@ -44,7 +44,7 @@ DASHBOARD = board(
             "Leaders by node",
             "Partitions of the selected topics that each node leads.",
             Unit.COUNT,
-            {"{{instance}}": TOPICS.sum("topic_leaders", "instance")},
+            {"node {{node_id}}": TOPICS.sum("topic_leaders", "instance")},
         ),
     ],
     "Which topics are at risk?",
@@ -88,10 +88,10 @@ DASHBOARD = board(
         ),
         ranking(
             "Fewest in-sync replicas",
-            "The instance is the leader.",
+            "The node is the leader.",
             Unit.COUNT,
             "in sync",
-            f"bottomk(10, {TOPICS.max('partition_in_sync_replicas', f'{PARTITION}, instance')})",
+            with_node_id(f"bottomk(10, {TOPICS.max('partition_in_sync_replicas', f'{PARTITION}, instance')})"),
             ascending=True,
             empty=NEEDS_PARTITIONS,
         ),

@@ -25,6 +25,7 @@ SCALES: dict[str, list[tuple[float, str]]] = {
     Unit.SECONDS: [(86400, " days"), (3600, " h"), (60, " min"), (1, " s"), (0.001, " ms")],
 }
 TABLE_ROWS = 8
+CHARACTERS_PER_COLUMN = 7
 LEGEND_ENTRIES = 6
 
 
@@ -46,10 +47,11 @@ def draw_table(box: SubFigure, panel: Panel, rows: list[Series]) -> None:
     values = [with_unit(row.value, override["properties"][0]["value"]) for row in rows]
     columns.append([override["matcher"]["options"], *values])
     widths = [max(map(len, column)) + 3 for column in columns]
+    size = 8 * min(1, CHARACTERS_PER_COLUMN * panel["gridPos"]["w"] / sum(widths))
     for index, column in enumerate(columns):
         left = 0.02 + 0.96 * sum(widths[:index]) / sum(widths)
         for line, cell in enumerate(column):
-            box.text(left, 0.78 - 0.09 * line, cell, color="black" if line else "tab:blue")
+            box.text(left, 0.78 - 0.09 * line, cell, size=size, color="black" if line else "tab:blue")
 
 
 def draw_graph(box: SubFigure, panel: Panel, lines: list[tuple[str, Series]], times: range) -> None:

@@ -4,11 +4,12 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
+use thalweg_protocol::ErrorCode;
 
 use super::series::Labels;
 use super::{Metric, Series};
@@ -27,6 +28,8 @@ const OTHER: &str = "(other)";
 /// The counters of one client. Each of its connections holds one reference.
 pub(crate) struct ClientUsage {
     by_core: Box<[Counters]>,
+    /// The code of the latest failed request, or 0.
+    last_error: AtomicI16,
 }
 
 #[derive(Default)]
@@ -54,10 +57,13 @@ impl SingleWriter {
 }
 
 impl ClientUsage {
-    pub(crate) fn note_request(&self, core: CoreId, request_bytes: usize, response_bytes: usize, failed: bool) {
+    pub(crate) fn note_request(&self, core: CoreId, request_bytes: usize, response_bytes: usize, error: ErrorCode) {
         let Some(counters) = self.by_core.get(core.0) else { return };
         counters.requests.add(1);
-        counters.failed_requests.add(failed.into());
+        if error.is_error() {
+            counters.failed_requests.add(1);
+            self.last_error.store(error.code(), Ordering::Relaxed);
+        }
         counters.request_bytes.add(request_bytes as u64);
         counters.response_bytes.add(response_bytes as u64);
     }
@@ -99,7 +105,10 @@ impl Table {
         }
         let fits = self.clients.len() < clients_max || self.clients.contains_key(&labels);
         let known = self.clients.entry(if fits { labels } else { [OTHER; 3].map(Into::into) }).or_insert_with(|| {
-            let usage = Arc::new(ClientUsage { by_core: (0..cores).map(|_| Counters::default()).collect() });
+            let usage = Arc::new(ClientUsage {
+                by_core: (0..cores).map(|_| Counters::default()).collect(),
+                last_error: AtomicI16::new(0),
+            });
             Known { usage, connections_opened: 0, seen: now }
         });
         known.connections_opened += 1;
@@ -132,6 +141,11 @@ impl ClientTable {
             series.add(Metric::clients_connections_opened_total, client, known.connections_opened);
             series.add(Metric::clients_requests_total, client, sum(|of| of.requests.get()));
             series.add(Metric::clients_failed_requests_total, client, sum(|of| of.failed_requests.get()));
+            let error = ErrorCode::from_code(known.usage.last_error.load(Ordering::Relaxed));
+            if let Some(error) = error.filter(|code| code.is_error()) {
+                let [_, client_id, address] = client.clone();
+                series.add(Metric::clients_last_errors, &[client_id, address, error.name().into()], 1);
+            }
             series.add(Metric::clients_request_bytes_total, client, sum(|of| of.request_bytes.get()));
             series.add(Metric::clients_response_bytes_total, client, sum(|of| of.response_bytes.get()));
             let throttled = Duration::from_micros(sum(|of| of.throttled_us.get()));

@@ -171,6 +171,7 @@ metrics! {
         clients_connections_opened_total: Counter[user, client_id, address], "Connections that a client opened";
         clients_requests_total: Counter[user, client_id, address], "Requests of a client";
         clients_failed_requests_total: Counter[user, client_id, address], "Requests whose response had an error code";
+        clients_last_errors: Gauge[client_id, address, error], "Clients whose latest failed request had this error";
         clients_request_bytes_total: Counter[user, client_id, address], "Bytes received from a client";
         clients_response_bytes_total: Counter[user, client_id, address], "Bytes sent to a client";
         clients_throttled_seconds_total: Counter[user, client_id, address], "Time for which a client was throttled";

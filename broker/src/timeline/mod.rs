@@ -110,7 +110,7 @@ impl Timeline {
     pub(crate) fn finish(&self, core: &Core, client: &Client, response_bytes: usize, now: Instant) {
         let (request_bytes, error) = (self.request_bytes, self.error.get());
         if let Some(usage) = client.usage() {
-            usage.note_request(core.id, request_bytes, response_bytes, error.is_error());
+            usage.note_request(core.id, request_bytes, response_bytes, error);
         }
         let Some(head) = self.head.get() else { return };
         let stages =

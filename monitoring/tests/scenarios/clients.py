@@ -14,6 +14,7 @@ def misbehaving_client(site: Site) -> None:
     with producing("gateway", "sensors", per_second=40, linger_ms=0):
         for title in ("Requests", "Failed requests"):
             site.panel_names("clients", title, client_id="gateway", address="127.0.0.1")
+        site.panel_names("clients", "Failed requests", error="MESSAGE_TOO_LARGE")
         top_names("clients --sort errors_per_second", client_id="gateway", address="127.0.0.1")
 
 

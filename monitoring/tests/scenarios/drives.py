@@ -22,7 +22,7 @@ def slow_drive(site: Site) -> None:
         with drive.throttled(node.process.pid, writes_per_second=8):
             slow.fires()
             produce.fires()
-            site.panel_names("cluster", "Where Produce spends its time", instance=node.instance, stage="device")
+            site.panel_names("cluster", "Where Produce spends its time", node_id=str(node.id), stage="device")
             top_names("requests --sort p99_seconds", node=node.id, dominant_stage="device")
             with producing("checkout", "payments", per_second=5):
                 replication.fires()
