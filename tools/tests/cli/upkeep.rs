@@ -16,7 +16,9 @@ fn records_and_offsets_are_deleted() {
     }
     assert!(run("topic trim NAME --before 1").failed().contains("partition 1 ends at 0; nothing was deleted"));
     assert!(run("topic trim NAME --before end --dry-run").ok().contains("would delete 4 offsets"));
+    run("group seek NAME-slow --topic NAME --to-earliest --execute --timeout 30").ok();
     run("topic trim-prefix NAME:0 --offset 1").ok();
+    assert_eq!(run("group lag NAME-slow --json").json()["groups"][0]["lag"], 3, "deleted records are no lag");
     assert_eq!(run("topic consume NAME -e").ok(), "v1\nv2\nv3\n");
     run("topic trim NAME --before @1700000002500").ok();
     assert_eq!(run("consume NAME -e").ok(), "v3\n");

@@ -1,6 +1,7 @@
 //! `thalweg group lag`
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use clap::Args;
 use serde::Serialize;
@@ -57,8 +58,8 @@ struct PartitionLag {
     host: Option<String>,
 }
 
-/// End offsets by topic. A deleted topic has none.
-type Ends = BTreeMap<String, TopicOffsets>;
+/// Start and end offsets by topic. A deleted topic has none.
+type Ends = BTreeMap<String, [TopicOffsets; 2]>;
 
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
@@ -89,8 +90,8 @@ fn lag(cluster: &mut Cluster, listed: &Listed, topics: &[String], ends: &mut End
     let mut partitions = Vec::new();
     for (topic, partition) in shown(&described, &committed) {
         if topics.is_empty() || topics.contains(&topic) {
-            let end = end_offset(cluster, ends, &topic, partition)?;
-            partitions.push(row(&described, &committed, topic, partition, end));
+            let extent = extent(cluster, ends, &topic, partition)?;
+            partitions.push(row(&described, &committed, topic, partition, extent));
         }
     }
     let lag = partitions.iter().filter_map(|row| row.lag).sum();
@@ -104,19 +105,30 @@ fn shown(described: &Described, committed: &Offsets) -> BTreeSet<(String, i32)> 
     committed.keys().cloned().chain(assigned).collect()
 }
 
-fn end_offset(cluster: &mut Cluster, ends: &mut Ends, topic: &str, partition: i32) -> Result<Option<i64>, Failure> {
+/// The offsets that the partition has.
+fn extent(cluster: &mut Cluster, ends: &mut Ends, topic: &str, partition: i32) -> Result<Option<Range<i64>>, Failure> {
     if !ends.contains_key(topic) {
         let found = match cluster.topic(topic) {
-            Ok(topic) => cluster.offsets(&topic, Moment::Latest { read_committed: false })?,
-            Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => TopicOffsets::default(),
+            Ok(topic) => [
+                cluster.offsets(&topic, Moment::Earliest)?,
+                cluster.offsets(&topic, Moment::Latest { read_committed: false })?,
+            ],
+            Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => Default::default(),
             Err(failure) => return Err(failure),
         };
         ends.insert(topic.to_owned(), found);
     }
-    Ok(ends.get(topic).and_then(|ends| offset_or_warn(ends, topic, partition)))
+    let of = |offsets| offset_or_warn(offsets, topic, partition);
+    Ok(ends.get(topic).and_then(|[starts, ends]| Some(of(starts)?..of(ends)?)))
 }
 
-fn row(described: &Described, committed: &Offsets, topic: String, partition: i32, end: Option<i64>) -> PartitionLag {
+fn row(
+    described: &Described,
+    committed: &Offsets,
+    topic: String,
+    partition: i32,
+    extent: Option<Range<i64>>,
+) -> PartitionLag {
     let key = (topic, partition);
     let commit = committed.get(&key);
     // No member is shown if several members of a share group read the partition.
@@ -126,9 +138,9 @@ fn row(described: &Described, committed: &Offsets, topic: String, partition: i32
         committed: commit.map(|commit| commit.offset),
         committed_leader_epoch: commit.and_then(|commit| commit.leader_epoch),
         metadata: commit.and_then(|commit| commit.metadata.clone()),
-        end_offset: end,
-        // A recreated topic may end before the offset that was committed for its predecessor.
-        lag: commit.and_then(|commit| commit.lag.or(end.map(|end| (end - commit.offset).max(0)))),
+        end_offset: extent.as_ref().map(|it| it.end),
+        // Deleted records are no lag. A recreated topic may end before the offset committed for its predecessor.
+        lag: commit.and_then(|commit| commit.lag.or(extent.map(|it| (it.end - commit.offset.max(it.start)).max(0)))),
         member: member.map(|member| member.member.clone()),
         client_id: member.map(|member| member.client_id.clone()),
         host: member.map(|member| member.host.clone()),
