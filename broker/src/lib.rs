@@ -20,6 +20,7 @@ pub mod peer;
 pub mod preflight;
 pub mod probe;
 pub mod quota;
+pub mod refused;
 pub mod replicas;
 pub mod replication;
 pub mod security;

@@ -109,6 +109,13 @@ fn lower_modules_use_no_higher_ones() {
 }
 
 #[test]
+fn few_files_add_methods_to_core() {
+    let files = mentions("broker/src", &["impl Core {"]);
+    assert!(files.len() <= 43, "give the methods a struct of their own: {files:#?}");
+    assert_eq!(mentions("broker/src/quota", &["handlers"]), [""; 0]);
+}
+
+#[test]
 fn storage_reaches_the_disk_only_through_io() {
     // The last two serve `thalweg log`, which inspects files offline.
     let allowed = ["storage/src/io/", "storage/src/wal/inspect.rs", "storage/src/store/checkpoint_file.rs"];

@@ -15,7 +15,7 @@ use super::entry::unix_ms;
 use super::files::Files;
 use super::{Audit, Stream};
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 /// The bytes of each stream that one request scans. It exceeds the longest line.
 const SCAN_BYTES: usize = 256 * 1024;

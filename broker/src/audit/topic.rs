@@ -22,7 +22,8 @@ use crate::cores::Core;
 use crate::errors;
 use crate::handlers::configs::Resource;
 use crate::handlers::produce::internal;
-use crate::handlers::topics::creation::{self, NewTopic, Refused};
+use crate::handlers::topics::creation::{self, NewTopic};
+use crate::refused::Refused;
 
 /// With one batch per interval, each stream writes at most about 5 MiB per second.
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
@@ -145,7 +146,8 @@ impl Core {
     /// nodes disagree during a rolling restart.
     async fn configure_audit_topic(self: &Rc<Self>, topic: &Topic) -> Result<(), Refused> {
         let image = self.image();
-        let lowest = image.brokers.values().filter(|broker| !self.is_fenced(broker)).map(|broker| broker.node_id).min();
+        let lowest =
+            image.brokers.values().filter(|broker| !self.peers.is_fenced(broker)).map(|broker| broker.node_id).min();
         let mut set = self.shared.config.audit.topic_configs();
         set.retain(|key, value| topic.configs.get(key) != Some(value));
         if lowest == Some(self.shared.audit.node) && !set.is_empty() {

@@ -35,7 +35,7 @@ mod voters;
 pub use elections::Election;
 pub use identity::{ClusterIdentity, Founder};
 pub(crate) use leaders::LeaderNews;
-pub(crate) use seen::Seen;
 pub use voters::{Placing, Standing};
+pub(crate) use {maintenance::run_relief, room::run_room, seen::Seen};
 
 pub(crate) use self::state::LeadershipWork;

@@ -216,7 +216,7 @@ impl Core {
             }
             Question::Load(spaces) => {
                 self.shared.note_spaces(&spaces);
-                Reply::Load(self.measure_load().await)
+                Reply::Load(super::balance::measure::measure_load(&self).await)
             }
             Question::Admin(request) => {
                 let asked = self.on(CoreId::FIRST, move |core| std::future::ready(core.answer_as_balancer(&request)));
@@ -227,7 +227,7 @@ impl Core {
                 Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
             }
             Question::Ends(groups) => self.log_ends(groups).await,
-            Question::Backlogs(positions) => Reply::Backlogs(self.backlogs_here(positions).await),
+            Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
             Question::Metadata => {
                 let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;
                 asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)

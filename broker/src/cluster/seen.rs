@@ -6,7 +6,7 @@
 use thalweg_model::metadata::{Broker, ClusterImage, Leader, PartitionInfo};
 use thalweg_protocol::NodeId;
 
-use crate::cores::Core;
+use crate::peer::Peers;
 
 /// A partition's replicas, as reported to clients.
 pub(crate) struct Seen {
@@ -16,20 +16,20 @@ pub(crate) struct Seen {
     pub(crate) offline: Vec<i32>,
 }
 
-impl Core {
+impl Peers {
     /// Whether to hide this broker from clients, like a fenced broker in Kafka. False while its state is unknown.
     pub(crate) fn is_fenced(&self, broker: &Broker) -> bool {
-        self.peers.is_down(NodeId(broker.node_id))
+        self.is_down(NodeId(broker.node_id))
     }
 
     /// The known leader, unless its node is down.
     pub(crate) fn leader_of(&self, info: &PartitionInfo) -> Leader {
         let leader = info.leadership.leader();
-        Leader { node: leader.node.filter(|node| !self.peers.is_down(*node)), ..leader }
+        Leader { node: leader.node.filter(|node| !self.is_down(*node)), ..leader }
     }
 
     pub(crate) fn seen(&self, image: &ClusterImage, info: &PartitionInfo) -> Seen {
-        let is_down = |replica: &i32| self.peers.is_down(NodeId(*replica));
+        let is_down = |replica: &i32| self.is_down(NodeId(*replica));
         let told = info.leadership.in_sync(&info.replicas);
         let in_sync: Vec<i32> = told.iter().copied().filter(|replica| !is_down(replica)).collect();
         let seats = info.replicas.iter().zip(&info.seats);

@@ -146,7 +146,7 @@ impl Core {
     ) -> Result<(), ErrorCode> {
         let image = self.image();
         let mut kept_in = image.topic(STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
-        if kept_in.any(|info| self.leader_of(info).node.is_none()) {
+        if kept_in.any(|info| self.peers.leader_of(info).node.is_none()) {
             // A recreated group of the same name would inherit the state left there.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }

@@ -22,7 +22,7 @@ use crate::cores::Core;
 use crate::errors;
 use crate::handlers::produce::internal;
 use crate::handlers::topics::creation;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 use crate::shards::share_partitions::Hosted;
 
 /// The first level of `share.version` with dead-letter queues.
@@ -132,7 +132,7 @@ impl Core {
         let index = PartitionIndex(hosted.key.partition % count);
         let info = queue.partition(index).ok_or(Undelivered::Failed(ErrorCode::UnknownTopicOrPartition))?;
         // Check for a leader before taking memory.
-        self.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
+        self.peers.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
         let size_max_bytes = self.config().topic_config(&queue.configs).max_message_bytes;
         let copied = self.copies_dead_letters(&hosted.key.group).then_some(letters.next()).flatten();
         let read_bytes = copied.map_or(0, |_| DEAD_LETTERS_READ_BYTES.max(self.batch_size_max_bytes(hosted.group)));

@@ -114,7 +114,7 @@ impl Core {
             return Ok(());
         }
         self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, Hosted::is_idle);
-        self.count_state();
+        self.budgets.counted.borrow_mut().recount(self);
         if has_room() {
             return Ok(());
         }

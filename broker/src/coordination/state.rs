@@ -1,12 +1,10 @@
 //! A core's coordinator state.
 
-use std::cell::Cell;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::TransactionShard;
 
-use super::producer_ids::IdBlock;
+use super::producer_ids::ProducerIds;
 use crate::shards::Coordinators;
 use crate::shards::share_partitions::SharePartitions;
 
@@ -19,5 +17,5 @@ pub(crate) struct Coordination {
     /// The delivery state of share groups for this core's partitions.
     pub(crate) shares: SharePartitions,
     /// The rest of this core's block of producer ids.
-    pub(crate) producer_ids: Cell<IdBlock>,
+    pub(crate) producer_ids: ProducerIds,
 }

@@ -65,7 +65,7 @@ impl Core {
     }
 
     async fn supply_producer_id(self: &Rc<Self>, hosted: &Hosted<TransactionShard>) -> Result<(), ErrorCode> {
-        let id = self.next_producer_id().await.map_err(|error| {
+        let id = self.coordination.producer_ids.next(self).await.map_err(|error| {
             tracing::warn!(%error, "cannot allocate a producer id for a transactional id");
             ErrorCode::CoordinatorNotAvailable
         })?;

@@ -37,39 +37,37 @@ impl Refusals {
     }
 }
 
-impl Core {
-    pub(super) async fn run_housekeeping(self: Rc<Self>) {
-        self.watch_deadlines();
-        let mut refusals = Refusals::default();
-        loop {
-            thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
-            let idle_max = self.shared.config.connections_max_idle;
-            let frame_max = self.shared.config.request_receive_max;
-            // Kafka gives a client that stops reading the full idle timeout. Unread responses hold fetch memory here,
-            // so the timeout is shorter while that is scarce.
-            let unread_max = if self.budgets.fetches.is_short() { frame_max.min(idle_max) } else { idle_max };
-            self.clients.connections.reap(Instant::now(), idle_max, frame_max, unread_max);
-            self.peers.reap(Instant::now());
-            if self.id == CoreId::FIRST {
-                self.shared.quotas.forget_idle(self.shared.quotas.now());
-            }
-            if replication::reconcile::is_pending(&self) {
-                self.view.adopted.raise();
-            }
-            self.count_state();
-            if self.id == CoreId::FIRST {
-                refusals.tell(&self.shared.state_memory, Instant::now());
-            }
-            self.tell_groups_the_date();
-            self.stock_producer_ids();
-            replication::tick(&self);
-            // The controller's leader caches the result for later requests.
-            let _ = self.look_at_quorum();
-            self.recorder.forget_deleted(&self.image());
-            if let Some(health) = self.shared.storage_health.get(self.id.0) {
-                health.is_full.store(self.store.is_disk_full(), Ordering::Relaxed);
-                health.damaged_replicas.store(self.store.damaged().len(), Ordering::Relaxed);
-            }
+pub(super) async fn run_housekeeping(core: Rc<Core>) {
+    core.watch_deadlines();
+    let mut refusals = Refusals::default();
+    loop {
+        thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
+        let idle_max = core.shared.config.connections_max_idle;
+        let frame_max = core.shared.config.request_receive_max;
+        // Kafka gives a client that stops reading the full idle timeout. Unread responses hold fetch memory here,
+        // so the timeout is shorter while that is scarce.
+        let unread_max = if core.budgets.fetches.is_short() { frame_max.min(idle_max) } else { idle_max };
+        core.clients.connections.reap(Instant::now(), idle_max, frame_max, unread_max);
+        core.peers.reap(Instant::now());
+        if core.id == CoreId::FIRST {
+            core.shared.quotas.forget_idle(core.shared.quotas.now());
+        }
+        if replication::reconcile::is_pending(&core) {
+            core.view.adopted.raise();
+        }
+        core.budgets.counted.borrow_mut().recount(&core);
+        if core.id == CoreId::FIRST {
+            refusals.tell(&core.shared.state_memory, Instant::now());
+        }
+        core.tell_groups_the_date();
+        core.stock_producer_ids();
+        replication::tick(&core);
+        // The controller's leader caches the result for later requests.
+        let _ = core.look_at_quorum();
+        core.recorder.forget_deleted(&core.image());
+        if let Some(health) = core.shared.storage_health.get(core.id.0) {
+            health.is_full.store(core.store.is_disk_full(), Ordering::Relaxed);
+            health.damaged_replicas.store(core.store.damaged().len(), Ordering::Relaxed);
         }
     }
 }

@@ -17,6 +17,7 @@ use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store, cores_on_full_drive};
 
+use super::housekeeping;
 use super::mesh::{Ends, Mesh, connect};
 use super::{Core, Shared, stop};
 use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
@@ -24,7 +25,9 @@ use crate::errors::fatal;
 use crate::metrics::Recorder;
 use crate::preflight::explain_ring_error;
 use crate::replication::{self, lifecycle};
+use crate::security::{renewal, tokens};
 use crate::traces::{Tracer, start_exporter};
+use crate::{cluster, metrics};
 use crate::{drives, peer, settings};
 
 /// The running reactors.
@@ -194,9 +197,9 @@ impl Core {
         self.in_background(Rc::clone(self).run_reconcile());
         self.in_background(Rc::clone(self).run_leader_news());
         self.in_background(Rc::clone(self).run_rebalance());
-        self.in_background(Rc::clone(self).run_relief());
+        self.in_background(cluster::run_relief(Rc::clone(self)));
         if self.id == CoreId::FIRST {
-            self.in_background(Rc::clone(self).run_room());
+            self.in_background(cluster::run_room(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_owed_votes());
             self.in_background(replication::recovery::run_unclean_elections(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_balancer());
@@ -208,8 +211,8 @@ impl Core {
         self.in_background(replication::recovery::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_peer_events());
         self.in_background(crate::handlers::fetch::watch::run_log_starts(Rc::clone(self)));
-        self.in_background(Rc::clone(self).run_samples());
-        self.in_background(Rc::clone(self).run_housekeeping());
+        self.in_background(metrics::run_samples(Rc::clone(self)));
+        self.in_background(housekeeping::run_housekeeping(Rc::clone(self)));
     }
 
     /// Creates the controller's Raft group if the node has none. Runs on the first core.
@@ -240,7 +243,7 @@ impl Core {
             self.in_background(peer::run_accept(Rc::clone(self), listener));
         }
         // Start renewal early, so that a node whose certificate its peers reject can join with a replacement.
-        self.in_background(Rc::clone(self).run_tls_renewal());
+        self.in_background(renewal::run_tls_renewal(Rc::clone(self)));
         self.begin_cluster().await;
         self.refresh_directory();
         self.in_background(Rc::clone(self).run_pulses());
@@ -261,7 +264,7 @@ impl Core {
         self.in_background(Rc::clone(self).run_publisher());
         self.in_background(Rc::clone(self).run_snapshots());
         self.in_background(Rc::clone(self).run_levels());
-        self.in_background(Rc::clone(self).run_token_expiry());
+        self.in_background(tokens::run_token_expiry(Rc::clone(self)));
         if let Some(controller) = &self.controller {
             let version = controller.image().version;
             // This fails only during a shutdown.
@@ -271,9 +274,9 @@ impl Core {
         // The first client should not see leaderless partitions.
         self.await_known_leaders().await;
         // Dynamic settings from previous runs must apply to the first client.
-        self.renew_tls().await;
-        self.renew_provider_keys().await;
-        self.in_background(Rc::clone(self).run_provider_key_renewal());
+        renewal::renew_tls(self).await;
+        renewal::renew_provider_keys(self).await;
+        self.in_background(renewal::run_provider_key_renewal(Rc::clone(self)));
         self.start_audit();
         self.accept_clients(clients);
         self.shared.ready.store(true, Ordering::Release);

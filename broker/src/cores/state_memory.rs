@@ -20,20 +20,19 @@ pub(crate) struct Counted {
     shares: Held,
 }
 
-impl Core {
-    pub(crate) fn count_state(&self) {
-        let producers: usize = self
+impl Counted {
+    pub(crate) fn recount(&mut self, core: &Core) {
+        let producers: usize = core
             .replicas
             .partitions
             .borrow()
             .values()
             .map(|partition| partition.borrow().log.borrow().producers().len())
             .sum();
-        let shares = self.coordination.shares.all();
+        let shares = core.coordination.shares.all();
         let runs: usize = shares.iter().map(|hosted| hosted.with(|share| share.runs_count()).unwrap_or(0)).sum();
-        let memory = &self.shared.state_memory;
-        let mut counted = self.budgets.counted.borrow_mut();
-        counted.producers.set(memory, Kind::Producers, producers * PRODUCER_BYTES);
-        counted.shares.set(memory, Kind::ShareGroups, shares.len() * SHARE_PARTITION_BYTES + runs * RUN_BYTES);
+        let memory = &core.shared.state_memory;
+        self.producers.set(memory, Kind::Producers, producers * PRODUCER_BYTES);
+        self.shares.set(memory, Kind::ShareGroups, shares.len() * SHARE_PARTITION_BYTES + runs * RUN_BYTES);
     }
 }

@@ -2,7 +2,7 @@
 
 use thalweg_protocol::error::ErrorCode;
 
-use super::topics::creation::Refused;
+use crate::refused::Refused;
 
 /// The remaining capacity, as one request sees it. Concurrent requests count separately, so together they can exceed
 /// the limit.

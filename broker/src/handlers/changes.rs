@@ -7,9 +7,9 @@ use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_M
 use thalweg_model::metadata::{ClusterLevel, Command, SecurityChange};
 use thalweg_protocol::error::ErrorCode;
 
-use super::topics::creation::Refused;
 use crate::controller::ControllerError;
 use crate::cores::Core;
+use crate::refused::Refused;
 
 /// Waits briefly for the cluster to reach `level`. A cluster's level rises shortly after its first start.
 pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused> {

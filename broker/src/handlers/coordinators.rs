@@ -42,7 +42,7 @@ pub fn leader_for(core: &Core, topic: &str, name: &str) -> Option<NodeId> {
     let image = core.image();
     let topic = image.topic(topic)?;
     let index = partition_for(name, u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX));
-    core.leader_of(topic.partition(index)?).node
+    core.peers.leader_of(topic.partition(index)?).node
 }
 
 /// Every partition of a coordinator's topic that this node leads, by the core that owns it.

@@ -6,7 +6,7 @@ use thalweg_protocol::messages::{
 };
 
 use super::topics::BrokerAddress;
-use super::topics::creation::Refused;
+use crate::refused::Refused;
 
 /// The result for one resource of AlterConfigs or IncrementalAlterConfigs.
 pub struct Altered {

@@ -66,7 +66,8 @@ impl GroupsSample {
                 yield_now().await;
             }
         }
-        let asked = survey.by_leader.iter().map(|(leader, positions)| core.backlogs_on(*leader, positions));
+        let asked =
+            survey.by_leader.iter().map(|(leader, positions)| super::lag::backlogs_on(core, *leader, positions));
         sample.backlogs = join_all(asked).await;
         for hosted in core.coordination.transactions.all() {
             for (state, count) in hosted.shard.borrow().count_by_state() {
@@ -122,7 +123,7 @@ impl Survey<'_> {
         self.offsets_left -= 1;
         let position = Position { group: info.group.0, offset };
         group.offsets.push(Offset { topic: Arc::clone(&topic.name), partition, position, finished });
-        if let Some(leader) = self.core.leader_of(info).node.filter(|leader| self.core.is_up(*leader)) {
+        if let Some(leader) = self.core.peers.leader_of(info).node.filter(|leader| self.core.is_up(*leader)) {
             self.by_leader.entry(leader).or_default().push(position);
         }
     }

@@ -48,32 +48,30 @@ pub struct Backlog {
 #[derive(Default)]
 pub(super) struct Timestamps(RefCell<HashMap<(GroupId, KafkaOffset), TimestampMs>>);
 
-impl Core {
-    /// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
-    pub(super) async fn backlogs_on(self: &Rc<Self>, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
-        let mut found = Vec::with_capacity(positions.len());
-        for some in positions.chunks(POSITIONS_PER_QUESTION).map(<[_]>::to_vec) {
-            if node == self.shared.config.node_id {
-                found.extend(self.backlogs_here(some).await);
-                continue;
-            }
-            // An older release refuses the question.
-            let reply = self.ask_question(node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
-            let Ok(Reply::Backlogs(backlogs)) = reply else { break };
-            found.extend(backlogs);
+/// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
+pub(super) async fn backlogs_on(core: &Rc<Core>, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
+    let mut found = Vec::with_capacity(positions.len());
+    for some in positions.chunks(POSITIONS_PER_QUESTION).map(<[_]>::to_vec) {
+        if node == core.shared.config.node_id {
+            found.extend(backlogs_here(core, some).await);
+            continue;
         }
-        found
+        // An older release refuses the question.
+        let reply = core.ask_question(node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
+        let Ok(Reply::Backlogs(backlogs)) = reply else { break };
+        found.extend(backlogs);
     }
+    found
+}
 
-    /// Measures the positions in the partitions that this node leads.
-    pub(crate) async fn backlogs_here(self: &Rc<Self>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
-        let mut by_owner = BTreeMap::<CoreId, Vec<Position>>::new();
-        for position in positions {
-            by_owner.entry(self.owner(GroupId(position.group))).or_default().push(position);
-        }
-        let asked = by_owner.into_iter().map(|(owner, positions)| self.on(owner, |core| measure_all(core, positions)));
-        join_all(asked).await.into_iter().flatten().flatten().collect()
+/// Measures the positions in the partitions that this node leads.
+pub(crate) async fn backlogs_here(core: &Rc<Core>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
+    let mut by_owner = BTreeMap::<CoreId, Vec<Position>>::new();
+    for position in positions {
+        by_owner.entry(core.owner(GroupId(position.group))).or_default().push(position);
     }
+    let asked = by_owner.into_iter().map(|(owner, positions)| core.on(owner, |core| measure_all(core, positions)));
+    join_all(asked).await.into_iter().flatten().flatten().collect()
 }
 
 async fn measure_all(core: Rc<Core>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {

@@ -24,10 +24,11 @@ mod throttled;
 mod values;
 
 pub(crate) use self::clients::ClientUsage;
+pub(crate) use self::lag::backlogs_here;
 pub use self::lag::{Backlog, Position};
 pub use self::node::Metrics;
 pub(crate) use self::recorder::Recorder;
-pub(crate) use self::scrape::{Query, scrape};
+pub(crate) use self::scrape::{Query, run_samples, scrape};
 pub(crate) use self::series::Series;
 pub(crate) use self::table::Metric;
 pub use self::values::{Counter, Gauge};

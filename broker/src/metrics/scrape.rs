@@ -51,15 +51,13 @@ pub(super) struct Sources {
     groups: Source<GroupsSample>,
 }
 
-impl Core {
-    /// Takes samples when a scrape requests them.
-    pub(crate) async fn run_samples(self: Rc<Self>) {
-        let Some(sources) = self.shared.metrics.sources.get(self.id.0) else { return };
-        futures::join!(
-            sources.core.serve(async || CoreSample::take(&self).await),
-            sources.groups.serve(async || GroupsSample::take(&self).await),
-        );
-    }
+/// Takes samples when a scrape requests them.
+pub(crate) async fn run_samples(core: Rc<Core>) {
+    let Some(sources) = core.shared.metrics.sources.get(core.id.0) else { return };
+    futures::join!(
+        sources.core.serve(async || CoreSample::take(&core).await),
+        sources.groups.serve(async || GroupsSample::take(&core).await),
+    );
 }
 
 /// The node's metrics as Prometheus text. Scrapes run one at a time, so they occupy one worker thread at most.

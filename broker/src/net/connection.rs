@@ -244,7 +244,7 @@ async fn read_requests(
         if let Some(done) = wait {
             await_answer(client, &frames.transport, done).await?;
         }
-        core.wait_out(client).await;
+        core.clients.quotas.wait_out(client).await;
         if let Some(core) = client.placement.destination() {
             return Ok(core);
         }

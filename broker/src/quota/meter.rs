@@ -17,8 +17,8 @@ use thalweg_protocol::set_throttle_time;
 use super::Pause;
 use crate::cores::Core;
 use crate::dispatch::{Answer, Context, Pending, Starting};
-use crate::handlers::topics::creation::Refused;
 use crate::net::Client;
+use crate::refused::Refused;
 
 /// The largest value that fits `throttle_time_ms`.
 const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);

@@ -19,7 +19,6 @@ use thalweg_model::quota::find::QuotaTable;
 use thalweg_model::quota::rate::Windows;
 use thalweg_reactor::{Signal, within};
 
-use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::net::Client;
 
@@ -57,6 +56,16 @@ impl Quotas {
     pub fn generation(&self) -> u64 {
         self.changed.count()
     }
+
+    /// Waits until the client's throttle ends or the quotas change.
+    pub async fn wait_out(&self, client: &Client) {
+        while let Some(pause) = client.take_pause() {
+            let left = pause.until.saturating_duration_since(Instant::now());
+            if left > Duration::ZERO {
+                within(left, self.changed.wait(pause.generation)).await;
+            }
+        }
+    }
 }
 
 /// The end of a connection's read pause, and the version of the quotas that caused it.
@@ -70,17 +79,5 @@ impl Context {
     /// Stops reading from the client for `time`.
     pub fn pause(&self, time: Duration) {
         self.client.pause(Pause { until: Instant::now() + time, generation: self.core.clients.quotas.generation() });
-    }
-}
-
-impl Core {
-    /// Waits until the client's throttle ends or the quotas change.
-    pub async fn wait_out(&self, client: &Client) {
-        while let Some(pause) = client.take_pause() {
-            let left = pause.until.saturating_duration_since(Instant::now());
-            if left > Duration::ZERO {
-                within(left, self.clients.quotas.changed.wait(pause.generation)).await;
-            }
-        }
     }
 }

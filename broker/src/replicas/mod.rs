@@ -17,6 +17,7 @@ mod state;
 mod throttle;
 mod turn;
 
+pub use self::moves::move_replica;
 pub use self::sizes::{FutureSize, LogSize};
 pub(crate) use self::state::Replicas;
 pub use self::throttle::Recovery;

@@ -9,25 +9,23 @@ use thalweg_storage::store::MoveAsked;
 
 use crate::cores::Core;
 
-impl Core {
-    /// Starts moving a replica to `log_dir`, if necessary. Returns false if the replica is not on this core.
-    pub fn move_replica(self: &Rc<Self>, group: GroupId, log_dir: &Path) -> bool {
-        match self.store.ask_move(group, log_dir) {
-            MoveAsked::UnknownGroup => false,
-            MoveAsked::Nothing => true,
-            MoveAsked::Begun(token) => {
-                let core = Rc::clone(self);
-                // This task ends with the store, which abandons unfinished copies when it closes.
-                spawn(async move {
-                    if let Err(error) = core.store.execute_move(group, token).await
-                        && !core.shared.is_stopping()
-                    {
-                        core.storage_failed(&error);
-                    }
-                })
-                .detach();
-                true
-            }
+/// Starts moving a replica to `log_dir`, if necessary. Returns false if the replica is not on this core.
+pub fn move_replica(core: &Rc<Core>, group: GroupId, log_dir: &Path) -> bool {
+    match core.store.ask_move(group, log_dir) {
+        MoveAsked::UnknownGroup => false,
+        MoveAsked::Nothing => true,
+        MoveAsked::Begun(token) => {
+            let core = Rc::clone(core);
+            // This task ends with the store, which abandons unfinished copies when it closes.
+            spawn(async move {
+                if let Err(error) = core.store.execute_move(group, token).await
+                    && !core.shared.is_stopping()
+                {
+                    core.storage_failed(&error);
+                }
+            })
+            .detach();
+            true
         }
     }
 }

@@ -44,7 +44,7 @@ impl Core {
     /// Whether a partition that maps to this core has no known leader. An isolated node may still be recorded as the
     /// leader, so its replica's actual role decides.
     pub(crate) fn is_leaderless(&self, info: &PartitionInfo) -> bool {
-        match self.leader_of(info).node {
+        match self.peers.leader_of(info).node {
             Some(node) if node == self.shared.config.node_id => {
                 self.with_partition(info.group, |partition| partition.leads()) != Some(true)
             }

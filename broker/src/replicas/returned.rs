@@ -60,8 +60,9 @@ impl Core {
 
     async fn without_leader_or_log(self: &Rc<Self>, groups: Vec<GroupId>) -> Vec<GroupId> {
         let image = self.image();
-        let has_none =
-            |group: &GroupId| image.partition_of_group(*group).is_some_and(|info| self.leader_of(info).node.is_none());
+        let has_none = |group: &GroupId| {
+            image.partition_of_group(*group).is_some_and(|info| self.peers.leader_of(info).node.is_none())
+        };
         let looks = groups.into_iter().filter(has_none).map(|group| {
             let here = self.on(self.owner(group), move |core| std::future::ready(core.partition(group).is_some()));
             async move { (group, here.await) }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use thalweg_protocol::PartitionIndex;
 
-use crate::cores::Core;
+use super::Replicas;
 
 /// The size and data directory of a partition's log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,10 +26,10 @@ pub struct FutureSize {
     pub lag: i64,
 }
 
-impl Core {
+impl Replicas {
     /// The log sizes of this core's partitions, excluding the controller's log.
-    pub fn log_sizes(&self) -> Vec<LogSize> {
-        let partitions = self.replicas.partitions.borrow();
+    pub(crate) fn log_sizes(&self) -> Vec<LogSize> {
+        let partitions = self.partitions.borrow();
         let logs = partitions.iter().filter(|(group, _)| **group != crate::controller::GROUP);
         logs.map(|(_, partition)| {
             let partition = partition.borrow();

@@ -2,7 +2,7 @@
 //! ([`thalweg_model::metadata::SecurityImage`]).
 
 pub mod acl;
-mod renewal;
+pub(crate) mod renewal;
 pub mod sasl;
 pub mod tls;
 pub mod tokens;

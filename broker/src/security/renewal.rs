@@ -9,34 +9,32 @@ use thalweg_reactor::{sleep, unblock};
 
 use crate::cores::Core;
 
-impl Core {
-    /// Certificates are replaced while the broker runs.
-    pub(crate) async fn run_tls_renewal(self: Rc<Self>) {
-        while !self.shared.tls.is_empty() {
-            sleep(TLS_LOOK_INTERVAL).await;
-            self.renew_tls().await;
-        }
+/// Certificates are replaced while the broker runs.
+pub(crate) async fn run_tls_renewal(core: Rc<Core>) {
+    while !core.shared.tls.is_empty() {
+        sleep(TLS_LOOK_INTERVAL).await;
+        renew_tls(&core).await;
     }
+}
 
-    pub(crate) async fn renew_tls(&self) {
-        if !self.shared.tls.is_empty() {
-            let (shared, config) = (Arc::clone(&self.shared), self.config());
-            unblock(move || shared.tls.renew(&config.layers)).await;
-        }
+pub(crate) async fn renew_tls(core: &Core) {
+    if !core.shared.tls.is_empty() {
+        let (shared, config) = (Arc::clone(&core.shared), core.config());
+        unblock(move || shared.tls.renew(&config.layers)).await;
     }
+}
 
-    /// Token providers rotate their keys.
-    pub(crate) async fn run_provider_key_renewal(self: Rc<Self>) {
-        loop {
-            sleep(PROVIDER_KEYS_LOOK_INTERVAL).await;
-            self.renew_provider_keys().await;
-        }
+/// Token providers rotate their keys.
+pub(crate) async fn run_provider_key_renewal(core: Rc<Core>) {
+    loop {
+        sleep(PROVIDER_KEYS_LOOK_INTERVAL).await;
+        renew_provider_keys(&core).await;
     }
+}
 
-    pub(crate) async fn renew_provider_keys(&self) {
-        let (shared, config, now) = (Arc::clone(&self.shared), self.config(), Instant::now());
-        if shared.provider_keys.is_due(&config.sasl, now) {
-            unblock(move || shared.provider_keys.renew(&config.sasl, now)).await;
-        }
+pub(crate) async fn renew_provider_keys(core: &Core) {
+    let (shared, config, now) = (Arc::clone(&core.shared), core.config(), Instant::now());
+    if shared.provider_keys.is_due(&config.sasl, now) {
+        unblock(move || shared.provider_keys.renew(&config.sasl, now)).await;
     }
 }

@@ -8,29 +8,27 @@ use thalweg_reactor::sleep;
 use crate::controller::GROUP;
 use crate::cores::Core;
 
-impl Core {
-    /// Periodically removes expired tokens while this node leads the controller.
-    pub async fn run_token_expiry(self: Rc<Self>) {
-        let Some(interval) = self.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
-            return;
-        };
-        loop {
-            sleep(interval).await;
-            let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-            if leader != Some(self.shared.config.node_id) {
-                continue;
-            }
-            let (image, now_ms) = (self.image(), self.wall_clock().0);
-            let expired = image.security.tokens.values().filter(|token| token.has_expired(now_ms));
-            let delete = |token_id: String| Command::from(SecurityChange::DeleteToken { token_id });
-            let commands: Vec<Command> = expired.map(|token| delete(token.token_id.clone())).collect();
-            if commands.is_empty() {
-                continue;
-            }
-            tracing::info!(tokens = commands.len(), "removing expired delegation tokens");
-            if let Err(error) = self.change_all(commands).await {
-                tracing::warn!(%error, "cannot remove expired delegation tokens; will retry");
-            }
+/// Periodically removes expired tokens while this node leads the controller.
+pub async fn run_token_expiry(core: Rc<Core>) {
+    let Some(interval) = core.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
+        return;
+    };
+    loop {
+        sleep(interval).await;
+        let leader = core.with_partition(GROUP, |partition| partition.leader().node).flatten();
+        if leader != Some(core.shared.config.node_id) {
+            continue;
+        }
+        let (image, now_ms) = (core.image(), core.wall_clock().0);
+        let expired = image.security.tokens.values().filter(|token| token.has_expired(now_ms));
+        let delete = |token_id: String| Command::from(SecurityChange::DeleteToken { token_id });
+        let commands: Vec<Command> = expired.map(|token| delete(token.token_id.clone())).collect();
+        if commands.is_empty() {
+            continue;
+        }
+        tracing::info!(tokens = commands.len(), "removing expired delegation tokens");
+        if let Err(error) = core.change_all(commands).await {
+            tracing::warn!(%error, "cannot remove expired delegation tokens; will retry");
         }
     }
 }

@@ -12,24 +12,23 @@ use thalweg_reactor::join_all;
 use super::loads::{NodeLoad, PartitionLoad, Space};
 use crate::controller::GROUP;
 use crate::cores::Core;
+use crate::replicas::Replicas;
 
-impl Core {
-    pub(crate) async fn measure_load(self: &Rc<Self>) -> NodeLoad {
-        let measured = self.cores().map(|core| self.on(core, |core| ready(core.measure_partitions())));
-        let partitions = join_all(measured).await.into_iter().flatten().flatten();
-        NodeLoad { space: space(&self.shared.config.log_dirs), partitions: partitions.collect() }
-    }
+pub(crate) async fn measure_load(core: &Rc<Core>) -> NodeLoad {
+    let measured = core.cores().map(|id| core.on(id, |other| ready(measure_partitions(&other.replicas))));
+    let partitions = join_all(measured).await.into_iter().flatten().flatten();
+    NodeLoad { space: space(&core.shared.config.log_dirs), partitions: partitions.collect() }
+}
 
-    /// Omits empty partitions that have received no requests.
-    fn measure_partitions(&self) -> Vec<PartitionLoad> {
-        let partitions = self.replicas.partitions.borrow();
-        let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {
-            let partition = partition.borrow();
-            let (bytes, requests) = partition.traffic();
-            PartitionLoad { group: group.0, size_bytes: partition.log.borrow().size_bytes(), bytes, requests }
-        });
-        measured.filter(|load| load.size_bytes > 0 || load.requests > 0).collect()
-    }
+/// Omits empty partitions that have received no requests.
+fn measure_partitions(replicas: &Replicas) -> Vec<PartitionLoad> {
+    let partitions = replicas.partitions.borrow();
+    let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {
+        let partition = partition.borrow();
+        let (bytes, requests) = partition.traffic();
+        PartitionLoad { group: group.0, size_bytes: partition.log.borrow().size_bytes(), bytes, requests }
+    });
+    measured.filter(|load| load.size_bytes > 0 || load.requests > 0).collect()
 }
 
 /// Several directories may be on one device.

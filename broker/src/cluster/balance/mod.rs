@@ -6,7 +6,7 @@
 //! new partitions.
 
 mod loads;
-mod measure;
+pub(super) mod measure;
 mod placement;
 mod plan;
 mod report;
@@ -193,7 +193,7 @@ impl Core {
         let image = self.image();
         let mut elections = BTreeMap::<NodeId, Vec<Election>>::new();
         for Move { group, to, .. } in moves.iter().filter(|one| one.reason == MoveReason::Leader) {
-            let leader = image.partition_of_group(*group).and_then(|info| self.leader_of(info).node);
+            let leader = image.partition_of_group(*group).and_then(|info| self.peers.leader_of(info).node);
             if let Some(leader) = leader.filter(|leader| leader.0 != *to) {
                 elections.entry(leader).or_default().push(Election { group: group.0, to: *to });
             }
@@ -212,7 +212,7 @@ impl Core {
             let question = Question::Load(spaces.clone());
             async move { (node, self.ask_question(node, question, PEER_ANSWER_TIME_MAX).await) }
         });
-        let (answers, mine) = futures::join!(join_all(asked), self.measure_load());
+        let (answers, mine) = futures::join!(join_all(asked), measure::measure_load(self));
         let mut reports = vec![(me.0, mine)];
         reports.extend(answers.into_iter().filter_map(|(node, answer)| match answer {
             Ok(Reply::Load(load)) => Some((node.0, load)),
@@ -277,7 +277,7 @@ impl Core {
             replicas: info.target(),
             adding: info.adding.clone(),
             is_moving: info.is_reassigning(),
-            is_stuck: self.leader_of(info).node.is_none(),
+            is_stuck: self.peers.leader_of(info).node.is_none(),
             // A recovered partition returns to its former nodes first.
             replicas_rest: info.is_pinned
                 || !info.kept_of.is_empty()

@@ -22,7 +22,7 @@ use crate::audit::requests::quota_entry;
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

@@ -18,8 +18,8 @@ use crate::audit;
 use crate::controller::ControllerError;
 use crate::dispatch::{Answer, Context};
 use crate::handlers::changes::await_level;
-use crate::handlers::topics::creation::Refused;
 use crate::metrics::{Query, scrape};
+use crate::refused::Refused;
 use crate::replication::recovery::{Refusal, recover};
 
 impl From<Refused> for AdminReply {
@@ -132,7 +132,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             let info = image.topic(&topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
             let info =
                 info.ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such partition"))?;
-            if core.leader_of(info).node.is_some() {
+            if core.peers.leader_of(info).node.is_some() {
                 return Err(Refused::new(ErrorCode::ElectionNotNeeded, "the partition already has a leader"));
             }
             recover(core, info.group, Some(node), ELECTIONS_TIME_MAX)

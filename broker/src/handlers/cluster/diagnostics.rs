@@ -13,8 +13,8 @@ use crate::cores::Core;
 use crate::debug;
 use crate::dispatch::Context;
 use crate::handlers::configs::change_log_levels;
-use crate::handlers::topics::creation::Refused;
 use crate::logging::levels;
+use crate::refused::Refused;
 
 /// The operation on the cluster that a request needs.
 pub(super) fn operation(request: &DiagnosticsRequest) -> Operation {

@@ -63,7 +63,8 @@ async fn alter(context: &Context, dir: PathBuf, name: TopicName, index: Partitio
     let code = match find(context, &dir, name.as_str(), index) {
         Ok((group, dir)) => {
             let owner = context.core.owner(group);
-            let asked = context.core.on(owner, move |core| future::ready(core.move_replica(group, &dir)));
+            let asked =
+                context.core.on(owner, move |core| future::ready(crate::replicas::move_replica(&core, group, &dir)));
             match asked.await {
                 Ok(true) => ErrorCode::None,
                 Ok(false) => ErrorCode::ReplicaNotAvailable,

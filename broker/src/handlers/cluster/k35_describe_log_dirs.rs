@@ -41,7 +41,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         });
         pairs.collect()
     });
-    let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.log_sizes())));
+    let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.replicas.log_sizes())));
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
         context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).collect();
     for size in join_all(sizes).await.into_iter().flatten().flatten() {

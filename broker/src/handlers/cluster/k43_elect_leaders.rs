@@ -27,7 +27,7 @@ use crate::cluster::Election;
 use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::topics;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 use crate::replication::recovery::{Refusal, recover};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
@@ -181,7 +181,7 @@ fn step(core: &Core, image: &ClusterImage, kind: Kind, topic: &str, index: i32) 
     let Some(info) = found.partition(PartitionIndex(index)) else {
         return unknown(format!("No such partition as {topic}-{index}"));
     };
-    let seen = core.seen(image, info);
+    let seen = core.peers.seen(image, info);
     let not_needed = || {
         Step::Done(Err(Refused::new(ErrorCode::ElectionNotNeeded, "Leader election not needed for topic partition.")))
     };

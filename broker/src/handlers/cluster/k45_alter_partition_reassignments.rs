@@ -22,7 +22,7 @@ use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 
 use crate::controller::ControllerError;
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

@@ -19,7 +19,7 @@ use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 

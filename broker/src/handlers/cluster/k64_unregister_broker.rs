@@ -12,7 +12,7 @@ use thalweg_protocol::{NodeId, StrBytes, VersionRange};
 
 use crate::cluster::{Placing, Standing};
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

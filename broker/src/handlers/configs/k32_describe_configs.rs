@@ -17,7 +17,7 @@ use thalweg_reactor::yield_now;
 
 use crate::dispatch::Context;
 use crate::handlers::configs;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 

@@ -15,8 +15,8 @@ use super::Wish;
 use crate::audit::topic::protect_settings;
 use crate::dispatch::Context;
 use crate::handlers::configs;
-use crate::handlers::topics::creation::Refused;
 use crate::handlers::twins::Altered;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

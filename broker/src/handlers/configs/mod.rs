@@ -18,9 +18,9 @@ use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
-use super::topics::creation::Refused;
 use crate::dispatch::Context;
 use crate::logging::levels;
+use crate::refused::Refused;
 
 /// Kafka's `ConfigResource.Type`.
 pub const TOPIC: i8 = 2;

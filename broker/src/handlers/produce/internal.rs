@@ -35,7 +35,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(35);
 /// unknown. The caller can retry after any other retriable error.
 pub async fn append(core: &Rc<Core>, topic: &Topic, index: PartitionIndex, records: Bytes) -> Result<(), ErrorCode> {
     let info = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let leader = core.leader_of(info).node.ok_or(ErrorCode::LeaderNotAvailable)?;
+    let leader = core.peers.leader_of(info).node.ok_or(ErrorCode::LeaderNotAvailable)?;
     if leader == core.shared.config.node_id {
         return append_here(core, info.group, records).await;
     }

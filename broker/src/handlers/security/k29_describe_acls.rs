@@ -13,7 +13,7 @@ use thalweg_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

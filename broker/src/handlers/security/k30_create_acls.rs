@@ -19,7 +19,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

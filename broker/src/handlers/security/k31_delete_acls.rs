@@ -18,7 +18,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k30_create_acls::{carry_out, check_right};
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

@@ -23,8 +23,8 @@ use thalweg_reactor::join_at_most;
 use super::session::TopicIndex;
 use crate::cluster::share::Kept;
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
 use crate::handlers::{share, topics};
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

@@ -79,7 +79,7 @@ async fn alter(context: &Context, key: StateKey, start_offset: i64) -> Result<()
     let image = context.core.image();
     let topic = image.topic_by_id(key.topic);
     let found = topic.and_then(|topic| topic.partition(PartitionIndex(key.partition)));
-    let leader = context.core.leader_of(found.ok_or(ErrorCode::UnknownTopicOrPartition)?);
+    let leader = context.core.peers.leader_of(found.ok_or(ErrorCode::UnknownTopicOrPartition)?);
     if start_offset < 0 {
         return Err(ErrorCode::InvalidRequest);
     }

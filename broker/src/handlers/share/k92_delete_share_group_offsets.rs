@@ -12,7 +12,7 @@ use thalweg_reactor::join_bounded;
 use super::k91_alter_share_group_offsets::check;
 use crate::dispatch::Context;
 use crate::handlers::share;
-use crate::handlers::topics::creation::Refused;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

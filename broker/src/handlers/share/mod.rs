@@ -328,7 +328,7 @@ pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i
     let mut by_node = BTreeMap::<NodeId, Vec<TopicIndex>>::new();
     for (topic, index) in of {
         let found = image.topic_by_id(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
-        if let Some(node) = found.and_then(|info| core.leader_of(info).node) {
+        if let Some(node) = found.and_then(|info| core.peers.leader_of(info).node) {
             by_node.entry(node).or_default().push((topic, index));
         }
     }

@@ -16,8 +16,8 @@ use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeart
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::dispatch::Context;
-use crate::handlers::topics::creation::Refused;
 use crate::handlers::{groups, streams, topics};
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

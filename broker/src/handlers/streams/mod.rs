@@ -15,10 +15,11 @@ use thalweg_model::metadata::features;
 use thalweg_protocol::error::ErrorCode;
 
 use super::topics::creation;
-use super::topics::creation::{NewTopic, Refused};
+use super::topics::creation::NewTopic;
 use crate::cluster::balance::Placer;
 use crate::cores::Core;
 use crate::dispatch::Context;
+use crate::refused::Refused;
 
 /// Whether streams groups are served: `streams.version`.
 pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {

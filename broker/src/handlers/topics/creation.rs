@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{ClusterImage, Command, Rejection, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
@@ -14,6 +14,7 @@ use crate::controller::{ControllerError, LOG_TOPIC};
 use crate::cores::Core;
 use crate::dispatch::Context;
 use crate::handlers::topics;
+use crate::refused::Refused;
 
 /// A validated topic, ready to be created.
 #[derive(Clone, Debug)]
@@ -22,55 +23,6 @@ pub struct NewTopic {
     pub internal: bool,
     pub assignments: Vec<Vec<i32>>,
     pub configs: BTreeMap<String, String>,
-}
-
-/// A rejection: a Kafka error code and its message.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refused {
-    pub code: ErrorCode,
-    pub message: String,
-}
-
-impl Refused {
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
-    }
-}
-
-impl From<ErrorCode> for Refused {
-    /// Uses Kafka's message for an authorization failure, and the code's name otherwise.
-    fn from(code: ErrorCode) -> Self {
-        let message = match code {
-            ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
-            ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
-            ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
-            ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
-            ErrorCode::DelegationTokenAuthorizationFailed => "Delegation Token authorization failed.",
-            other => other.name(),
-        };
-        Self::new(code, message)
-    }
-}
-
-impl From<ControllerError> for Refused {
-    fn from(error: ControllerError) -> Self {
-        let code = match &error {
-            ControllerError::Rejected(Rejection::HasReplicas(_)) => ErrorCode::InvalidRequest,
-            ControllerError::Rejected(Rejection::NotRegistered(_)) => ErrorCode::BrokerIdNotRegistered,
-            ControllerError::Rejected(Rejection::TooFewNodes { .. }) => ErrorCode::InvalidReplicationFactor,
-            ControllerError::Rejected(Rejection::TopicExists(_)) => ErrorCode::TopicAlreadyExists,
-            ControllerError::Rejected(Rejection::UnknownTopic) => ErrorCode::UnknownTopicOrPartition,
-            ControllerError::Rejected(Rejection::PartitionsChanged(_)) => ErrorCode::InvalidPartitions,
-            ControllerError::Rejected(Rejection::NoReassignment) => ErrorCode::NoReassignmentInProgress,
-            ControllerError::Rejected(Rejection::UnknownBroker(_)) => ErrorCode::InvalidReplicaAssignment,
-            ControllerError::NotController => ErrorCode::NotController,
-            ControllerError::Unheard => ErrorCode::RequestTimedOut,
-            ControllerError::TimedOut(_) => ErrorCode::RequestTimedOut,
-            ControllerError::Unwritable(_) => ErrorCode::KafkaStorageError,
-            ControllerError::Stopping(_) => ErrorCode::BrokerNotAvailable,
-        };
-        Self::new(code, error.to_string())
-    }
 }
 
 /// Checks that a topic name is legal and unused, and collides with no other.

@@ -176,7 +176,7 @@ fn describe(context: &Context, image: &ClusterImage, topic: &Arc<Topic>) -> Meta
     let core = &context.core;
     let partitions = topic.partitions.iter().enumerate();
     let partitions = partitions.map(|(index, info)| {
-        let seen = core.seen(image, info);
+        let seen = core.peers.seen(image, info);
         let leader = topics::leader_for(context, image, &seen, context.version >= 6);
         describe_partition(index, info, seen, leader)
     });

@@ -23,9 +23,10 @@ use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, Topi
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use super::creation::{self, NewTopic, Refused};
+use super::creation::{self, NewTopic};
 use crate::cluster::balance::Placer;
 use crate::dispatch::Context;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 7 };
 

@@ -16,11 +16,11 @@ use thalweg_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, Topi
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use super::creation::Refused;
 use crate::audit;
 use crate::controller::ControllerError;
 use crate::dispatch::Context;
 use crate::handlers::topics;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 6 };
 

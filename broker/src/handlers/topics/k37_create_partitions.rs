@@ -14,9 +14,10 @@ use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopi
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::creation::{self, Refused};
+use super::creation;
 use crate::cluster::balance::Placer;
 use crate::dispatch::Context;
+use crate::refused::Refused;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 

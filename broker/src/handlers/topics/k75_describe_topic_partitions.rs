@@ -105,7 +105,7 @@ fn describe(
     last: usize,
 ) -> DescribeTopicPartitionsResponseTopic {
     let partitions = topic.partitions.iter().enumerate().take(last).skip(first).map(|(index, info)| {
-        let seen = context.core.seen(image, info);
+        let seen = context.core.peers.seen(image, info);
         let leader = topics::leader_for(context, image, &seen, true);
         describe_partition(index, info, seen, leader)
     });

@@ -64,7 +64,7 @@ pub fn leader(context: &Context, topic: &TopicName, id: Uuid, partition: i32) ->
     let image = context.core.image();
     let topic = if id.is_nil() { image.topic(topic.0.as_str()) } else { image.topic_by_id(id) };
     let info = topic.and_then(|topic| topic.partition(PartitionIndex(partition)));
-    info.map_or(Leader { node: None, epoch: LeaderEpoch::NONE }, |info| context.core.leader_of(info))
+    info.map_or(Leader { node: None, epoch: LeaderEpoch::NONE }, |info| context.core.peers.leader_of(info))
 }
 
 /// Converts node ids to the wire type.
@@ -111,7 +111,7 @@ pub fn all_endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> +
     let listener = context.client.listener;
     let image = core.image();
     let brokers: Vec<_> =
-        image.brokers.values().map(|broker| (Arc::clone(broker), context.core.is_fenced(broker))).collect();
+        image.brokers.values().map(|broker| (Arc::clone(broker), context.core.peers.is_fenced(broker))).collect();
     brokers.into_iter().filter_map(move |(broker, is_fenced)| {
         let endpoint = broker.endpoint(core.shared.config.listener_name(listener))?;
         Some(BrokerAddress {

@@ -52,7 +52,7 @@ async fn produce_id(context: &Context, request: &InitProducerIdRequest) -> Resul
     }
     let Some(transactional_id) = &request.transactional_id else {
         // Without a transactional id there is no producer to fence. The client always gets a fresh id, as in Kafka.
-        let id = context.core.next_producer_id().await.map_err(|error| {
+        let id = context.core.coordination.producer_ids.next(&context.core).await.map_err(|error| {
             tracing::info!(%error, client = %context.client.address, "cannot allocate a producer id");
             // Clients retry this error. Most other errors are fatal to a producer.
             ErrorCode::CoordinatorLoadInProgress

@@ -1,0 +1,55 @@
+//! The refusal of a request, or of one of its items.
+
+use thalweg_model::metadata::Rejection;
+use thalweg_protocol::ErrorCode;
+
+use crate::controller::ControllerError;
+
+/// A Kafka error code and its message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refused {
+    pub code: ErrorCode,
+    pub message: String,
+}
+
+impl Refused {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+}
+
+impl From<ErrorCode> for Refused {
+    /// Uses Kafka's message for an authorization failure, and the code's name otherwise.
+    fn from(code: ErrorCode) -> Self {
+        let message = match code {
+            ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
+            ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
+            ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
+            ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
+            ErrorCode::DelegationTokenAuthorizationFailed => "Delegation Token authorization failed.",
+            other => other.name(),
+        };
+        Self::new(code, message)
+    }
+}
+
+impl From<ControllerError> for Refused {
+    fn from(error: ControllerError) -> Self {
+        let code = match &error {
+            ControllerError::Rejected(Rejection::HasReplicas(_)) => ErrorCode::InvalidRequest,
+            ControllerError::Rejected(Rejection::NotRegistered(_)) => ErrorCode::BrokerIdNotRegistered,
+            ControllerError::Rejected(Rejection::TooFewNodes { .. }) => ErrorCode::InvalidReplicationFactor,
+            ControllerError::Rejected(Rejection::TopicExists(_)) => ErrorCode::TopicAlreadyExists,
+            ControllerError::Rejected(Rejection::UnknownTopic) => ErrorCode::UnknownTopicOrPartition,
+            ControllerError::Rejected(Rejection::PartitionsChanged(_)) => ErrorCode::InvalidPartitions,
+            ControllerError::Rejected(Rejection::NoReassignment) => ErrorCode::NoReassignmentInProgress,
+            ControllerError::Rejected(Rejection::UnknownBroker(_)) => ErrorCode::InvalidReplicaAssignment,
+            ControllerError::NotController => ErrorCode::NotController,
+            ControllerError::Unheard => ErrorCode::RequestTimedOut,
+            ControllerError::TimedOut(_) => ErrorCode::RequestTimedOut,
+            ControllerError::Unwritable(_) => ErrorCode::KafkaStorageError,
+            ControllerError::Stopping(_) => ErrorCode::BrokerNotAvailable,
+        };
+        Self::new(code, error.to_string())
+    }
+}
