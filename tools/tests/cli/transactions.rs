@@ -57,7 +57,8 @@ fn transactions_are_listed_described_and_aborted() {
     let aborted = run(&["txn", "abort", &id, "--json"]).json();
     assert_eq!((&aborted["transactional_id"], &aborted["was_running"]), (&json!(id), &json!(true)));
     producer.commit_transaction(PATIENCE).unwrap_err();
-    if broker.data_dir().is_some() {
+    // Kafka has no audit log.
+    if matches!(*broker, SharedBroker::Own(_)) {
         let audited = run(&["audit", "--action", "transaction.abort", "--json"]).json_lines();
         assert_eq!(audited.iter().filter(|event| event["resource"] == id && event["result"] == "OK").count(), 1);
     }
