@@ -55,8 +55,11 @@ fn load(path: &str) -> thalweg_client::Result<ConfigFile> {
 impl Access {
     /// Connects to `host:port`. `timeout` also limits every later read and write.
     pub(crate) fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
-        let security = self.command_config.as_ref().map(|file| file.security.clone()).unwrap_or_default();
-        Ok(Connector::new(CLIENT_ID, security).open(peer, timeout)?)
+        Ok(self.connector().open(peer, timeout)?)
+    }
+
+    pub(crate) fn connector(&self) -> Connector {
+        Connector::new(CLIENT_ID, self.command_config.as_ref().map(|file| file.security.clone()).unwrap_or_default())
     }
 }
 

@@ -15,6 +15,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thalweg_client::coordinator::{self, Key};
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::{GroupId, HeartbeatRequest};
 
 use crate::client::Access;
 use crate::summary::{Output, print};
@@ -126,12 +127,18 @@ fn prepare_topic(args: &Args) -> Result<()> {
     }
 }
 
-/// Finds each group's coordinator. The first request creates the offsets topic, which takes a moment.
+/// Finds each group's coordinator, and waits until it serves. The first request creates the offsets topic, and Kafka
+/// names a coordinator before that has taken up its partition.
 fn find_coordinators(names: &[StrBytes], args: &Args) -> Result<HashMap<StrBytes, String>> {
     let mut connection = args.access.open(&args.bootstrap, args.patience())?;
     let mut found = HashMap::new();
     for name in names {
-        let find = || coordinator::find(&mut connection, Key::Group(name)).map(|found| (0, found.address));
+        let find = || {
+            let address = coordinator::find(&mut connection, Key::Group(name))?.address;
+            let probe = HeartbeatRequest::default().with_group_id(GroupId(name.clone())).with_member_id("probe".into());
+            let code = args.access.connector().open(&address, args.patience())?.call(&probe)?.error_code;
+            Ok((code, address))
+        };
         found.insert(name.clone(), coordinator::retry_while_moving(args.patience(), find)?.1);
     }
     Ok(found)
