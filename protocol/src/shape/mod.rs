@@ -6,7 +6,7 @@ mod responses;
 #[cfg(test)]
 mod tests;
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Debug)]
 enum Kind {
     /// A number, a boolean or a UUID of this many bytes.
