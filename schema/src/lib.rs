@@ -8,6 +8,7 @@
 mod avro;
 mod decimal;
 mod error;
+mod input;
 pub mod json;
 mod json_schema;
 pub mod limits;
@@ -20,6 +21,7 @@ use std::fmt;
 use std::str::FromStr;
 
 pub use error::{Error, Result};
+use input::Column;
 use json::Json;
 pub use protobuf::{imports_of, is_built_in};
 use reason::Reasons;
@@ -82,13 +84,6 @@ pub enum Policy {
     Strict,
     /// Optional properties may come and go, also in open objects.
     Lenient,
-}
-
-/// How a cell of a CSV file becomes a field's value.
-#[derive(Clone, Copy)]
-struct Column {
-    takes_text: bool,
-    takes_null: bool,
 }
 
 pub struct Schema {
@@ -229,27 +224,6 @@ impl Schema {
                 Ok(())
             }
         }
-    }
-
-    /// The value for a row of a table. An empty cell is null where the field allows that, and otherwise absent or "".
-    pub fn row<'a>(&self, cells: impl Iterator<Item = (&'a str, &'a str)>, message: Option<&str>) -> Json {
-        let members = cells.filter_map(|(name, cell)| {
-            let column = match &self.parsed {
-                Parsed::Avro(avro) => avro.column(name),
-                Parsed::Protobuf(protobuf) => protobuf.column(message, name),
-                Parsed::Json(schema) => schema.column(name),
-            };
-            let value = match column.unwrap_or(Column { takes_text: true, takes_null: false }) {
-                Column { takes_null: true, .. } if cell.is_empty() => Json::Null,
-                Column { takes_text: true, .. } => cell.into(),
-                _ if cell.is_empty() => return None,
-                _ if cell.eq_ignore_ascii_case("true") => true.into(),
-                _ if cell.eq_ignore_ascii_case("false") => false.into(),
-                _ => cell.parse().unwrap_or_else(|_| cell.into()),
-            };
-            Some((name.to_owned(), value))
-        });
-        Json::Object(members.collect())
     }
 }
 

@@ -15,8 +15,9 @@ fuzz_target!(|data: &[u8]| {
     let Ok(schema) = Schema::parse(schema_input::format(choice), &text, &[], Rigor::Stored) else { return };
 
     let value = String::from_utf8_lossy(value);
-    let cells = || value.split(',').filter_map(|cell| cell.split_once('='));
-    write(&schema, &value.parse().unwrap_or_else(|_| schema.row(cells(), None)));
+    let cells = value.split(',').filter_map(|cell| cell.split_once('='));
+    let row = Json::Object(cells.map(|(heading, cell)| (heading.to_owned(), cell.into())).collect());
+    write(&schema, &value.parse().unwrap_or_else(|_| schema.row(&row, None)));
 
     let Some(framed) = Framed::of(payload, (!header.is_empty()).then_some(header)) else { return };
     let _ = (schema.record_name(Some(&framed)), schema.check(&framed));

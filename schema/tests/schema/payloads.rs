@@ -106,7 +106,10 @@ fn a_value_that_does_not_fit_is_refused_with_its_field() {
 #[test]
 fn a_spreadsheets_number_is_no_date() {
     let schema = parse(Avro, &record(r#"{"name":"day","type":{"type":"int","logicalType":"date"}}"#)).unwrap();
-    let encode = |cell| schema.encode(&schema.row([("day", cell)].into_iter(), None), None, &mut Vec::new());
+    let encode = |cell| {
+        let row = format!(r#"{{"day":"{cell}"}}"#).parse().unwrap();
+        schema.encode(&schema.row(&row, None), None, &mut Vec::new())
+    };
     encode("2026-01-31").unwrap();
     assert!(encode("46053").unwrap_err().to_string().contains("a date such as"));
 }
@@ -114,6 +117,19 @@ fn a_spreadsheets_number_is_no_date() {
 #[test]
 fn cells_take_the_types_of_their_fields() {
     let fields = r#"{"name":"a","type":"string"},{"name":"b","type":"int"},{"name":"c","type":["null","string"]}"#;
-    let row = parse(Avro, &record(fields)).unwrap().row([("a", "1"), ("b", "1"), ("c", "")].into_iter(), None);
+    let row = parse(Avro, &record(fields)).unwrap().row(&r#"{"a":"1","b":"1","c":""}"#.parse().unwrap(), None);
     assert_eq!(row.to_string(), r#"{"a":"1","b":1,"c":null}"#);
+}
+
+#[test]
+fn a_heading_names_the_one_field_that_is_spelt_alike() {
+    let fields = r#"{"name":"order_id","type":"int"},{"name":"ab","type":"int"},{"name":"a_b","type":"int"}"#;
+    let schema = parse(Avro, &record(fields)).unwrap();
+    for (row, typed) in [
+        (r#"{" Order ID":"1"}"#, r#"{"order_id":1}"#),
+        (r#"{"Order ID":"1","order_id":"2"}"#, r#"{"Order ID":"1","order_id":2}"#),
+        (r#"{"A B":"1","other":"2"}"#, r#"{"A B":"1","other":"2"}"#),
+    ] {
+        assert_eq!(schema.row(&row.parse().unwrap(), None).to_string(), typed);
+    }
 }

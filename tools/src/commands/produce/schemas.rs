@@ -65,8 +65,6 @@ struct Encoder {
     /// "the value does not fit `orders-value:3`"
     complaint: String,
     message: Option<String>,
-    /// Whether the values are objects with named fields.
-    has_fields: bool,
     id: SchemaKey,
     header: &'static str,
 }
@@ -104,7 +102,11 @@ impl Schemas {
         let Some(value) = self.value.as_ref().filter(|_| given.leaves_format_open()) else { return given.clone() };
         let extension = given.named_file().and_then(|path| path.extension()).unwrap_or_default();
         let csv = extension.eq_ignore_ascii_case("csv") || extension.eq_ignore_ascii_case("tsv");
-        Arguments { csv, json_values: !csv && (value.has_fields || given.key_field.is_some()), ..given.clone() }
+        Arguments {
+            csv,
+            json_values: !csv && (value.schema.has_fields() || given.key_field.is_some()),
+            ..given.clone()
+        }
     }
 
     pub(super) fn encode(&self, mut record: Record, arguments: &Arguments) -> Result<Record, Failure> {
@@ -135,23 +137,12 @@ impl Encoder {
         let guid = version.guid.as_deref().and_then(|guid| guid.parse().ok()).map(SchemaKey::Guid);
         let no_guid = || Failure::new("the registry has no GUIDs").hint("leave out --guid-header");
         let id = if by_guid { guid.ok_or_else(no_guid)? } else { SchemaKey::Id(version.id) };
-        let has_fields = schema.format() == Format::Protobuf || !schema.field_names().is_empty();
         let header = if side == "key" { KEY_HEADER } else { VALUE_HEADER };
-        Ok(Self { schema, complaint: String::new(), message, has_fields, id, header })
+        Ok(Self { schema, complaint: String::new(), message, id, header })
     }
 
-    /// The input as JSON. A schema without fields also takes plain text, and any schema takes JSON in a string.
     fn read(&self, bytes: &[u8]) -> Result<Json, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())?;
-        let parsed = text.parse::<Json>();
-        let inner = parsed.as_ref().ok().and_then(Json::as_str).and_then(|inner| inner.parse::<Json>().ok());
-        if self.has_fields {
-            return inner.map_or(parsed, Ok).map_err(|error| format!("it is not JSON: {error}"));
-        }
-        let plain = (!text.trim_start().starts_with(['{', '[', '"'])).then(|| Json::from(text));
-        let mut readings = [parsed.clone().ok(), inner, plain.clone()].into_iter().flatten();
-        let fitting = readings.find(|value| self.try_encode(value).is_ok());
-        fitting.map_or(parsed.or_else(|error| plain.ok_or(format!("it is not JSON: {error}"))), Ok)
+        self.schema.read(bytes, self.message.as_deref())
     }
 
     /// A key schema with fields takes the value of `--key-field` as its field of that name.
@@ -163,15 +154,8 @@ impl Encoder {
         Ok(if arguments.csv { self.row(&key) } else { key })
     }
 
-    /// Gives the cells of a row the types of their fields.
     fn row(&self, strings: &Json) -> Json {
-        let cells = strings.as_object().into_iter().flatten();
-        let cells = cells.map(|(name, cell)| (name.as_str(), cell.as_str().unwrap_or_default()));
-        self.schema.row(cells, self.message.as_deref())
-    }
-
-    fn try_encode(&self, value: &Json) -> Result<(), Error> {
-        self.schema.encode(value, self.message.as_deref(), &mut Vec::new())
+        self.schema.row(strings, self.message.as_deref())
     }
 
     /// Returns the bytes of the key or value, and replaces the header that names its schema.
@@ -184,7 +168,7 @@ impl Encoder {
         self.id.put(&mut bytes);
         let id_size = bytes.len();
         let encoded = self.schema.encode(&value, self.message.as_deref(), &mut bytes);
-        encoded.map_err(|error| misfit(self.locate(&value, &error)))?;
+        encoded.map_err(|error| misfit(self.schema.locate(&value, self.message.as_deref(), &error)))?;
         headers.retain(|(name, _)| name != self.header.as_bytes());
         if matches!(self.id, SchemaKey::Id(_)) {
             return Ok(bytes);
@@ -195,27 +179,5 @@ impl Encoder {
         let payload = bytes.split_off(message.map_or(id_size, |(_, payload)| bytes.len() - payload.len()));
         headers.push((self.header.into(), Some(bytes)));
         Ok(payload)
-    }
-
-    /// Protobuf's JSON mapping names no field in its errors, so the value is cut down to one that fails alike.
-    fn locate(&self, value: &Json, error: &Error) -> String {
-        let reason =
-            |error: &Error| error.to_string().split(" at line 1 column ").next().unwrap_or_default().to_owned();
-        let problem = reason(error);
-        if problem == error.to_string() {
-            return problem;
-        }
-        let mut path: Vec<&String> = Vec::new();
-        let mut place = value;
-        while let Some((name, member)) = place.as_object().into_iter().flatten().find(|(name, member)| {
-            let names = path.iter().chain([name]).rev();
-            let alone = names.fold((*member).clone(), |inner, name| Json::Object([((*name).clone(), inner)].into()));
-            self.try_encode(&alone).is_err_and(|error| reason(&error) == problem)
-        }) {
-            path.push(name);
-            place = member;
-        }
-        let path: String = path.iter().map(|name| format!("/{name}")).collect();
-        if path.is_empty() { problem } else { format!("{path}: {problem}") }
     }
 }
