@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow};
 use serde_json::{Value, json};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::records::BatchBuilder;
+use thalweg_protocol::records::{BatchBuilder, Compression};
 
 use self::http::Http;
 use crate::client::Access;
@@ -34,8 +34,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.record(PHASE, case)?;
     let case = reads(session, &address)?;
     session.record(PHASE, case)?;
-    for size in [1024, 100] {
-        let case = validation(session, &address, size)?;
+    for (size, compression) in [(1024, Compression::None), (100, Compression::None), (1024, Compression::Lz4)] {
+        let case = validation(session, &address, size, compression)?;
         session.record(PHASE, case)?;
         session.delete_topics()?;
     }
@@ -125,14 +125,15 @@ fn reads(session: &mut Session<'_>, address: &str) -> Result<Case> {
 }
 
 /// The same records go to a topic that checks their ids and to one that does not, in turns.
-fn validation(session: &mut Session<'_>, address: &str, size: u32) -> Result<Case> {
+fn validation(session: &mut Session<'_>, address: &str, size: u32, compression: Compression) -> Result<Case> {
     session.create("plain", 6, &[])?;
     session.create("checked", 6, &[("confluent.value.schema.validation", "true")])?;
     let id =
         register(&mut Http::open(address)?, &format!("{}-value", session.topic("checked")), &request("Checked", 1))?;
     let mut cost = |topic: &str| {
-        let scenario =
-            session.scenario(topic, topic, Produce { schema_id: Some(id), linger_ms: 20, ..plain(size, None) });
+        let compressible = if compression == Compression::None { 0 } else { 50 };
+        let load = Produce { schema_id: Some(id), linger_ms: 20, compression, compressible, ..plain(size, None) };
+        let scenario = session.scenario(topic, topic, load);
         let done = session.load(&scenario)?;
         anyhow::ensure!(done.refused().is_empty(), "records for {topic} were refused");
         Ok(done.cpu_s()? * 1e9 / done.bytes(Role::Produce))
@@ -140,7 +141,10 @@ fn validation(session: &mut Session<'_>, address: &str, size: u32) -> Result<Cas
     let [first, second, third, fourth] = [cost("plain")?, cost("checked")?, cost("checked")?, cost("plain")?];
     let (plain, checked) = (f64::midpoint(first, fourth), f64::midpoint(second, third));
     let figures = [("plain_cpu_s_per_gb", plain), ("checked_cpu_s_per_gb", checked), ("cpu_x_plain", checked / plain)];
-    Ok((format!("ids validated, records of {size} B in batches of 16 KiB"), metrics(&figures)))
+    Ok((
+        format!("ids validated, records of {size} B in batches of 16 KiB, codec {}", compression.name()),
+        metrics(&figures),
+    ))
 }
 
 /// Two clients keep the registry's workers busy with large schemas, and a third registers without a pause.
