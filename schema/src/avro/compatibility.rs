@@ -77,7 +77,7 @@ impl Comparison<'_> {
                 self.walk.spend(written.len())?;
                 let missing: Vec<_> = written.difference(read).map(String::as_str).take(20).collect();
                 if !missing.is_empty() && default.is_none() {
-                    let problem = format_args!("has no default, and lacks the symbols [{}] of", missing.join(", "));
+                    let problem = format!("has no default, and lacks the symbols [{}] of", missing.join(", "));
                     self.reasons.add_at("symbols", "MISSING_ENUM_SYMBOLS", problem);
                 }
             }

@@ -142,7 +142,7 @@ impl Comparison<'_> {
             self.reasons.add("SUM_TYPE_NARROWED", "has fewer alternatives than");
         }
         if self.matching(readers, writers)? < readers.len().min(writers.len()) {
-            let problem = format_args!("has subschemas in {} that do not read those of", read.keyword());
+            let problem = format!("has subschemas in {} that do not read those of", read.keyword());
             self.reasons.add("COMBINED_TYPE_SUBSCHEMAS_CHANGED", problem);
         }
         Ok(())
