@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use thalweg_client::{Error, io_reason};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_text::files::Flaw;
 
 use crate::escape::printable;
 use crate::output::json_line;
@@ -155,6 +156,12 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
+    }
+}
+
+impl From<Flaw> for Failure {
+    fn from(flaw: Flaw) -> Self {
+        Self { hint: flaw.hint, ..Self::new(flaw.problem) }
     }
 }
 

@@ -31,6 +31,15 @@ impl From<Error> for Failure {
                 .context(format_args!("cannot look up an offset in topic `{topic}`"))
                 .also("nothing was changed"),
             Error::NothingToShift { .. } => plain.hint("use --to-offset, --to-earliest or --to-latest"),
+            Error::BeyondEnd { .. } => plain
+                .with_code(ErrorCode::OffsetOutOfRange)
+                .hint("name single partitions as TOPIC:0,1, or delete all records with --before end"),
+            Error::UnknownRule => plain.hint("upgrade `thalweg`"),
+            Error::NoQuorum => plain.hint("try again in a moment"),
+            Error::VotersUnchanged(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
+                Self::from(error).hint("a majority of the resulting voters must be up: see `thalweg cluster members`")
+            }
+            Error::VotersUnchanged(error) => error.into(),
             Error::Placement { topic, partition, error } => Self::from(*error).context(format_args!("{topic}-{partition}")),
             Error::TooFewNodes { usable: 0, .. } => plain.hint("add a node, select other topics with --topic"),
             Error::TooFewNodes { usable, .. } => plain.hint(format!(

@@ -8,7 +8,6 @@ mod cluster;
 mod commands;
 mod diagnostics;
 mod encoding;
-mod escape;
 mod failure;
 mod files;
 mod hints;
@@ -18,13 +17,13 @@ mod output;
 mod password;
 mod profiles;
 mod progress;
-mod rate;
 mod registry;
 mod repeat;
-mod time;
 mod watch;
 
 use std::process::ExitCode;
+
+use thalweg_text::{escape, rate, time};
 
 fn main() -> ExitCode {
     #[cfg(panic = "abort")]

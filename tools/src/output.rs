@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
-use clap::ValueEnum;
 use serde::Serialize;
+pub(crate) use thalweg_text::units::{bytes, commas, count};
 
 use crate::escape::{printable, printable_json, printable_lines};
 use crate::failure::Failure;
@@ -93,38 +93,9 @@ pub(crate) fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// A value's name on the command line.
-pub(crate) fn name_of(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
-}
-
-/// `1 topic`, `2 topics`.
-pub(crate) fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-/// `1,2,3`.
-pub(crate) fn commas<T: ToString>(values: &[T]) -> String {
-    values.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
-}
-
-/// A size for people, in powers of 1024.
-pub(crate) fn bytes(size: u64) -> String {
-    let mut unit = "B";
-    let mut amount = size as f64;
-    for larger in ["KiB", "MiB", "GiB", "TiB"] {
-        if amount < 1024.0 {
-            break;
-        }
-        amount /= 1024.0;
-        unit = larger;
-    }
-    if unit == "B" { format!("{size} B") } else { format!("{amount:.1} {unit}") }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Table, bytes};
+    use super::Table;
 
     #[test]
     fn tables_align_and_leave_no_trailing_blanks() {
@@ -132,12 +103,5 @@ mod tests {
         table.row(["orders".to_owned(), "12".to_owned()]);
         table.row(["p".to_owned(), String::new()]);
         assert_eq!(table.render(), "NAME    N\norders  12\np\n");
-    }
-
-    #[test]
-    fn sizes() {
-        for (size, text) in [(0, "0 B"), (1023, "1023 B"), (1024, "1.0 KiB"), (5 << 30, "5.0 GiB")] {
-            assert_eq!(bytes(size), text);
-        }
     }
 }

@@ -37,6 +37,15 @@ pub enum Error {
     #[error("the file has no offset for partition {partition} of topic `{topic}`")]
     NotListed { topic: String, partition: i32 },
 
+    #[error("partition {partition} ends at {end}")]
+    BeyondEnd { partition: i32, end: i64 },
+    #[error("the cluster has an ACL of an unknown kind")]
+    UnknownRule,
+    #[error("the controller has no leader")]
+    NoQuorum,
+    #[error(transparent)]
+    VotersUnchanged(thalweg_client::Error),
+
     /// The reason that a partition has no place.
     #[error("{topic}-{partition}: {error}")]
     Placement { topic: String, partition: i32, error: Box<Self> },

@@ -41,6 +41,38 @@ pub struct Health {
     pub versions: BTreeMap<String, Vec<i32>>,
 }
 
+/// A reason to name nodes in a report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Condition {
+    Down,
+    InMaintenance,
+    Decommissioning,
+    Full,
+    OwedVote,
+    Damaged,
+    DeadDrive,
+}
+
+impl Condition {
+    /// Whether a running node is unhealthy with it.
+    pub const fn is_ailment(self) -> bool {
+        matches!(self, Self::Full | Self::OwedVote | Self::Damaged | Self::DeadDrive)
+    }
+
+    /// They follow "nodes".
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::InMaintenance => "in maintenance",
+            Self::Decommissioning => "decommissioning",
+            Self::Full => "without room",
+            Self::OwedVote => "without their votes on the metadata",
+            Self::Damaged => "with damaged replicas",
+            Self::DeadDrive => "with dead drives",
+        }
+    }
+}
+
 /// Whether a partition has too few replicas in sync. `expected` leaves out replicas that are being added. As in Kafka,
 /// one of those counts once it is in sync.
 pub const fn is_under_replicated(in_sync: usize, expected: usize) -> bool {
@@ -80,6 +112,20 @@ impl Health {
             versions: versions(own),
         };
         Ok(Self { healthy: health.has_no_problem(), ..health })
+    }
+
+    /// The conditions that at least one node is in.
+    pub fn conditions(&self) -> impl Iterator<Item = (Condition, &[i32])> {
+        let all = [
+            (Condition::Down, &self.nodes_down),
+            (Condition::InMaintenance, &self.nodes_in_maintenance),
+            (Condition::Decommissioning, &self.nodes_decommissioning),
+            (Condition::Full, &self.nodes_full),
+            (Condition::OwedVote, &self.nodes_owed_votes),
+            (Condition::Damaged, &self.nodes_with_damage),
+            (Condition::DeadDrive, &self.nodes_with_dead_drives),
+        ];
+        all.into_iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(condition, nodes)| (condition, nodes.as_slice()))
     }
 
     fn has_no_problem(&self) -> bool {

@@ -1,4 +1,4 @@
-//! An operator's questions and plans: health, lag, offset resets and reassignments.
+//! An operator's questions and plans: health, lag, offset resets, reassignments, and access.
 //!
 //! Each function takes [`thalweg_client::Brokers`], so the command line runs it over blocking sockets, and a service in
 //! the broker over in-process connections. The broker's metrics use the same formulas: [`groups::lag::unread`] and
@@ -6,13 +6,18 @@
 //!
 //! Results are data, and errors carry their evidence. Text and hints are the caller's.
 
+pub mod access;
 mod error;
 pub mod groups;
 pub mod health;
+pub mod metrics;
 pub mod nodes;
 pub mod reassign;
 pub mod scope;
 pub mod sizes;
 mod strangers;
+pub mod transactions;
+pub mod trim;
+pub mod voters;
 
 pub use error::{Error, Result};

@@ -12,9 +12,6 @@ pub(crate) use self::selection::Selection;
 use crate::cluster::Cluster;
 use crate::progress;
 
-/// The start of every metric's name. Names in queries and selections omit it.
-const PREFIX: &str = "thalweg_";
-
 /// Samples the nodes for one second. Other brokers have no such metrics, so a failure is only a note.
 pub(crate) fn rates(cluster: Cluster, query: Query) -> Option<Sample> {
     let mut sampler = Sampler::new(cluster);

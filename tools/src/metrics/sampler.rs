@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use std::{panic, thread};
 
+use thalweg_admin::metrics::PREFIX;
 use thalweg_client::{Connection, metadata};
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 
+use super::Selection;
 use super::history::{History, START_TIME, Series};
 use super::page::{self, Page};
-use super::{PREFIX, Selection};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 

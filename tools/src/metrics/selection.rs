@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_admin::metrics::interpolate;
+
 use super::history::Series;
 
 #[derive(Debug, Default)]
@@ -67,33 +69,5 @@ impl<'a> Selection<'a> {
 
     fn named(&self, name: &str) -> impl Iterator<Item = &'a Series> {
         self.series.iter().copied().filter(move |series| series.key.name == name)
-    }
-}
-
-/// A bucket is an upper bound and the cumulative count.
-fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
-    buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let rank = buckets.last().filter(|(_, all)| *all > 0.0)?.1 * quantile;
-    let (mut lower, mut below) = (0.0, 0.0);
-    for (upper, count) in buckets.into_iter().filter(|(upper, _)| upper.is_finite()) {
-        if count >= rank {
-            return Some(lower + (upper - lower) * (rank - below) / (count - below));
-        }
-        (lower, below) = (upper, count);
-    }
-    Some(lower)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::interpolate;
-
-    #[test]
-    fn quantiles_interpolate_and_stop_at_the_last_finite_bound() {
-        let buckets = vec![(f64::INFINITY, 100.0), (10.0, 80.0), (2.0, 40.0)];
-        for (quantile, expected) in [(0.25, 1.25), (0.5, 4.0), (0.99, 10.0)] {
-            assert_eq!(interpolate(buckets.clone(), quantile), Some(expected));
-        }
-        assert_eq!(interpolate(vec![(1.0, 0.0), (f64::INFINITY, 0.0)], 0.5), None);
     }
 }

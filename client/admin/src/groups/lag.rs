@@ -8,9 +8,9 @@ use thalweg_client::Brokers;
 use thalweg_client::offsets::{Moment, TopicOffsets};
 use thalweg_protocol::ErrorCode;
 
-use super::Listed;
 use super::committed::{self, Offsets};
 use super::members::{self, Described};
+use super::{Listed, SHARE};
 use crate::Result;
 
 #[derive(Debug, Serialize)]
@@ -57,17 +57,27 @@ impl Meter {
     /// The lag in these topics, or with none in all.
     pub async fn lag(&mut self, brokers: &mut impl Brokers, listed: &Listed, topics: &[String]) -> Result<GroupLag> {
         let described = members::describe(brokers, listed).await?;
-        let committed = committed::of(brokers, &listed.group, listed.is_share()).await?;
+        self.lag_of(brokers, &described, topics).await
+    }
+
+    /// Like [`Self::lag`], for a group that is described already.
+    pub async fn lag_of(
+        &mut self,
+        brokers: &mut impl Brokers,
+        described: &Described,
+        topics: &[String],
+    ) -> Result<GroupLag> {
+        let committed = committed::of(brokers, &described.group, described.kind == SHARE).await?;
         let mut partitions = Vec::new();
-        for (topic, partition) in shown(&described, &committed) {
+        for (topic, partition) in shown(described, &committed) {
             if topics.is_empty() || topics.contains(&topic) {
                 let [starts, ends] = self.ends(brokers, &topic).await?;
                 let extent = starts.get(partition).and_then(|start| Ok(start..ends.get(partition)?));
-                partitions.push(row(&described, &committed, topic, partition, extent));
+                partitions.push(row(described, &committed, topic, partition, extent));
             }
         }
         let lag = partitions.iter().filter_map(|row| row.lag).sum();
-        Ok(GroupLag { group: listed.group.clone(), state: described.state, lag, partitions })
+        Ok(GroupLag { group: described.group.clone(), state: described.state.clone(), lag, partitions })
     }
 
     async fn ends(&mut self, brokers: &mut impl Brokers, name: &str) -> Result<&[TopicOffsets; 2]> {

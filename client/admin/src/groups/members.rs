@@ -8,6 +8,7 @@ use thalweg_client::{Brokers, check_with_message, text};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
+    StreamsGroupDescribeRequest,
 };
 
 use super::Listed;
@@ -57,6 +58,7 @@ pub async fn describe(brokers: &mut impl Brokers, listed: &Listed) -> Result<Des
         "Classic" => classic(brokers, listed).await,
         "Consumer" => consumer(brokers, listed).await,
         "Share" => share(brokers, listed).await,
+        "Streams" => streams(brokers, listed).await,
         // Members of other types have no partition assignments, but the group may have offsets.
         _ => Ok(base(listed, &text(listed.state.as_deref().unwrap_or_default()))),
     }
@@ -136,6 +138,37 @@ async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described>
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, &group.assignor_name, epochs, members.collect()))
+}
+
+/// A member reads the source topics of its active tasks.
+async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
+    let group = ask(brokers, listed, &request, |answer| {
+        answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
+    })
+    .await?;
+    let subtopologies = || group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+    let members = group.members.iter().map(|member| Member {
+        member: member.member_id.to_string(),
+        instance_id: member.instance_id.as_ref().map(StrBytes::to_string),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        epoch: Some(member.member_epoch),
+        assigned: assigned(member.assignment.active_tasks.iter().flat_map(|tasks| {
+            let part = subtopologies().filter(|part| part.subtopology_id == tasks.subtopology_id);
+            part.flat_map(|part| {
+                part.source_topics.iter().chain(part.repartition_source_topics.iter().map(|it| &it.name))
+            })
+            .map(|topic| (topic.as_str(), &tasks.partitions))
+        })),
+    });
+    Ok(Described {
+        assignor: group.assignor_name.as_ref().map(StrBytes::to_string),
+        epoch: Some(group.group_epoch),
+        assignment_epoch: Some(group.assignment_epoch),
+        members: members.collect(),
+        ..base(listed, &group.group_state)
+    })
 }
 
 /// A group whose coordinator makes the assignments.

@@ -125,7 +125,7 @@ impl Lookups<'_> {
 }
 
 /// Running members would continue at their own positions, and overwrite the reset.
-async fn check_idle(brokers: &mut impl Brokers, listed: &Listed) -> Result<()> {
+pub async fn check_idle(brokers: &mut impl Brokers, listed: &Listed) -> Result<()> {
     match super::state(brokers, listed).await.filter(|state| state != "Empty" && state != "Dead") {
         Some(state) => Err(Error::GroupInUse { group: listed.group.clone(), state }),
         None => Ok(()),

@@ -90,6 +90,32 @@ impl Reading {
         Ok(())
     }
 
+    /// Passes each batch with records from offset `from` on to `visit`, also those of aborted transactions, for which
+    /// its second argument is true. Returns the offset after the last batch.
+    pub fn batches(
+        &mut self,
+        partition: &FetchedPartition<'_>,
+        from: i64,
+        mut visit: impl FnMut(&BatchView<'_>, bool) -> Result<Visit, RecordError>,
+    ) -> Result<Option<i64>> {
+        self.start(partition);
+        let mut next = None;
+        for batch in batches(&upgraded(partition.records).map_err(corrupt_at(KafkaOffset(from)))?) {
+            let batch = batch.map_err(corrupt_at(KafkaOffset(from)))?;
+            let (header, corrupt) = (&batch.header, corrupt_at(batch.header.base_offset));
+            let is_hidden = !self.is_wanted(&batch, from).map_err(corrupt)?;
+            let has_records = !header.attributes.is_control() && header.last_offset().0 >= from;
+            let verdict = if has_records { visit(&batch, is_hidden).map_err(corrupt)? } else { Visit::Next };
+            if verdict != Visit::Leave {
+                next = Some(header.next_offset().0);
+            }
+            if verdict != Visit::Next {
+                break;
+            }
+        }
+        Ok(next)
+    }
+
     /// Passes each record from `position` on to `visit`. `position` moves past consumed and hidden records.
     pub fn records(
         &mut self,

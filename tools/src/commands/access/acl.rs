@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::rights::{Resources, Rights};
 use super::roles::{self, Roles};
-use super::rules::{self, Change, Permission, Rule, Rules};
+use super::rules::{self, Applied, Change, Permission, Rule, Rules};
 use super::{principal, unknown};
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -89,10 +89,9 @@ fn create(global: &Global, Create { users, rights }: &Create, permission: Permis
     }
     let mut cluster = Cluster::connect(global)?;
     unknown::note_in_rules(&mut cluster, &wanted);
-    let created = wanted.difference(&rules::list(cluster.any()?)?).cloned().collect();
-    let change = Change { created, dry_run: rights.dry_run, ..Change::default() };
-    change.apply(&mut cluster)?;
-    global.output().emit(&change, Change::text)
+    let created = wanted.difference(&rules::list(&mut cluster)?).cloned().collect();
+    let applied = rules::apply(&mut cluster, Change { created, ..Change::default() }, rights.dry_run)?;
+    global.output().emit(&applied, Applied::text)
 }
 
 fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> Result<(), Failure> {
@@ -100,7 +99,7 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
         return Err(Failure::usage("name either resources or --all").hint("for example: --topic orders --produce"));
     }
     let mut cluster = Cluster::connect(global)?;
-    let existing = rules::list(cluster.any()?)?;
+    let existing = rules::list(&mut cluster)?;
     let is_selected = rights.selection();
     let deleted = existing.iter().filter(|rule| {
         let names = [rule.principal.as_str(), rule.principal.strip_prefix("User:").unwrap_or(&rule.principal)];
@@ -108,7 +107,7 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
             && (rule.permission == Permission::Deny) == *denials
             && is_selected(rule)
     });
-    let change = Change { deleted: deleted.cloned().collect(), dry_run: rights.dry_run, ..Change::default() };
+    let change = Change { deleted: deleted.cloned().collect(), ..Change::default() };
     if change.deleted.is_empty() {
         return Err(Failure::new("no rule matches, so nothing was revoked")
             .hint("name the user and the resource as `thalweg acl list` shows them; rules that deny need --denials"));
@@ -119,12 +118,11 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
         return Err(Failure::new(format!("the rule of {user} for {} comes from role `{role}`", rule.resource.text()))
             .hint(format!("thalweg role unassign {role} {user}")));
     }
-    change.apply(&mut cluster)?;
-    global.output().emit(&change, Change::text)
+    global.output().emit(&rules::apply(&mut cluster, change, rights.dry_run)?, Applied::text)
 }
 
 fn list(global: &Global, List { users, resources }: &List) -> Result<(), Failure> {
-    let existing = rules::list(Cluster::connect(global)?.any()?)?;
+    let existing = rules::list(&mut Cluster::connect(global)?)?;
     let (roles, resources) = (Roles::of(&existing), resources.list());
     let shown = existing.iter().filter(|rule| {
         !roles::is_record(rule)

@@ -1,21 +1,15 @@
 //! `thalweg quota …` (KIP-546)
 
-use std::collections::BTreeMap;
-
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
-use thalweg_client::{Connection, text};
-use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use thalweg_admin::access::quotas::{self, Entity, Quota};
+use thalweg_client::To;
 
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
 use crate::output::{Table, bytes};
 use crate::rate;
-
-/// The name that stands for every user, client id or address without a quota of its own.
-const DEFAULT: &str = "*";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -105,29 +99,14 @@ impl Kind {
     }
 }
 
-/// Names by Kafka's entity type. `None` is the default.
-type Entity = BTreeMap<String, Option<String>>;
-
-#[derive(Serialize)]
-struct Quota {
-    entity: Entity,
-    /// By Kafka's keys.
-    limits: BTreeMap<String, f64>,
-}
-
 #[derive(Serialize)]
 struct List {
     quotas: Vec<Quota>,
 }
 
-const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
-
 impl Clients {
     fn entity(&self) -> Entity {
-        let user = self.user.as_deref().map(|user| user.strip_prefix("User:").unwrap_or(user));
-        let names = ENTITY_TYPES.into_iter().zip([user, self.client_id.as_deref(), self.ip.as_deref()]);
-        let part = |kind: &str, name: &str| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()));
-        names.filter_map(|(kind, name)| Some(part(kind, name?))).collect()
+        quotas::entity([&self.user, &self.client_id, &self.ip].map(Option::as_deref))
     }
 }
 
@@ -155,68 +134,28 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     match command {
         Command::Set { limits, .. } => {
             super::unknown::note_users(&mut cluster, entity.get("user").into_iter().flatten().map(String::as_str));
-            alter(&mut cluster, &entity, &limits.given().collect::<Vec<_>>())?;
+            wait(quotas::alter(cluster.brokers(), &entity, &limits.given().collect::<Vec<_>>()))?;
         }
         Command::Delete { kinds, .. } => {
-            let has = limits_of(cluster.any()?, &entity)?;
+            let has = wait(quotas::limits_of(cluster.brokers(), To::Any, &entity))?;
             let keys = has.keys().filter(|key| kinds.is_empty() || kinds.iter().any(|kind| kind.key() == *key));
             let removals: Vec<_> = keys.map(|key| (key.as_str(), None)).collect();
             if removals.is_empty() {
                 return Err(Failure::new("there is no such quota").hint("`thalweg quota list` shows all quotas"));
             }
-            alter(&mut cluster, &entity, &removals)?;
+            wait(quotas::alter(cluster.brokers(), &entity, &removals))?;
         }
         Command::List(_) => {}
     }
-    let mut quotas = list(cluster.any()?)?;
+    let mut quotas = wait(quotas::list(cluster.brokers(), To::Any))?;
     quotas.retain(|quota| entity.iter().all(|(kind, name)| quota.entity.get(kind) == Some(name)));
     global.output().emit(&List { quotas }, text_of)
-}
-
-/// A change without a limit removes it.
-fn alter(cluster: &mut Cluster, entity: &Entity, changes: &[(&str, Option<f64>)]) -> Result<(), Failure> {
-    let parts = entity.iter().map(|(kind, name)| {
-        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
-    });
-    let operations = changes.iter().map(|(key, limit)| {
-        OpData::default().with_key(text(key)).with_value(limit.unwrap_or_default()).with_remove(limit.is_none())
-    });
-    let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations.collect());
-    for result in cluster.any()?.call(&AlterClientQuotasRequest::default().with_entries(vec![entry]))?.entries {
-        Failure::check("cannot change the quota", result.error_code, result.error_message.as_deref())?;
-    }
-    cluster.await_all(|node| {
-        let has = limits_of(node, entity)?;
-        Ok(changes.iter().all(|(key, limit)| has.get(*key).copied() == *limit))
-    });
-    Ok(())
-}
-
-fn limits_of(connection: &mut Connection, entity: &Entity) -> Result<BTreeMap<String, f64>, Failure> {
-    Ok(list(connection)?.into_iter().find(|quota| quota.entity == *entity).map(|it| it.limits).unwrap_or_default())
-}
-
-fn list(connection: &mut Connection) -> Result<Vec<Quota>, Failure> {
-    let response = connection.call(&DescribeClientQuotasRequest::default())?;
-    Failure::check("cannot list the quotas", response.error_code, response.error_message.as_deref())?;
-    let quotas = response.entries.into_iter().flatten().map(|entry| {
-        let parts =
-            entry.entity.iter().map(|it| (it.entity_type.to_string(), it.entity_name.as_deref().map(Into::into)));
-        Quota {
-            entity: parts.collect(),
-            limits: entry.values.iter().map(|it| (it.key.to_string(), it.value)).collect(),
-        }
-    });
-    let mut quotas: Vec<_> = quotas.collect();
-    quotas.sort_by(|a, b| a.entity.iter().rev().cmp(b.entity.iter().rev()));
-    Ok(quotas)
 }
 
 fn text_of(list: &List) -> String {
     let mut table = Table::new(["user", "client", "ip", "produce", "consume", "requests", "mutations", "connections"]);
     for quota in &list.quotas {
-        let names =
-            ENTITY_TYPES.map(|kind| Some(quota.entity.get(kind)?.clone().unwrap_or_else(|| DEFAULT.to_owned())));
+        let names = quota.names().map(|name| name.map(str::to_owned));
         let limits = Kind::value_variants().iter().map(|kind| Some(kind.text(*quota.limits.get(kind.key())?)));
         table.row(names.into_iter().chain(limits).map(crate::output::or_dash));
     }

@@ -1,13 +1,11 @@
 //! The options that name resources and operations, for `thalweg acl` and `thalweg role`.
 
 use clap::Args;
-use clap::builder::NonEmptyStringValueParser as NonEmpty;
+use clap::builder::{NonEmptyStringValueParser as NonEmpty, PossibleValuesParser, TypedValueParser};
+use thalweg_admin::access::rules::{CLUSTER_NAME, host};
 
 use super::rules::{Operation, Permission, Resource, ResourceType, Rule, Rules};
 use crate::failure::Failure;
-use crate::output::name_of;
-
-const CLUSTER_NAME: &str = "kafka-cluster";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Resources (`*` is all, and `NAME*` a prefix; each may be repeated)")]
@@ -59,7 +57,7 @@ pub(super) struct Rights {
     #[arg(long)]
     consume: bool,
     /// Operations, separated by commas. Each applies to the resources that have it
-    #[arg(long, value_enum, value_delimiter = ',', ignore_case = true)]
+    #[arg(long, value_parser = operation(), value_delimiter = ',', ignore_case = true)]
     operation: Vec<Operation>,
     /// Only from this IP address; may be repeated
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
@@ -71,14 +69,9 @@ pub(super) struct Rights {
     resources: Resources,
 }
 
-/// Brokers compare the text with a client's address in Java's spelling, so a host name would never match.
-fn host(text: &str) -> Result<String, &'static str> {
-    match text.parse::<std::net::IpAddr>().map(|address| address.to_canonical()) {
-        Ok(std::net::IpAddr::V6(address)) => Ok(address.segments().map(|part| format!("{part:x}")).join(":")),
-        Ok(address) => Ok(address.to_string()),
-        Err(_) if text == "*" => Ok(text.to_owned()),
-        Err(_) => Err("expected an IP address or `*`"),
-    }
+fn operation() -> impl TypedValueParser<Value = Operation> {
+    let names = PossibleValuesParser::new(Operation::VARIANTS.iter().map(|operation| operation.name()));
+    names.try_map(|name| Operation::named(&name).ok_or("unknown operation"))
 }
 
 impl Rights {
@@ -99,12 +92,12 @@ impl Rights {
             *operation == Operation::All || it.kind.operations().contains(operation)
         };
         if let Some(idle) = resources.iter().find(|it| !operations.iter().any(|operation| fits(it, operation))) {
-            let known: Vec<_> = idle.kind.operations().iter().map(name_of).collect();
+            let known: Vec<_> = idle.kind.operations().iter().map(|it| it.name()).collect();
             return Err(Failure::usage(format!("none of the operations applies to {}", idle.text()))
                 .hint(format!("its operations are all, {}", known.join(", "))));
         }
         if let Some(idle) = operations.iter().find(|operation| !resources.iter().any(|it| fits(it, operation))) {
-            return Err(Failure::usage(format!("`{}` applies to none of the resources", name_of(idle)))
+            return Err(Failure::usage(format!("`{}` applies to none of the resources", idle.name()))
                 .hint("add its resource, such as --topic NAME or --cluster"));
         }
         let any_host = ["*".to_owned()];

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::principal;
 use super::rights::Rights;
 use super::roles::{self, Role, Roles};
-use super::rules::{self, Change, Permission, Rules};
+use super::rules::{self, Permission, Rules};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -62,7 +62,7 @@ struct Listed {
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let existing = rules::list(cluster.any()?)?;
+    let existing = rules::list(&mut cluster)?;
     let roles = Roles::of(&existing);
     let (name, dry_run) = match command {
         Command::Grant(edit) | Command::Revoke(edit) => (&edit.role, edit.rights.dry_run),
@@ -76,7 +76,6 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         (None, Command::Grant(_)) => edited(Role::default(), name, command)?,
         (None, _) => return Err(unknown(name, &roles)),
     };
-    let change = Change { dry_run, ..roles.change(&existing, name, &role) };
     match command {
         Command::Grant(edit) => super::unknown::note_in_rules(&mut cluster, &edit.rights.rules("", Permission::Allow)?),
         Command::Assign(it) => {
@@ -84,10 +83,10 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         }
         _ => {}
     }
-    change.apply(&mut cluster)?;
-    global.output().emit(&change, |change| {
+    let applied = rules::apply(&mut cluster, roles.change(&existing, name, &role), dry_run)?;
+    global.output().emit(&applied, |applied| {
         let (rules, members) = (count(role.rules.len() as u64, "rule"), count(role.members.len() as u64, "member"));
-        format!("role {name}: {rules}, {members}\n{}", change.text())
+        format!("role {name}: {rules}, {members}\n{}", applied.text())
     })
 }
 

@@ -36,7 +36,7 @@ pub(super) fn note_users<'a>(cluster: &mut Cluster, names: impl Iterator<Item = 
     if names.is_empty() {
         return;
     }
-    let Some(known) = cluster.any().ok().and_then(|node| user::list(node).ok()) else { return };
+    let Ok(known) = user::list(cluster) else { return };
     for name in names {
         note_unknown("SCRAM user", name, known.keys().map(String::as_str), "this applies to any login of that name");
     }

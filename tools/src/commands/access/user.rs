@@ -1,30 +1,22 @@
 //! `thalweg user …`: SCRAM users (KIP-554). Only a salted hash of the password leaves this process.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use thalweg_client::{Connection, text};
+use thalweg_admin::access::users::{self, Hashes, MECHANISMS, Users};
+use thalweg_client::To;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::messages::alter_user_scram_credentials_request::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 use thalweg_protocol::scram::Mechanism;
 
 use super::rules;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
 use crate::near::suggestion;
 use crate::output::{Table, count};
 use crate::{password, progress};
-
-/// With their numbers in Kafka's protocol.
-const MECHANISMS: [(Mechanism, i8); 2] = [(Mechanism::Sha256, 1), (Mechanism::Sha512, 2)];
-const ITERATIONS: u32 = 8192;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -69,8 +61,6 @@ fn mechanism() -> impl TypedValueParser<Value = Mechanism> {
     names.try_map(|name| Mechanism::parse(&name.to_ascii_uppercase()).ok_or("unknown mechanism"))
 }
 
-type Users = BTreeMap<String, Vec<Mechanism>>;
-
 #[derive(Serialize)]
 struct User<'a> {
     name: &'a str,
@@ -98,7 +88,7 @@ struct List<'a> {
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let users = list(cluster.any()?)?;
+    let users = list(&mut cluster)?;
     match command {
         Command::Create { credential, if_not_exists } => match (&credential.name, users.get(&credential.name)) {
             (_, None) => set_password(global, &mut cluster, credential, &[]),
@@ -139,20 +129,7 @@ fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has:
     let password =
         if given.generate { password::generate() } else { password::read(given.password_file.as_deref(), name, true)? };
     let wanted = [&given.mechanism[..], has].into_iter().find(|list| !list.is_empty()).unwrap_or(&[Mechanism::Sha512]);
-    // A request may change only one credential of a user.
-    for (mechanism, number) in MECHANISMS.into_iter().filter(|(mechanism, _)| wanted.contains(mechanism)) {
-        let salt = password::generate();
-        let upsertion = ScramCredentialUpsertion::default()
-            .with_name(text(name))
-            .with_mechanism(number)
-            .with_iterations(ITERATIONS.cast_signed())
-            .with_salted_password(mechanism.salted_password(password.as_bytes(), salt.as_bytes(), ITERATIONS).into())
-            .with_salt(salt.into());
-        alter(cluster, name, &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]))?;
-    }
-    // The old password must not stay valid with another mechanism.
-    remove(cluster, name, |mechanism| has.contains(mechanism) && !wanted.contains(mechanism))?;
-    cluster.await_all(|node| Ok(list(node)?.get(name).is_some_and(|has| wanted.iter().all(|it| has.contains(it)))));
+    wait(users::set_password(cluster.brokers(), name, Hashes::of(&password, wanted), has))?;
     let generated_password = given.generate.then_some(password.as_str());
     global.output().emit(&Changed { user: User::new(name, wanted), changed: true, generated_password }, |done| {
         let verb = if has.is_empty() { "created" } else { "changed the password of" };
@@ -162,10 +139,9 @@ fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has:
 }
 
 fn delete(global: &Global, cluster: &mut Cluster, name: &str, has: &[Mechanism]) -> Result<(), Failure> {
-    remove(cluster, name, |mechanism| has.contains(mechanism))?;
-    cluster.await_all(|node| Ok(!list(node)?.contains_key(name)));
+    wait(users::delete(cluster.brokers(), name, has))?;
     let principal = format!("User:{name}");
-    let left = rules::list(cluster.any()?).unwrap_or_default().iter().filter(|it| it.principal == principal).count();
+    let left = rules::list(cluster).unwrap_or_default().iter().filter(|it| it.principal == principal).count();
     if left > 0 {
         let rules = count(left as u64, "rule");
         progress::note(format!("note: a later user of this name would inherit {rules}: thalweg acl list {name}"));
@@ -174,26 +150,6 @@ fn delete(global: &Global, cluster: &mut Cluster, name: &str, has: &[Mechanism])
     global.output().emit(&deleted, |_| format!("deleted user {name}"))
 }
 
-fn remove(cluster: &mut Cluster, name: &str, is_removed: impl Fn(&Mechanism) -> bool) -> Result<(), Failure> {
-    MECHANISMS.iter().filter(|(mechanism, _)| is_removed(mechanism)).try_for_each(|(_, number)| {
-        let deletion = ScramCredentialDeletion::default().with_name(text(name)).with_mechanism(*number);
-        alter(cluster, name, &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]))
-    })
-}
-
-fn alter(cluster: &mut Cluster, name: &str, request: &AlterUserScramCredentialsRequest) -> Result<(), Failure> {
-    let what = format!("cannot change user `{name}`");
-    let results = cluster.call_controller(request)?.results;
-    results.iter().try_for_each(|result| Failure::check(&what, result.error_code, result.error_message.as_deref()))
-}
-
-pub(super) fn list(connection: &mut Connection) -> Result<Users, Failure> {
-    let response = connection.call(&DescribeUserScramCredentialsRequest::default().with_users(None))?;
-    Failure::check("cannot list the users", response.error_code, response.error_message.as_deref())?;
-    let users = response.results.iter().map(|user| {
-        let has =
-            MECHANISMS.iter().filter(|(_, number)| user.credential_infos.iter().any(|it| it.mechanism == *number));
-        (user.user.to_string(), has.map(|(mechanism, _)| *mechanism).collect())
-    });
-    Ok(users.collect())
+pub(super) fn list(cluster: &mut Cluster) -> Result<Users, Failure> {
+    wait(users::list(cluster.brokers(), To::Any))
 }

@@ -37,19 +37,9 @@ pub(crate) fn gather(cluster: &mut Cluster) -> Result<Health, Failure> {
 }
 
 fn text_of(health: &Health) -> String {
-    let named_nodes = [
-        ("down", &health.nodes_down),
-        ("in maintenance", &health.nodes_in_maintenance),
-        ("decommissioning", &health.nodes_decommissioning),
-        ("without room", &health.nodes_full),
-        ("without their votes on the metadata", &health.nodes_owed_votes),
-        ("with damaged replicas", &health.nodes_with_damage),
-        ("with dead drives", &health.nodes_with_dead_drives),
-    ];
     let all_up = health.nodes_down.is_empty().then(|| "all up".to_owned());
-    let others = named_nodes.iter().filter(|(_, nodes)| !nodes.is_empty());
-    let nodes: Vec<String> =
-        all_up.into_iter().chain(others.map(|(what, nodes)| format!("{what}: {}", commas(nodes)))).collect();
+    let others = health.conditions().map(|(condition, nodes)| format!("{}: {}", condition.words(), commas(nodes)));
+    let nodes: Vec<String> = all_up.into_iter().chain(others).collect();
     let controller = health.controller.map_or_else(|| "nobody leads it".to_owned(), |node| format!("led by {node}"));
     let open = match health.nodes_open_to_strangers.as_slice() {
         [] => String::new(),

@@ -2,14 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_client::coordinator::Key;
-use thalweg_client::text;
+use thalweg_admin::groups;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -32,32 +30,23 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut done = Deleted { deleted: Vec::new(), missing: Vec::new() };
     let mut failed = None;
     for name in &arguments.groups {
-        let code = delete(&mut cluster, name)?;
-        match ErrorCode::from_code(code) {
-            Some(ErrorCode::None) => done.deleted.push(name.clone()),
+        let Err(failure) = wait(groups::delete(cluster.brokers(), name)) else {
+            done.deleted.push(name.clone());
+            continue;
+        };
+        match failure.code() {
             Some(ErrorCode::GroupIdNotFound) if arguments.if_exists => done.missing.push(name.clone()),
             Some(ErrorCode::GroupIdNotFound) => {
                 let all = find::all(&mut cluster)?;
                 failed = failed.or_else(|| Some(find::unknown(&all, name)));
             }
-            _ => {
-                let refused = Failure::refused(format!("cannot delete group `{name}`"), code, None);
-                failed = failed.or(Some(refused));
-            }
+            _ => failed = failed.or(Some(failure)),
         }
     }
     if failed.is_none() || !done.deleted.is_empty() {
         global.output().emit(&done, text_of)?;
     }
     failed.map_or(Ok(()), Err)
-}
-
-fn delete(cluster: &mut Cluster, name: &str) -> Result<i16, Failure> {
-    let code_of = |answer: &DeleteGroupsResponse| {
-        answer.results.first().map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code)
-    };
-    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(name))]);
-    Ok(code_of(&cluster.call_coordinator(Key::Group(name), &request, code_of)?))
 }
 
 fn text_of(done: &Deleted) -> String {

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_admin::voters;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
 use thalweg_protocol::error::ErrorCode;
 
-use super::voter;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{self, Cluster};
 use crate::failure::Failure;
 use crate::output::commas;
 use crate::progress;
@@ -66,7 +66,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let (left, successor) = if arguments.dry_run || arguments.no_wait {
         (hosted(&mut cluster, node)?, None)
     } else {
-        (wait(&mut cluster, node)?, voter::hand_over(&mut cluster, node)?)
+        (wait(&mut cluster, node)?, cluster::wait(voters::hand_over(cluster.brokers(), node))?)
     };
     global.output().emit(&Decommissioned { node, moved, left, successor }, |done| text_of(done, arguments))
 }

@@ -6,13 +6,15 @@ use std::io::{self, IsTerminal, Read, Seek, SeekFrom};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Once;
 
-use super::record::Record;
+use thalweg_text::files::unicode::{self, Content};
+use thalweg_text::files::{Options, Record, csv, json};
+
 use super::schemas::Schemas;
-use super::text::Content;
-use super::{Arguments, csv, json, lines, text};
+use super::{Arguments, lines, record};
 use crate::failure::Failure;
-use crate::files;
+use crate::{files, progress};
 
 /// No broker takes a record this large. A line or a quote without an end must not fill the memory.
 const RECORD_SIZE_MAX_BYTES: u64 = 1 << 30;
@@ -25,6 +27,7 @@ type Records<'a> = Box<dyn Iterator<Item = Numbered> + 'a>;
 pub(super) struct Input<'a> {
     arguments: &'a Arguments,
     schemas: &'a Schemas,
+    options: Options<'a>,
     /// `None` for arguments.
     file: Option<File>,
     name: PathBuf,
@@ -34,8 +37,9 @@ pub(super) struct Input<'a> {
 
 impl<'a> Input<'a> {
     pub(super) fn open(arguments: &'a Arguments, schemas: &'a Schemas) -> Result<Self, Failure> {
+        let options = arguments.file_options();
         if !arguments.values.is_empty() {
-            return Ok(Self { arguments, schemas, file: None, name: PathBuf::new(), extent: None });
+            return Ok(Self { arguments, schemas, options, file: None, name: PathBuf::new(), extent: None });
         }
         let (name, file) = match arguments.named_file() {
             Some(path) => (path.to_owned(), File::open(path)),
@@ -48,7 +52,7 @@ impl<'a> Input<'a> {
         }
         let size_bytes = metadata.filter(|it| it.is_file() && it.len() > 0).map(|it| it.len());
         let extent = file.stream_position().ok().zip(size_bytes);
-        Ok(Self { arguments, schemas, file: Some(file), name, extent })
+        Ok(Self { arguments, schemas, options, file: Some(file), name, extent })
     }
 
     pub(super) fn is_terminal(&self) -> bool {
@@ -72,7 +76,7 @@ impl<'a> Input<'a> {
         let unread_bytes = Rc::new(Cell::new(RECORD_SIZE_MAX_BYTES));
         let (records, place): (Records<'_>, _) = match &self.file {
             None => {
-                let record = |value: &String| Record::from_text(value.clone().into_bytes(), self.arguments);
+                let record = |value: &String| record::from_text(value.clone().into_bytes(), self.arguments);
                 (Box::new((1..).zip(self.arguments.values.iter().map(record))), "value".to_owned())
             }
             Some(file) => {
@@ -98,18 +102,21 @@ impl<'a> Input<'a> {
         if arguments.whole {
             let mut bytes = Vec::new();
             input.read_to_end(&mut bytes).map_err(unreadable)?;
-            return Ok(Box::new(std::iter::once((1, Record::from_text(bytes, arguments)))));
+            return Ok(Box::new(std::iter::once((1, record::from_text(bytes, arguments)))));
         }
         let is_structured = arguments.csv || arguments.json_lines || arguments.json_values;
         let text = match (arguments.raw, is_structured || arguments.named_file().is_some()) {
-            (true, _) => text::buffered(input),
-            (false, true) => text::decode(input, Content::Text).map_err(unreadable)?,
-            (false, false) => text::decode(input, Content::AnyBytes).map_err(unreadable)?,
+            (true, _) => unicode::buffered(input),
+            (false, true) => unicode::decode(input, Content::Text).map_err(unreadable)?,
+            (false, false) => unicode::decode(input, Content::AnyBytes(warn_of_binary)).map_err(unreadable)?,
+        };
+        let completed = |(number, read): thalweg_text::files::Numbered| {
+            (number, read.map(|record| record::from_file(record, arguments)).map_err(Failure::from))
         };
         Ok(if arguments.csv {
-            Box::new(csv::records(text, self.is_repeatable(), arguments)?)
+            Box::new(csv::records(text, self.is_repeatable(), &self.options)?.map(completed))
         } else if arguments.json_lines || arguments.json_values {
-            Box::new(json::records(text, arguments))
+            Box::new(json::records(text, &self.options).map(completed))
         } else {
             Box::new(lines::records(text, arguments))
         })
@@ -117,8 +124,13 @@ impl<'a> Input<'a> {
 }
 
 pub(super) fn unreadable(error: io::Error) -> Failure {
-    let failure = Failure::new(format!("cannot be read: {}", thalweg_client::io_reason(&error)));
-    failure.hint("--whole sends any file as one record, and --raw sends its lines byte for byte")
+    thalweg_text::files::unreadable(error).into()
+}
+
+fn warn_of_binary(reason: &str) {
+    // Stdin is read twice if it is a file.
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| progress::note(format!("warning: stdin is sent as it is, but {reason}")));
 }
 
 /// Fails when one record has taken too many bytes.

@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use super::Arguments;
 use super::input::{Numbered, unreadable};
-use super::record::Record;
+use super::record;
 use crate::progress;
 
 pub(super) fn records(mut text: impl BufRead, arguments: &Arguments) -> impl Iterator<Item = Numbered> {
@@ -21,7 +21,7 @@ pub(super) fn records(mut text: impl BufRead, arguments: &Arguments) -> impl Ite
     let keeps_empty =
         arguments.key_separator.is_none() && (arguments.empty_is_null || !arguments.schemas.encodes_values());
     let lines = lines.filter(move |(_, line)| keeps_empty || !line.as_ref().is_ok_and(Vec::is_empty));
-    lines.map(|(number, line)| (number, line.and_then(|line| Record::from_text(line, arguments))))
+    lines.map(|(number, line)| (number, line.and_then(|line| record::from_text(line, arguments))))
 }
 
 fn without_end(mut line: Vec<u8>, number: u64, is_raw: bool) -> Vec<u8> {

@@ -1,14 +1,10 @@
 //! `thalweg produce`
 
-mod csv;
 mod delivery;
 mod input;
-mod json;
 mod lines;
 mod record;
-mod rows;
 mod schemas;
-mod text;
 
 use std::path::{Path, PathBuf};
 
@@ -17,6 +13,7 @@ use thalweg_admin::scope::check_partitions;
 use thalweg_client::metadata::Topic;
 use thalweg_client::producer::{Config, NewRecord, Producer};
 use thalweg_protocol::{TimestampMs, records};
+use thalweg_text::files::{Options, Record};
 
 use crate::cli::Global;
 use crate::client::{Overrides, property};
@@ -29,7 +26,6 @@ use crate::time;
 
 use delivery::Summary;
 use input::Input;
-use record::Record;
 use schemas::Schemas;
 
 /// Each VALUE is one record. Without VALUEs, each line of stdin or of --file is one record.
@@ -127,6 +123,18 @@ impl Arguments {
         let is_structured = self.csv || self.json_values || self.json_lines;
         let is_lines = self.raw || self.empty_is_null || self.key_separator.is_some() || self.bytes != Encoding::Text;
         self.values.is_empty() && !self.whole && !is_structured && !is_lines
+    }
+
+    fn file_options(&self) -> Options<'_> {
+        Options {
+            delimiter: self.delimiter,
+            skip_lines: self.skip_lines,
+            key_field: self.key_field.as_deref(),
+            json_values: self.json_values,
+            ignore_unknown_fields: self.ignore_unknown_fields,
+            encodes_keys: self.schemas.encodes_keys(),
+            encodes_values: self.schemas.encodes_values(),
+        }
     }
 
     fn named_file(&self) -> Option<&Path> {

@@ -4,9 +4,9 @@ use clap::{ArgGroup, Args};
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{Framed, KEY_HEADER, SchemaKey, VALUE_HEADER};
 use thalweg_schema::{Error, Format, Schema};
+use thalweg_text::files::{Header, Record};
 
 use super::Arguments;
-use super::record::{Header, Record};
 use crate::cli::Global;
 use crate::client::Overrides;
 use crate::failure::Failure;

@@ -1,17 +1,10 @@
 //! `thalweg topic trim`
 
-use std::collections::BTreeMap;
-
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::scope::{self, Scope};
+use thalweg_admin::trim::{self, Cut};
 use thalweg_client::consumer::Until;
-use thalweg_client::metadata::Topic;
-use thalweg_client::offsets::Moment;
-use thalweg_client::topic_name;
-use thalweg_protocol::ErrorCode;
-use thalweg_protocol::messages::DeleteRecordsRequest;
-use thalweg_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
@@ -39,66 +32,17 @@ struct Trimmed {
     partitions: Vec<Cut>,
 }
 
-/// A partition's start offset.
-#[derive(Serialize)]
-struct Cut {
-    partition: i32,
-    before: i64,
-    after: i64,
-    #[serde(skip)]
-    leader: i32,
-}
-
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let topic = wait(arguments.scope.look_up(cluster.brokers()))?;
-    let partitions =
-        plan(&mut cluster, &topic, arguments.before).map_err(|failure| failure.also("nothing was deleted"))?;
+    let partitions = wait(trim::plan(cluster.brokers(), &topic, arguments.before))
+        .map_err(|failure| failure.also("nothing was deleted"))?;
     if !arguments.dry_run {
-        delete(&mut cluster, &topic.name, &partitions, global)?;
+        let hint = format!("`thalweg topic describe {}` shows the start offsets", topic.name);
+        wait(trim::delete(cluster.brokers(), &topic.name, &partitions, global.timeout_ms()))
+            .map_err(|failure| failure.or_hint(hint))?;
     }
     global.output().emit(&Trimmed { topic: topic.name, dry_run: arguments.dry_run, partitions }, text_of)
-}
-
-fn plan(cluster: &mut Cluster, topic: &Topic, before: Until) -> Result<Vec<Cut>, Failure> {
-    let starts = cluster.offsets(topic, Moment::Earliest)?;
-    // The ends come first: a record that arrives before the lookup by time then cannot be deleted.
-    let ends = cluster.offsets(topic, Moment::Latest { read_committed: false })?;
-    let at_time = |unix_ms| cluster.offsets(topic, Moment::Time { unix_ms, read_committed: false });
-    let times = before.unix_ms.map(at_time).transpose()?;
-    let cuts = topic.partitions.iter().map(|it| {
-        let (partition, start, end) = (it.index, starts.get(it.index)?, ends.get(it.index)?);
-        let by_time = times.as_ref().map(|times| times.get(partition)).transpose()?.filter(|offset| *offset >= 0);
-        match before.offset {
-            Some(offset) if offset > end => Err(Failure::new(format!("partition {partition} ends at {end}"))
-                .with_code(ErrorCode::OffsetOutOfRange)
-                .hint("name single partitions as TOPIC:0,1, or delete all records with --before end")),
-            offset => {
-                let after = offset.or(by_time).unwrap_or(end).max(start);
-                Ok(Cut { partition, before: start, after, leader: it.leader.unwrap_or(-1) })
-            }
-        }
-    });
-    cuts.collect()
-}
-
-fn delete(cluster: &mut Cluster, topic: &str, cuts: &[Cut], global: &Global) -> Result<(), Failure> {
-    let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for cut in cuts.iter().filter(|cut| cut.after > cut.before) {
-        let partition = DeleteRecordsPartition::default().with_partition_index(cut.partition).with_offset(cut.after);
-        by_leader.entry(cut.leader).or_default().push(partition);
-    }
-    for (leader, partitions) in by_leader {
-        let topics = vec![DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(partitions)];
-        let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(global.timeout_ms());
-        for result in cluster.node(leader)?.call(&request)?.topics.iter().flat_map(|topic| &topic.partitions) {
-            Failure::check(format_args!("cannot trim {topic}-{}", result.partition_index), result.error_code, None)
-                .map_err(|failure| {
-                    failure.or_hint(format!("`thalweg topic describe {topic}` shows the start offsets"))
-                })?;
-        }
-    }
-    Ok(())
 }
 
 fn text_of(trimmed: &Trimmed) -> String {

@@ -4,27 +4,19 @@
 //! with the same id would. Or by partition: a marker is written into it, for a transaction that no coordinator knows any
 //! more (`thalweg txn hanging`).
 
-use std::thread;
-use std::time::{Duration, Instant};
-
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_client::coordinator::Key;
-use thalweg_client::{text, topic_name};
+use thalweg_admin::transactions;
+use thalweg_client::topic_name;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::WriteTxnMarkersRequest;
 use thalweg_protocol::messages::describe_producers_response::ProducerState;
 use thalweg_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use thalweg_protocol::messages::{
-    InitProducerIdRequest, InitProducerIdResponse, ProducerId, TransactionalId, WriteTxnMarkersRequest,
-};
 
 use super::{find, producers};
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
-
-/// The pause before a retry. The coordinator answers CONCURRENT_TRANSACTIONS while it aborts.
-const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("which").required(true).args(["id", "topic"])))]
@@ -52,7 +44,7 @@ enum Aborted {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let aborted = match (&arguments.id, &arguments.topic, arguments.partition, arguments.start_offset) {
-        (Some(id), ..) => by_id(&mut cluster, global, id)?,
+        (Some(id), ..) => by_id(&mut cluster, id)?,
         (None, Some(topic), Some(partition), Some(start_offset)) => {
             by_partition(&mut cluster, topic, partition, start_offset)?
         }
@@ -61,29 +53,10 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&aborted, text_of)
 }
 
-/// Initialises a producer with the same id, and never uses it.
-fn by_id(cluster: &mut Cluster, global: &Global, id: &str) -> Result<Aborted, Failure> {
-    // InitProducerId would create an unknown id.
+fn by_id(cluster: &mut Cluster, id: &str) -> Result<Aborted, Failure> {
     let before = find::describe(cluster, id)?;
     let was_running = matches!(&*before.transaction_state, "Ongoing" | "PrepareAbort");
-    let request = InitProducerIdRequest::default()
-        .with_transactional_id(Some(TransactionalId(text(id))))
-        .with_transaction_timeout_ms(before.transaction_timeout_ms.max(1))
-        .with_producer_id(ProducerId(-1))
-        .with_producer_epoch(-1);
-    let deadline = Instant::now() + global.timeout();
-    loop {
-        let code_of = |answer: &InitProducerIdResponse| answer.error_code;
-        let answer = cluster.call_coordinator(Key::Transaction(id), &request, code_of)?;
-        match ErrorCode::from_code(answer.error_code) {
-            Some(ErrorCode::None) => break,
-            Some(ErrorCode::ConcurrentTransactions) if Instant::now() < deadline => thread::sleep(PAUSE),
-            _ => {
-                let what = format!("cannot abort the transaction of `{id}`");
-                return Err(Failure::refused(what, answer.error_code, None));
-            }
-        }
-    }
+    wait(transactions::abort(cluster.brokers(), &before))?;
     let state = before.transaction_state.to_string();
     Ok(Aborted::Id { transactional_id: id.to_owned(), state, was_running })
 }

@@ -1,12 +1,10 @@
 //! The transactions of a cluster: every broker lists those that it coordinates.
 
-use thalweg_client::coordinator::Key;
-use thalweg_client::{Brokers as _, text};
+use thalweg_admin::transactions;
+use thalweg_client::Brokers as _;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_protocol::messages::describe_transactions_response::TransactionState;
-use thalweg_protocol::messages::{
-    DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
-};
 
 use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
@@ -44,21 +42,10 @@ const STATES_HINT: &str = "states are Empty, Ongoing, PrepareCommit, PrepareAbor
 
 /// One transactional id, as its coordinator describes it.
 pub(crate) fn describe(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failure> {
-    let code_of = |answer: &DescribeTransactionsResponse| {
-        answer.transaction_states.first().map_or(ErrorCode::UnknownServerError.code(), |state| state.error_code)
-    };
-    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-    let answer = cluster.call_coordinator(Key::Transaction(id), &request, code_of)?;
-    let code = code_of(&answer);
-    match answer.transaction_states.into_iter().next() {
-        Some(state) if code == ErrorCode::None.code() => Ok(state),
-        _ => {
-            let failure = Failure::refused(format!("cannot describe transactional id `{id}`"), code, None);
-            Err(if failure.code() == Some(ErrorCode::TransactionalIdNotFound) {
-                failure.hint("`thalweg txn list` shows all ids; by default, an unused id expires after a week")
-            } else {
-                failure
-            })
+    wait(transactions::describe(cluster.brokers(), id)).map_err(|failure| match failure.code() {
+        Some(ErrorCode::TransactionalIdNotFound) => {
+            failure.hint("`thalweg txn list` shows all ids; by default, an unused id expires after a week")
         }
-    }
+        _ => failure,
+    })
 }

@@ -8,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::rules::{Change, Operation, Pattern, Permission, Resource, ResourceType, Rule, Rules};
 
 const ROLE: &str = "Role:";
-const MEMBER: &str = "RoleMember:";
+/// The start of a marker's principal.
+pub const MEMBER: &str = "RoleMember:";
 /// Markers are rules for a group of this name.
 const MARKER_GROUP: &str = "__role.";
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Role {
-    pub(super) rules: Rules,
+pub struct Role {
+    pub rules: Rules,
     /// Principals.
-    pub(super) members: BTreeSet<String>,
+    pub members: BTreeSet<String>,
 }
 
 impl Role {
@@ -41,20 +42,20 @@ impl Role {
 }
 
 /// The principal of a role's own rules.
-pub(super) fn principal(role: &str) -> String {
+pub fn principal(role: &str) -> String {
     format!("{ROLE}{role}")
 }
 
 /// Whether a rule only records a role or a membership.
-pub(super) fn is_record(rule: &Rule) -> bool {
+pub fn is_record(rule: &Rule) -> bool {
     [ROLE, MEMBER].iter().any(|prefix| rule.principal.starts_with(prefix))
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Roles(pub(super) BTreeMap<String, Role>);
+pub struct Roles(pub BTreeMap<String, Role>);
 
 impl Roles {
-    pub(super) fn of(rules: &Rules) -> Self {
+    pub fn of(rules: &Rules) -> Self {
         let mut roles = Self::default();
         for rule in rules {
             if let Some(name) = rule.principal.strip_prefix(ROLE) {
@@ -69,7 +70,7 @@ impl Roles {
     }
 
     /// The roles that give this rule to its principal.
-    pub(super) fn sources(&self, rule: &Rule) -> impl Iterator<Item = &str> {
+    pub fn sources(&self, rule: &Rule) -> impl Iterator<Item = &str> {
         let gives = |(name, role): &(&String, &Role)| {
             role.members.contains(&rule.principal) && role.rules.contains(&rule.of(&principal(name)))
         };
@@ -78,9 +79,9 @@ impl Roles {
 
     /// The ACLs to create and delete so that the role `name` becomes `wanted`.
     ///
-    /// Records are created before their copies and deleted after them. An interrupted command thus leaves no copy
+    /// Records are created before their copies and deleted after them. An interrupted change thus leaves no copy
     /// that its repetition would miss.
-    pub(super) fn change(&self, existing: &Rules, name: &str, wanted: &Role) -> Change {
+    pub fn change(&self, existing: &Rules, name: &str, wanted: &Role) -> Change {
         let before = self.0.get(name).cloned().unwrap_or_default();
         let (records, copies): (_, Rules) = (wanted.records(name), wanted.copies().collect());
         let is_unwanted = |copy: &Rule| !copies.contains(copy) && self.sources(copy).all(|source| source == name);
@@ -89,7 +90,6 @@ impl Roles {
         Change {
             deleted: deleted.filter(|rule| existing.contains(rule)).collect(),
             created: records.iter().chain(&copies).filter(|rule| !existing.contains(rule)).cloned().collect(),
-            dry_run: false,
         }
     }
 }

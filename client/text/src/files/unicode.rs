@@ -2,14 +2,8 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
-use std::sync::Once;
 
 use thalweg_protocol::java_text::Utf16;
-
-use crate::progress;
-
-/// Stdin is read twice if it is a file.
-static WARNING: Once = Once::new();
 
 const BUFFER_SIZE_BYTES: usize = 64 << 10;
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -23,35 +17,31 @@ const REFUSED: [(&[u8], &str); 5] = [
     (b"\0\0\xfe\xff", "it is UTF-32; save it as UTF-8"),
 ];
 
-pub(super) fn buffered<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
+pub fn buffered<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     Box::new(BufReader::with_capacity(BUFFER_SIZE_BYTES, input))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
+#[derive(Clone, Copy)]
+pub enum Content {
     Text,
-    /// Lines on stdin, which scripts fill with binary values too.
-    AnyBytes,
+    /// Lines on stdin, which scripts fill with binary values too. The function warns of a file that is no text.
+    AnyBytes(fn(&str)),
 }
 
 /// Fails with [`io::ErrorKind::InvalidData`], here or in a later read, if text is expected and the input is none.
-pub(super) fn decode<'a>(mut input: impl Read + 'a, content: Content) -> io::Result<Box<dyn BufRead + 'a>> {
+pub fn decode<'a>(mut input: impl Read + 'a, content: Content) -> io::Result<Box<dyn BufRead + 'a>> {
     let mut head = read_head(&mut input)?;
     if head.is_empty() {
         // A terminal would wait for a second Ctrl-D.
         return Ok(Box::new(io::empty()));
     }
-    match REFUSED.iter().find(|(start, _)| head.starts_with(start)) {
-        Some((_, reason)) if content == Content::Text => {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, *reason));
-        }
-        Some((_, reason)) => {
-            WARNING.call_once(|| progress::note(format!("warning: stdin is sent as it is, but {reason}")))
-        }
-        None => {}
+    match (REFUSED.iter().find(|(start, _)| head.starts_with(start)), content) {
+        (Some((_, reason)), Content::Text) => return Err(io::Error::new(io::ErrorKind::InvalidData, *reason)),
+        (Some((_, reason)), Content::AnyBytes(warn)) => warn(reason),
+        (None, _) => {}
     }
     let utf16 = Utf16::detect(&head).filter(|(order, mark_bytes)| {
-        content == Content::Text || *mark_bytes > 0 && is_line_of_text(&order.units(&head))
+        matches!(content, Content::Text) || *mark_bytes > 0 && is_line_of_text(&order.units(&head))
     });
     let Some((order, mark_bytes)) = utf16 else {
         head.drain(..if head.starts_with(UTF_8_MARK) { UTF_8_MARK.len() } else { 0 });

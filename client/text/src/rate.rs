@@ -1,7 +1,7 @@
 //! Bytes per second as people write them.
 
 /// `1048576`, `1MiB`, `1.5 GB` or `10M/s`. Units without `i` are powers of 1000.
-pub(crate) fn parse(text: &str) -> Result<u64, &'static str> {
+pub fn parse(text: &str) -> Result<u64, &'static str> {
     let text = text.trim().to_ascii_lowercase();
     let text = text.strip_suffix("/s").unwrap_or(&text);
     let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len()));

@@ -2,11 +2,8 @@
 
 use std::io::{BufRead, Cursor, Read};
 
-use super::Arguments;
-use super::input::{Numbered, unreadable};
-use super::record::Record;
 use super::rows::{Cells, Dialect, Rows};
-use crate::failure::Failure;
+use super::{Flaw, Numbered, Options, Record, unreadable};
 
 /// In order of preference. Cells and headings often have commas without quotes, and rarely the other two.
 const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
@@ -14,13 +11,23 @@ const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
 const SAMPLE_BYTES: u64 = 4 << 20;
 
 /// A pipe's delimiter is judged by the rows that have arrived with the first one.
-pub(super) fn records(
+pub fn records(
+    text: impl BufRead,
+    is_file: bool,
+    options: &Options<'_>,
+) -> Result<impl Iterator<Item = Numbered>, Flaw> {
+    let (headings, rows) = table(text, is_file, options)?;
+    Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&headings, cells, options)))))
+}
+
+/// The headings, and the rows below them.
+pub fn table(
     mut text: impl BufRead,
     is_file: bool,
-    arguments: &Arguments,
-) -> Result<impl Iterator<Item = Numbered>, Failure> {
+    options: &Options<'_>,
+) -> Result<(Vec<String>, impl Iterator<Item = Numbered<Vec<String>>>), Flaw> {
     let mut sample = Vec::new();
-    for _ in 0..=arguments.skip_lines {
+    for _ in 0..=options.skip_lines {
         sample.clear();
         if text.read_until(b'\n', &mut sample).map_err(unreadable)? == 0 {
             break;
@@ -35,15 +42,14 @@ pub(super) fn records(
     if text.by_ref().take(more_bytes).read_to_end(&mut sample).map_err(unreadable)? > 0 && !sample.ends_with(b"\n") {
         text.read_until(b'\n', &mut sample).map_err(unreadable)?;
     }
-    let delimiter = arguments.delimiter.or(named.map(|[byte]| byte)).unwrap_or_else(|| guess_delimiter(&sample));
+    let delimiter = options.delimiter.or(named.map(|[byte]| byte)).unwrap_or_else(|| guess_delimiter(&sample));
     let dialect = Dialect { delimiter, skips_spaces: has_spaces_after(delimiter, &sample) };
-    let skipped_lines = arguments.skip_lines as u64 + u64::from(named.is_some());
+    let skipped_lines = options.skip_lines as u64 + u64::from(named.is_some());
     check_no_title(&sample, dialect, skipped_lines)?;
     let rows = Rows::new(Cursor::new(sample).chain(text), dialect, skipped_lines);
     let mut rows = rows.map(|(number, row)| (number, row.and_then(cells)));
     let headings = rows.next().map_or(Ok(Vec::new()), |(_, row)| row).and_then(check_headings);
-    let headings = headings.map_err(|failure| failure.context("the headings"))?;
-    Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&headings, cells, arguments)))))
+    Ok((headings.map_err(|flaw| flaw.context("the headings"))?, rows))
 }
 
 /// The candidate that splits the most rows into as many cells as the first row that it splits at all.
@@ -68,46 +74,47 @@ fn has_spaces_after(delimiter: u8, sample: &[u8]) -> bool {
 }
 
 /// A title has one filled cell, above a row with several.
-fn check_no_title(sample: &[u8], dialect: Dialect, skipped_lines: u64) -> Result<(), Failure> {
+fn check_no_title(sample: &[u8], dialect: Dialect, skipped_lines: u64) -> Result<(), Flaw> {
     let filled = |cells: Cells| cells.iter().filter(|cell| !cell.is_empty()).count();
     let mut rows = Rows::new(sample, dialect, skipped_lines).map_while(|(line, row)| Some((line, filled(row.ok()?))));
     let first = rows.next().filter(|(_, filled)| *filled == 1);
     let Some((line, _)) = first.and_then(|_| rows.take(5).find(|(_, filled)| *filled > 1)) else { return Ok(()) };
-    Err(Failure::new(format!("the first row looks like a title: it has one cell, and line {line} has several")).hint(
+    Err(Flaw::new(format!("the first row looks like a title: it has one cell, and line {line} has several")).hint(
         format!("--skip-lines {} takes that line for the headings; a cell with the delimiter needs quotes", line - 1),
     ))
 }
 
-fn cells(row: Cells) -> Result<Vec<String>, Failure> {
+fn cells(row: Cells) -> Result<Vec<String>, Flaw> {
     let cells = row.into_iter().map(String::from_utf8).collect::<Result<_, _>>();
     cells.map_err(|_| {
-        Failure::new("the text is neither UTF-8 nor UTF-16")
+        Flaw::new("the text is neither UTF-8 nor UTF-16")
             .hint("save it as \"CSV UTF-8\", or convert it: iconv -f WINDOWS-1252 -t UTF-8 FILE")
     })
 }
 
-fn check_headings(headings: Vec<String>) -> Result<Vec<String>, Failure> {
+fn check_headings(headings: Vec<String>) -> Result<Vec<String>, Flaw> {
     let mut seen = std::collections::BTreeSet::new();
     match headings.iter().find(|heading| !heading.is_empty() && !seen.insert(*heading)) {
-        Some(twice) => Err(Failure::new(format!("two columns are called `{twice}`"))
+        Some(twice) => Err(Flaw::new(format!("two columns are called `{twice}`"))
             .hint("the first row must name the columns; without --csv, each line is sent as it is")),
         None => Ok(headings),
     }
 }
 
-fn record(headings: &[String], cells: Vec<String>, arguments: &Arguments) -> Result<Record, Failure> {
+/// The record of one row.
+pub fn record(headings: &[String], cells: Vec<String>, options: &Options<'_>) -> Result<Record, Flaw> {
     if cells.len() != headings.len() {
-        return Err(Failure::new(format!("it has {} cells, and the first row has {}", cells.len(), headings.len()))
+        return Err(Flaw::new(format!("it has {} cells, and the first row has {}", cells.len(), headings.len()))
             .hint("a cell that contains the delimiter needs quotes; --delimiter names another delimiter"));
     }
     if let Some((_, cell)) = headings.iter().zip(&cells).find(|(heading, cell)| heading.is_empty() && !cell.is_empty())
     {
-        return Err(Failure::new(format!("`{cell}` is in a column without a heading")).hint("name it in the first row"));
+        return Err(Flaw::new(format!("`{cell}` is in a column without a heading")).hint("name it in the first row"));
     }
     let fields: Vec<_> = headings.iter().zip(cells).filter(|(heading, _)| !heading.is_empty()).collect();
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     let members: Vec<_> = fields.iter().map(|(name, cell)| format!("{}:{}", quote(name), quote(cell))).collect();
-    let key = |cell: &String| if arguments.schemas.encodes_keys() { quote(cell) } else { cell.clone() }.into_bytes();
+    let key = |cell: &String| if options.encodes_keys { quote(cell) } else { cell.clone() }.into_bytes();
     let keys = fields.iter().map(|(name, cell)| (name.as_str(), Some(key(cell))));
-    Record::from_object(format!("{{{}}}", members.join(",")), keys, arguments)
+    Record::from_object(format!("{{{}}}", members.join(",")), keys, options)
 }

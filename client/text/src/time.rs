@@ -10,12 +10,12 @@ const MS_PER_DAY: i64 = 86_400_000;
 const MS_PER_400_YEARS: i64 = 146_097 * MS_PER_DAY;
 
 /// Now, in milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
+pub fn now_ms() -> i64 {
     thalweg_client::wall_clock().0
 }
 
 /// `2026-11-20T07:00:00.000Z`.
-pub(crate) fn format_ms(ms: i64) -> String {
+pub fn format_ms(ms: i64) -> String {
     // Records can carry any timestamp, such as microseconds by mistake, but `jiff` ends with the year 9999.
     let (cycles, in_cycle) = (ms.div_euclid(MS_PER_400_YEARS), ms.rem_euclid(MS_PER_400_YEARS));
     let time = EPOCH.at(0, 0, 0, 0).saturating_add(SignedDuration::from_millis(in_cycle));
@@ -23,7 +23,7 @@ pub(crate) fn format_ms(ms: i64) -> String {
 }
 
 /// Reads `2026-11-20`, `2026-11-20T07:00[:00[.000]][Z|+02:00]`, `1700000000000` or `-90s|-10m|-2h|-7d` before `now_ms`.
-pub(crate) fn parse(text: &str, now_ms: i64) -> Option<i64> {
+pub fn parse(text: &str, now_ms: i64) -> Option<i64> {
     if let Some(ago) = text.strip_prefix('-') {
         return now_ms.checked_sub(duration_ms(ago)?);
     }
@@ -39,7 +39,7 @@ pub(crate) fn parse(text: &str, now_ms: i64) -> Option<i64> {
 }
 
 /// Reads `90s|10m|2h|7d`, or ISO 8601's `P7D`, `PT1H30M`, `P1DT12H`, as Kafka's tools take it.
-pub(crate) fn parse_duration(text: &str) -> Option<i64> {
+pub fn parse_duration(text: &str) -> Option<i64> {
     if !text.starts_with(['P', 'p']) {
         return duration_ms(text);
     }
@@ -64,7 +64,7 @@ fn number(text: &str) -> Option<i64> {
 }
 
 /// [`parse_duration`] for an option.
-pub(crate) fn duration_of(text: &str) -> Result<i64, String> {
+pub fn duration_of(text: &str) -> Result<i64, String> {
     parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m, 2h, 7d or PT1H30M".to_owned())
 }
 

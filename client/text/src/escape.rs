@@ -1,17 +1,17 @@
 //! Escapes the characters with which a client's text could control a terminal, or change the order of what it shows.
 
 /// One line of text.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     replace(text, is_unsafe, |character| character.escape_default().collect())
 }
 
 /// Keeps line ends and tabs.
-pub(crate) fn printable_lines(text: &str) -> String {
+pub fn printable_lines(text: &str) -> String {
     replace(text, |character| is_unsafe(character) && !"\n\t".contains(character), |it| it.escape_default().collect())
 }
 
 /// An equal JSON document. `serde_json` escapes only the characters below a space.
-pub(crate) fn printable_json(json: &str) -> String {
+pub fn printable_json(json: &str) -> String {
     replace(json, |character| character > ' ' && is_unsafe(character), |it| format!("\\u{:04x}", u32::from(it)))
 }
 

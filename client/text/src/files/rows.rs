@@ -3,8 +3,7 @@
 
 use std::io::BufRead;
 
-use super::input::unreadable;
-use crate::failure::Failure;
+use super::{Flaw, unreadable};
 
 pub(super) type Cells = Vec<Vec<u8>>;
 
@@ -41,20 +40,20 @@ impl<R: BufRead> Rows<R> {
         Self { text, dialect, lines: skipped_lines, has_ended: false }
     }
 
-    fn next_byte(&mut self) -> Result<Option<u8>, Failure> {
+    fn next_byte(&mut self) -> Result<Option<u8>, Flaw> {
         let byte = self.text.fill_buf().map_err(unreadable)?.first().copied();
         self.text.consume(usize::from(byte.is_some()));
         self.lines += u64::from(byte == Some(b'\n'));
         Ok(byte)
     }
 
-    fn read_row(&mut self) -> Result<Cells, Failure> {
+    fn read_row(&mut self) -> Result<Cells, Flaw> {
         const QUOTE_HINT: &str = "a cell with a quote is put in quotes, and that quote is written twice: \"\"";
         let (mut cells, mut cell, mut state) = (Cells::new(), Vec::new(), State::Start);
         loop {
             let byte = self.next_byte()?;
             state = match (state, byte) {
-                (State::Quoted, None) => return Err(Failure::new("a quote is never closed").hint(QUOTE_HINT)),
+                (State::Quoted, None) => return Err(Flaw::new("a quote is never closed").hint(QUOTE_HINT)),
                 (State::Quoted, Some(b'"')) => State::AfterQuote,
                 (State::Quoted, Some(byte)) | (State::AfterQuote, Some(byte @ b'"')) => {
                     cell.push(byte);
@@ -73,7 +72,7 @@ impl<R: BufRead> Rows<R> {
                 (State::AfterQuote | State::Closed, Some(b' ')) => State::Closed,
                 (State::AfterQuote | State::Closed, Some(_)) => {
                     let problem = format!("text follows a closing quote in line {}", self.lines + 1);
-                    return Err(Failure::new(problem).hint(QUOTE_HINT));
+                    return Err(Flaw::new(problem).hint(QUOTE_HINT));
                 }
                 (State::Start, Some(b'"')) => {
                     cell.clear();
@@ -90,7 +89,7 @@ impl<R: BufRead> Rows<R> {
 }
 
 impl<R: BufRead> Iterator for Rows<R> {
-    type Item = (u64, Result<Cells, Failure>);
+    type Item = (u64, Result<Cells, Flaw>);
 
     fn next(&mut self) -> Option<Self::Item> {
         while !self.has_ended {

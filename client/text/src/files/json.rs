@@ -8,11 +8,8 @@ use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::Arguments;
-use super::input::{Numbered, unreadable};
-use super::record::Record;
+use super::{Flaw, Numbered, Options, Record, unreadable};
 use crate::encoding::{from_base64, from_hex};
-use crate::failure::Failure;
 use crate::near::suggestion;
 
 const BYTES_FIELDS: [&str; 6] = ["key", "key_base64", "key_hex", "value", "value_base64", "value_hex"];
@@ -21,14 +18,14 @@ const OTHER_FIELDS: [&str; 5] = ["headers", "partition", "timestamp", "topic", "
 /// `thalweg consume --decode --json` adds these.
 const DECODED_FIELDS: [&str; 4] = ["key_schema", "key_error", "value_schema", "value_error"];
 
-pub(super) fn records(text: impl BufRead, arguments: &Arguments) -> impl Iterator<Item = Numbered> {
+pub fn records(text: impl BufRead, options: &Options<'_>) -> impl Iterator<Item = Numbered> {
     let mut objects = Objects { text, line: 1, place: Place::Outside };
     std::iter::from_fn(move || {
         let object = objects.next().transpose()?;
         let line = objects.line;
         let record = object.and_then(|object| {
             objects.line += object.get().bytes().filter(|byte| *byte == b'\n').count() as u64;
-            if arguments.json_values { from_value(&object, arguments) } else { from_envelope(&object, arguments) }
+            if options.json_values { from_value(&object, options) } else { from_envelope(&object, options) }
         });
         Some((line, record))
     })
@@ -49,7 +46,7 @@ enum Place {
 
 impl<R: BufRead> Objects<R> {
     /// Leaves `line` at the start of the object, or at the mistake.
-    fn next(&mut self) -> Result<Option<Box<RawValue>>, Failure> {
+    fn next(&mut self) -> Result<Option<Box<RawValue>>, Flaw> {
         loop {
             let next = self.text.fill_buf().map_err(unreadable)?.first().copied();
             match (self.place, next) {
@@ -71,7 +68,7 @@ impl<R: BufRead> Objects<R> {
         }
     }
 
-    fn object(&mut self) -> Result<Box<RawValue>, Failure> {
+    fn object(&mut self) -> Result<Box<RawValue>, Flaw> {
         // Parsing from memory is several times faster, and most objects are whole in the buffer.
         let mut buffered = serde_json::Deserializer::from_slice(self.text.fill_buf().map_err(unreadable)?);
         if let Ok(object) = Box::<RawValue>::deserialize(&mut buffered) {
@@ -83,8 +80,8 @@ impl<R: BufRead> Objects<R> {
     }
 }
 
-fn invalid(reason: impl fmt::Display) -> Failure {
-    Failure::new(format!("invalid JSON record: {reason}"))
+fn invalid(reason: impl fmt::Display) -> Flaw {
+    Flaw::new(format!("invalid JSON record: {reason}"))
         .hint("expected objects such as {\"key\":\"k\",\"value\":\"v\"}, one after the other or in an array")
 }
 
@@ -93,20 +90,20 @@ fn reason(error: &serde_json::Error) -> String {
     error.to_string().rsplit_once(" at line ").map_or_else(|| error.to_string(), |(reason, _)| reason.to_owned())
 }
 
-fn from_value(object: &RawValue, arguments: &Arguments) -> Result<Record, Failure> {
+fn from_value(object: &RawValue, options: &Options<'_>) -> Result<Record, Flaw> {
     let fields = Fields::of(object)?;
-    let keys = fields.0.iter().filter(|_| arguments.key_field.is_some());
-    let keys = keys.map(|(name, value)| Ok((name.as_ref(), part_of(value, arguments.schemas.encodes_keys())?)));
-    let keys = keys.collect::<Result<Vec<_>, Failure>>()?;
-    Record::from_object(object.get().to_owned(), keys.into_iter(), arguments)
+    let keys = fields.0.iter().filter(|_| options.key_field.is_some());
+    let keys = keys.map(|(name, value)| Ok((name.as_ref(), part_of(value, options.encodes_keys)?)));
+    let keys = keys.collect::<Result<Vec<_>, Flaw>>()?;
+    Record::from_object(object.get().to_owned(), keys.into_iter(), options)
 }
 
 /// The shape that `thalweg consume --json` writes.
-fn from_envelope(object: &RawValue, arguments: &Arguments) -> Result<Record, Failure> {
+fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Flaw> {
     let fields = Fields::of(object)?;
     let decoded: &[_] = if fields.has("offset") { &DECODED_FIELDS } else { &[] };
-    fields.check_names(&[&BYTES_FIELDS, &OTHER_FIELDS, decoded], arguments)?;
-    let partition = arguments.partition.or(fields.parse("partition")?);
+    fields.check_names(&[&BYTES_FIELDS, &OTHER_FIELDS, decoded], options)?;
+    let partition = fields.parse::<i32>("partition")?;
     if partition.is_some_and(|partition| partition < 0) {
         return Err(invalid("a partition is not negative"));
     }
@@ -116,23 +113,23 @@ fn from_envelope(object: &RawValue, arguments: &Arguments) -> Result<Record, Fai
         given => given.filter(|ms| *ms != 0),
     };
     Ok(Record {
-        key: fields.bytes("key", arguments.schemas.encodes_keys())?,
-        value: fields.bytes("value", arguments.schemas.encodes_values())?,
-        headers: fields.get("headers").map_or(Ok(Vec::new()), |headers| headers_of(headers, arguments))?,
+        key: fields.bytes("key", options.encodes_keys)?,
+        value: fields.bytes("value", options.encodes_values)?,
+        headers: fields.get("headers").map_or(Ok(Vec::new()), |headers| headers_of(headers, options))?,
         partition,
-        timestamp: arguments.timestamp.or(timestamp),
+        timestamp,
     })
 }
 
 /// From an object of names and values, or from a list of objects with `key` and `value`.
-fn headers_of(headers: &RawValue, arguments: &Arguments) -> Result<Vec<super::record::Header>, Failure> {
+fn headers_of(headers: &RawValue, options: &Options<'_>) -> Result<Vec<super::Header>, Flaw> {
     let Ok(list) = serde_json::from_str::<Vec<&RawValue>>(headers.get()) else {
         let Fields(fields) = Fields::of(headers).map_err(|_| invalid("`headers` is an object or a list"))?;
         return fields.into_iter().map(|(name, value)| Ok((name.as_bytes().to_vec(), bytes_of(value)?))).collect();
     };
     let header = |header| {
         let mut fields = Fields::of(header)?;
-        fields.check_names(&[&BYTES_FIELDS], arguments)?;
+        fields.check_names(&[&BYTES_FIELDS], options)?;
         // A name that is not UTF-8 comes in both spellings.
         if fields.has("key_base64") {
             fields.0.retain(|(name, _)| name != "key");
@@ -143,13 +140,13 @@ fn headers_of(headers: &RawValue, arguments: &Arguments) -> Result<Vec<super::re
     list.into_iter().map(header).collect()
 }
 
-/// A key or value. For a schema it stays JSON, which tells "1" from 1.
-fn part_of(value: &RawValue, has_schema: bool) -> Result<Option<Vec<u8>>, Failure> {
+/// A key or value.
+fn part_of(value: &RawValue, has_schema: bool) -> Result<Option<Vec<u8>>, Flaw> {
     if has_schema && value.get() != "null" { Ok(Some(value.get().into())) } else { bytes_of(value) }
 }
 
 /// A string's text, nothing for null, and the JSON itself for other types.
-fn bytes_of(value: &RawValue) -> Result<Option<Vec<u8>>, Failure> {
+fn bytes_of(value: &RawValue) -> Result<Option<Vec<u8>>, Flaw> {
     Ok(match value.get() {
         "null" => None,
         json if json.starts_with('"') => {
@@ -163,7 +160,7 @@ fn bytes_of(value: &RawValue) -> Result<Option<Vec<u8>>, Failure> {
 struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
 
 impl<'a> Fields<'a> {
-    fn of(object: &'a RawValue) -> Result<Self, Failure> {
+    fn of(object: &'a RawValue) -> Result<Self, Flaw> {
         let fields = serde_json::Deserializer::from_str(object.get()).deserialize_map(Self(Vec::new()));
         fields.map_err(|error| invalid(reason(&error)))
     }
@@ -177,13 +174,13 @@ impl<'a> Fields<'a> {
         self.0.iter().find(|(other, value)| other == name && value.get() != "null").map(|(_, value)| *value)
     }
 
-    fn parse<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
+    fn parse<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Flaw> {
         let parsed = self.get(name).map(|value| serde_json::from_str(value.get())).transpose();
         parsed.map_err(|error| invalid(format!("`{name}`: {}", reason(&error))))
     }
 
     /// `name`, `name_base64` or `name_hex`.
-    fn bytes(&self, name: &str, has_schema: bool) -> Result<Option<Vec<u8>>, Failure> {
+    fn bytes(&self, name: &str, has_schema: bool) -> Result<Option<Vec<u8>>, Flaw> {
         let spellings = self.0.iter().filter(|(_, value)| value.get() != "null");
         let mut spellings = spellings.filter_map(|(other, value)| {
             Some((other.strip_prefix(name).filter(|suffix| ["", "_base64", "_hex"].contains(suffix))?, *value))
@@ -201,10 +198,10 @@ impl<'a> Fields<'a> {
         .map(Some)
     }
 
-    fn check_names(&self, known: &[&[&'static str]], arguments: &Arguments) -> Result<(), Failure> {
+    fn check_names(&self, known: &[&[&'static str]], options: &Options<'_>) -> Result<(), Flaw> {
         let known = || known.iter().copied().flatten().copied();
         let unknown = self.0.iter().find(|(name, _)| known().all(|known| known != name));
-        let Some((name, _)) = unknown.filter(|_| !arguments.ignore_unknown_fields) else { return Ok(()) };
+        let Some((name, _)) = unknown.filter(|_| !options.ignore_unknown_fields) else { return Ok(()) };
         let guess = suggestion(name, known()).map(|guess| guess + " ").unwrap_or_default();
         Err(invalid(format!("unknown field `{name}`")).hint(format!(
             "{guess}--json-values sends each object as a record's value, and --ignore-unknown-fields drops such fields"

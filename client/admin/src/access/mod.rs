@@ -1,0 +1,33 @@
+//! Who may do what, and how much: users, rules, roles and quotas.
+
+pub mod quotas;
+pub mod roles;
+pub mod rules;
+pub mod users;
+
+use std::time::{Duration, Instant};
+
+use thalweg_client::{Brokers, To};
+
+use crate::Result;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The principal of a user's name. `User:alice` and `alice` mean the same.
+pub fn principal(text: &str) -> Result<String, &'static str> {
+    match text.strip_prefix("User:").unwrap_or(text) {
+        "" => Err("a user has a name"),
+        name => Ok(format!("User:{name}")),
+    }
+}
+
+/// Waits until every running node shows a change. The change itself is done, so this gives up quietly on a node that
+/// fails, and after the timeout.
+async fn await_all<B: Brokers>(brokers: &mut B, has_changed: impl AsyncFn(&mut B, To) -> Result<bool>) {
+    let deadline = Instant::now() + brokers.timeout();
+    for node in brokers.running_nodes().await.unwrap_or_default() {
+        while Instant::now() < deadline && matches!(has_changed(brokers, To::Node(node)).await, Ok(false)) {
+            brokers.sleep(POLL_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Client quotas (KIP-546).
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+
+use crate::Result;
+
+/// The name that stands for every user, client id or address without a quota of its own.
+pub const DEFAULT: &str = "*";
+pub const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
+
+/// Names by Kafka's entity type. `None` is the default.
+pub type Entity = BTreeMap<String, Option<String>>;
+
+#[derive(Serialize)]
+pub struct Quota {
+    pub entity: Entity,
+    /// By Kafka's keys.
+    pub limits: BTreeMap<String, f64>,
+}
+
+impl Quota {
+    /// In the order of [`ENTITY_TYPES`].
+    pub fn names(&self) -> [Option<&str>; 3] {
+        ENTITY_TYPES.map(|kind| Some(self.entity.get(kind)?.as_deref().unwrap_or(DEFAULT)))
+    }
+}
+
+/// The inverse of [`Quota::names`].
+pub fn entity([user, client_id, ip]: [Option<&str>; 3]) -> Entity {
+    let user = user.map(|user| user.strip_prefix("User:").unwrap_or(user));
+    let part = |kind: &str, name: &str| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()));
+    ENTITY_TYPES.into_iter().zip([user, client_id, ip]).filter_map(|(kind, name)| Some(part(kind, name?))).collect()
+}
+
+pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {
+    let response = brokers.call(to, &DescribeClientQuotasRequest::default()).await?;
+    check_with_message("cannot list the quotas", response.error_code, response.error_message.as_deref())?;
+    let quotas = response.entries.into_iter().flatten().map(|entry| {
+        let parts =
+            entry.entity.iter().map(|it| (it.entity_type.to_string(), it.entity_name.as_deref().map(Into::into)));
+        Quota {
+            entity: parts.collect(),
+            limits: entry.values.iter().map(|it| (it.key.to_string(), it.value)).collect(),
+        }
+    });
+    let mut quotas: Vec<_> = quotas.collect();
+    quotas.sort_by(|a, b| a.entity.iter().rev().cmp(b.entity.iter().rev()));
+    Ok(quotas)
+}
+
+pub async fn limits_of(brokers: &mut impl Brokers, to: To, entity: &Entity) -> Result<BTreeMap<String, f64>> {
+    let found = list(brokers, to).await?.into_iter().find(|quota| quota.entity == *entity);
+    Ok(found.map(|quota| quota.limits).unwrap_or_default())
+}
+
+/// A change without a limit removes it. Returns when all running nodes enforce the changes.
+pub async fn alter(brokers: &mut impl Brokers, entity: &Entity, changes: &[(&str, Option<f64>)]) -> Result<()> {
+    let parts = entity.iter().map(|(kind, name)| {
+        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
+    });
+    let operations = changes.iter().map(|(key, limit)| {
+        OpData::default().with_key(text(key)).with_value(limit.unwrap_or_default()).with_remove(limit.is_none())
+    });
+    let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations.collect());
+    for result in brokers.call(To::Any, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries {
+        check_with_message("cannot change the quota", result.error_code, result.error_message.as_deref())?;
+    }
+    super::await_all(brokers, async |brokers, node| {
+        let has = limits_of(brokers, node, entity).await?;
+        Ok(changes.iter().all(|(key, limit)| has.get(*key).copied() == *limit))
+    })
+    .await;
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! SCRAM users (KIP-554). Only a salted hash of a password is sent.
+
+use std::collections::BTreeMap;
+
+use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use thalweg_protocol::scram::Mechanism;
+use uuid::Uuid;
+
+use super::await_all;
+use crate::Result;
+
+/// With their numbers in Kafka's protocol.
+pub const MECHANISMS: [(Mechanism, i8); 2] = [(Mechanism::Sha256, 1), (Mechanism::Sha512, 2)];
+const ITERATIONS: u32 = 8192;
+
+pub type Users = BTreeMap<String, Vec<Mechanism>>;
+
+/// A password's hash for each mechanism.
+pub struct Hashes(Vec<(Mechanism, ScramCredentialUpsertion)>);
+
+impl Hashes {
+    /// Takes milliseconds of CPU time.
+    pub fn of(password: &str, mechanisms: &[Mechanism]) -> Self {
+        let wanted = MECHANISMS.into_iter().filter(|(mechanism, _)| mechanisms.contains(mechanism));
+        let hashes = wanted.map(|(mechanism, number)| {
+            let salt = Uuid::new_v4().simple().to_string();
+            let salted = mechanism.salted_password(password.as_bytes(), salt.as_bytes(), ITERATIONS);
+            let upsertion = ScramCredentialUpsertion::default()
+                .with_mechanism(number)
+                .with_iterations(ITERATIONS.cast_signed())
+                .with_salted_password(salted.into())
+                .with_salt(salt.into());
+            (mechanism, upsertion)
+        });
+        Self(hashes.collect())
+    }
+}
+
+pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Users> {
+    let response = brokers.call(to, &DescribeUserScramCredentialsRequest::default().with_users(None)).await?;
+    check_with_message("cannot list the users", response.error_code, response.error_message.as_deref())?;
+    let users = response.results.iter().map(|user| {
+        let has =
+            MECHANISMS.iter().filter(|(_, number)| user.credential_infos.iter().any(|it| it.mechanism == *number));
+        (user.user.to_string(), has.map(|(mechanism, _)| *mechanism).collect())
+    });
+    Ok(users.collect())
+}
+
+/// `has` are the user's mechanisms so far. Returns when all running nodes know the user.
+pub async fn set_password(brokers: &mut impl Brokers, name: &str, hashes: Hashes, has: &[Mechanism]) -> Result<()> {
+    let wanted: Vec<_> = hashes.0.iter().map(|(mechanism, _)| *mechanism).collect();
+    // A request may change only one credential of a user.
+    for (_, upsertion) in hashes.0 {
+        let upsertions = vec![upsertion.with_name(text(name))];
+        alter(brokers, name, &AlterUserScramCredentialsRequest::default().with_upsertions(upsertions)).await?;
+    }
+    // The old password must not stay valid with another mechanism.
+    remove(brokers, name, |mechanism| has.contains(mechanism) && !wanted.contains(mechanism)).await?;
+    await_all(brokers, async |brokers, node| {
+        Ok(list(brokers, node).await?.get(name).is_some_and(|has| wanted.iter().all(|it| has.contains(it))))
+    })
+    .await;
+    Ok(())
+}
+
+/// Returns when no running node knows the user.
+pub async fn delete(brokers: &mut impl Brokers, name: &str, has: &[Mechanism]) -> Result<()> {
+    remove(brokers, name, |mechanism| has.contains(mechanism)).await?;
+    await_all(brokers, async |brokers, node| Ok(!list(brokers, node).await?.contains_key(name))).await;
+    Ok(())
+}
+
+async fn remove(brokers: &mut impl Brokers, name: &str, is_removed: impl Fn(&Mechanism) -> bool) -> Result<()> {
+    for (_, number) in MECHANISMS.iter().filter(|(mechanism, _)| is_removed(mechanism)) {
+        let deletion = ScramCredentialDeletion::default().with_name(text(name)).with_mechanism(*number);
+        alter(brokers, name, &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
+    }
+    Ok(())
+}
+
+async fn alter(brokers: &mut impl Brokers, name: &str, request: &AlterUserScramCredentialsRequest) -> Result<()> {
+    let what = format!("cannot change user `{name}`");
+    for result in brokers.call_controller(request).await?.results {
+        check_with_message(&what, result.error_code, result.error_message.as_deref())?;
+    }
+    Ok(())
+}

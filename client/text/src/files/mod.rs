@@ -1,0 +1,86 @@
+//! Records from files as spreadsheets, editors and shells save them.
+
+pub mod csv;
+pub mod json;
+mod rows;
+pub mod unicode;
+
+use std::{fmt, io};
+
+pub type Header = (Vec<u8>, Option<Vec<u8>>);
+
+/// A record or the reason why there is none, with the number of its line or row.
+pub type Numbered<T = Record> = (u64, Result<T, Flaw>);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Vec<Header>,
+    pub partition: Option<i32>,
+    pub timestamp: Option<i64>,
+}
+
+/// The options of `thalweg produce` that decide how a file is read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options<'a> {
+    pub delimiter: Option<u8>,
+    pub skip_lines: usize,
+    /// The column or field that is the key.
+    pub key_field: Option<&'a str>,
+    /// Each JSON object is a value, and not a whole record.
+    pub json_values: bool,
+    pub ignore_unknown_fields: bool,
+    /// A schema will encode them, so they stay JSON, which tells "1" from 1.
+    pub encodes_keys: bool,
+    pub encodes_values: bool,
+}
+
+/// A mistake in a file. The hint names options of `thalweg produce`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Flaw {
+    pub problem: String,
+    pub hint: Option<String>,
+}
+
+impl Flaw {
+    fn new(problem: impl Into<String>) -> Self {
+        Self { problem: problem.into(), hint: None }
+    }
+
+    fn hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
+    fn context(self, context: impl fmt::Display) -> Self {
+        Self { problem: format!("{context}: {}", self.problem), ..self }
+    }
+}
+
+pub fn unreadable(error: io::Error) -> Flaw {
+    let flaw = Flaw::new(format!("cannot be read: {}", thalweg_client::io_reason(&error)));
+    flaw.hint("--whole sends any file as one record, and --raw sends its lines byte for byte")
+}
+
+impl Record {
+    pub fn size_bytes(&self) -> u64 {
+        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+        length(&self.key) + length(&self.value)
+    }
+
+    /// A record whose value is a JSON object. The key field selects its key from `fields`.
+    fn from_object<'a>(
+        json: String,
+        fields: impl Iterator<Item = (&'a str, Option<Vec<u8>>)> + Clone,
+        options: &Options<'_>,
+    ) -> Result<Self, Flaw> {
+        let key = match options.key_field {
+            None => None,
+            Some(wanted) => fields.clone().find(|(name, _)| *name == wanted).map(|(_, key)| key).ok_or_else(|| {
+                let names: Vec<_> = fields.map(|(name, _)| name).collect();
+                Flaw::new(format!("there is no field `{wanted}`")).hint(format!("it has: {}", names.join(", ")))
+            })?,
+        };
+        Ok(Self { key, value: Some(json.into_bytes()), ..Self::default() })
+    }
+}
