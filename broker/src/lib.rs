@@ -13,7 +13,6 @@ pub mod dispatch;
 pub mod drives;
 pub mod errors;
 pub mod handlers;
-mod http_client;
 pub mod logging;
 pub mod metrics;
 pub mod net;

@@ -22,7 +22,7 @@ const USAGE: &str = "\
 usage: thalwegd [--check] [server.properties] [--override key=value]...
 
 Without a file: one node, data in ./thalweg-data, Kafka on 127.0.0.1:9092, admin HTTP on 127.0.0.1:9644.
-Without any settings, also the schema registry on 127.0.0.1:8081.
+Without any settings, also the console on 127.0.0.1:8080 and the schema registry on 127.0.0.1:8081.
 The keys are Kafka's; --manual prints a man page with all of them. `thalweg cluster init` writes a cluster's files.
 --check validates the settings and certificates, then exits. It does not disturb a running broker.";
 

@@ -11,6 +11,7 @@
 mod api;
 mod error;
 mod http;
+mod inside;
 mod limits;
 mod model;
 mod parser;
@@ -20,13 +21,12 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod validation;
-mod workers;
 
 use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use thalweg_service::Broker;
+use thalweg_service::{Broker, workers};
 use tokio::runtime::Handle;
 
 use self::service::Service;
@@ -45,7 +45,7 @@ pub struct Registry {
 impl Registry {
     /// Starts the registry's thread, which runs until the process ends.
     pub fn start(broker: Broker, listener: Option<TcpListener>) -> io::Result<Self> {
-        let runtime = workers::runtime()?;
+        let runtime = workers::runtime(NAME)?;
         let registry = Self { service: Arc::new(Service::new(broker)), runtime: runtime.handle().clone() };
         if let Some(listener) = listener {
             let _entered = runtime.enter();
@@ -54,10 +54,7 @@ impl Registry {
             registry.service.store.wake();
         }
         let service = Arc::clone(&registry.service);
-        std::thread::Builder::new().name(NAME.to_owned()).spawn(move || {
-            workers::lower_priority();
-            runtime.block_on(service.store.run());
-        })?;
+        workers::start_thread(NAME, move || runtime.block_on(service.store.run()))?;
         Ok(registry)
     }
 

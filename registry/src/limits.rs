@@ -37,9 +37,6 @@ pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The threads that parse and compare schemas for requests.
 pub(crate) const WORKERS: usize = 2;
-pub(crate) const WORKER_STACK_BYTES: usize = 16 << 20;
-/// The registry's threads yield to the reactors.
-pub(crate) const NICENESS: i32 = 10;
 
 /// A request to a broker.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(3);

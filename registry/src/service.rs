@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Instant, UNIX_EPOCH};
 
 use thalweg_protocol::ErrorCode;
+use thalweg_schema::Schema;
+use thalweg_service::workers::Workers;
 use thalweg_service::{Broker, Caller, Event};
 
 use crate::api::{self, Class, Outcome, Request, Response, Setting};
@@ -13,7 +15,6 @@ use crate::model::Subject;
 use crate::parser::Parser;
 use crate::stats::{Counter, Stats};
 use crate::store::{Appended, Snapshot, Store};
-use crate::workers::Workers;
 
 pub(crate) struct Service {
     pub(crate) broker: Broker,
@@ -165,15 +166,29 @@ impl Service {
     }
 
     fn decide_here(&self, asked: &Asked, snapshot: &Snapshot) -> Result<Outcome> {
+        self.with_setting(&asked.caller, |setting| api::answer(&asked.request, &snapshot.state, setting))
+    }
+
+    /// The schema that a request by id or GUID responds with.
+    pub(crate) async fn parsed(self: &Arc<Self>, asked: Asked) -> Result<Arc<Schema>> {
+        let (service, asked) = (Arc::clone(self), Arc::new(asked));
+        self.read(&asked).await?;
+        let parse = move || {
+            let snapshot = service.store.snapshot();
+            service.with_setting(&asked.caller, |setting| api::parsed(&asked.request, &snapshot.state, setting))
+        };
+        self.workers.run(parse).await
+    }
+
+    fn with_setting<T>(&self, caller: &Caller, run: impl FnOnce(&Setting<'_>) -> T) -> T {
         let host = self.broker.host();
-        let setting = Setting {
+        run(&Setting {
             parser: &self.parser,
-            rights: &self.broker.rights(&asked.caller),
+            rights: &self.broker.rights(caller),
             cluster_id: host.cluster_id(),
             now_ms: now_ms(),
             state_bytes_max: self.store.state_bytes_max,
-        };
-        api::answer(&asked.request, &snapshot.state, &setting)
+        })
     }
 
     pub(crate) fn stats(&self) -> Stats {

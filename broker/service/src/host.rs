@@ -12,6 +12,7 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::ErrorCode;
 
 use crate::Caller;
+use crate::schemas::Schemas;
 
 /// A `listener` is an index into `listeners`. A `service` is the name for the audit log.
 pub trait Host: Send + Sync {
@@ -33,6 +34,13 @@ pub trait Host: Send + Sync {
 
     /// Checks credentials by the listener's SASL mechanisms, and audits the result. Blocks.
     fn log_in(&self, service: &str, listener: usize, address: SocketAddr, credentials: &Credentials) -> Option<Login>;
+
+    /// Keys for signing a user's sessions, which all nodes share. They change with the user's password, and there are
+    /// none for an unknown user. The first one signs.
+    fn session_keys(&self, listener: usize, user: &str) -> Vec<Vec<u8>>;
+
+    /// `None` before the registry has started.
+    fn schemas(&self) -> Option<&dyn Schemas>;
 
     fn audit(&self, service: &str, caller: &Caller, event: Event);
 

@@ -6,6 +6,11 @@
 //! **Invariant:** the broker links its services, so none of them can name its types.
 
 mod host;
+pub mod http_client;
+pub mod jwt;
+mod listener;
+pub mod schemas;
+pub mod workers;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,6 +27,7 @@ use thalweg_protocol::KafkaOffset;
 use tokio::sync::{mpsc, oneshot};
 
 pub use self::host::{Credentials, Denial, Event, Host, Login};
+pub use self::listener::{Accepted, Connected, Listener};
 
 /// The limit on opening a connection, and on each response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -86,7 +92,8 @@ impl Broker {
         self.client_with(service, caller, timeout)
     }
 
-    fn client_with(&self, service: &'static str, caller: Caller, timeout: Duration) -> Client {
+    /// Like [`Self::client`], with another limit on opening a connection and on each response.
+    pub fn client_with(&self, service: &'static str, caller: Caller, timeout: Duration) -> Client {
         let here = Peer { node: Some(self.node), address: format!("node {}", self.node) };
         let dial = InProcess { broker: self.clone(), service, caller };
         Client::over(Box::new(dial), Connector::new(service, Security::default()), vec![here], timeout)

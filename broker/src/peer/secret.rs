@@ -85,6 +85,11 @@ impl NodeSecrets {
         Ok(secrets.into_iter().map(|secret| secret.as_bytes().to_vec()).collect())
     }
 
+    /// A key for each secret, for another purpose than the handshake.
+    pub(crate) fn derive(&self, purpose: &[u8]) -> Vec<Vec<u8>> {
+        self.secrets.iter().map(|secret| Mechanism::Sha256.hmac(secret, &[b"derived ", purpose].concat())).collect()
+    }
+
     /// A warning for the operator if unauthenticated hosts can join the cluster.
     #[must_use]
     pub fn warning(config: &Config) -> Option<String> {

@@ -11,6 +11,7 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_service::schemas::Schemas;
 use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login};
 
 use super::login;
@@ -58,6 +59,14 @@ impl Host for Shared {
         };
         record(self, service, &Caller { principal, address }, entry.with("mechanism", scheme));
         login
+    }
+
+    fn session_keys(&self, listener: usize, user: &str) -> Vec<Vec<u8>> {
+        login::session_keys(self, listener, user)
+    }
+
+    fn schemas(&self) -> Option<&dyn Schemas> {
+        self.services.registry.get().map(|registry| registry as _)
     }
 
     fn audit(&self, service: &str, caller: &Caller, event: Event) {

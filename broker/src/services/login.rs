@@ -27,6 +27,26 @@ pub(super) fn check(shared: &Shared, listener: usize, credentials: &Credentials)
     }
 }
 
+/// The nodes' secret keeps a stolen session from revealing a weak password.
+pub(super) fn session_keys(shared: &Shared, listener: usize, user: &str) -> Vec<Vec<u8>> {
+    let (config, image) = (shared.services.config.load_full(), shared.services.image.load_full());
+    let Some(sasl) = config.sasl.of(listener) else { return Vec::new() };
+    let verifier = |(mechanism, _): &(Mechanism, _)| match *mechanism {
+        Mechanism::Plain => sasl.users.digest_of(user).map(<[u8]>::to_vec),
+        Mechanism::Scram(mechanism) => {
+            Some(image.security.scram.get(&(user.into(), ScramMechanism::from(mechanism)))?.decode()?.server_key)
+        }
+        Mechanism::OAuthBearer => None,
+    };
+    let mut verifiers: Vec<_> = sasl.mechanisms.iter().filter_map(verifier).collect();
+    if verifiers.is_empty() {
+        return Vec::new();
+    }
+    verifiers.sort();
+    let key = scram::Mechanism::Sha256.hmac(&verifiers.concat(), format!("session {}", shared.cluster_id()).as_bytes());
+    shared.node_secrets.as_ref().map_or_else(|| vec![key.clone()], |secrets| secrets.derive(&key))
+}
+
 fn knows(sasl: &ListenerSasl, image: &ClusterImage, user: &str, password: &str) -> bool {
     let by = |(mechanism, _): &(Mechanism, _)| match *mechanism {
         Mechanism::Plain => sasl.users.knows(user, password),

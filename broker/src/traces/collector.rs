@@ -4,9 +4,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::fmt::rfc2822::DateTimeParser;
 use serde_json::Value;
+use thalweg_service::http_client;
 use ureq::http::{HeaderName, header};
-
-use crate::http_client;
 
 /// The statuses after which OTLP allows a retry.
 const RETRYABLE: [u16; 4] = [429, 502, 503, 504];

@@ -1,20 +1,36 @@
 //! Reads records in place, without allocating.
 
-use super::header::{BatchHeader, RecordError};
-use crate::types::KafkaOffset;
+use super::header::{BatchHeader, RecordError, TimestampType};
+use crate::types::{KafkaOffset, TimestampMs};
 use crate::wire::{Reader, WireError};
 
-/// One record, without its timestamp.
+/// One record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RecordRef<'a> {
     pub offset: KafkaOffset,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
+    timestamp_delta: i64,
     /// The encoded headers, with their count.
     headers: &'a [u8],
 }
 
 impl<'a> RecordRef<'a> {
+    /// The producer's time, or the batch's with LogAppendTime.
+    pub const fn timestamp(&self, batch: &BatchHeader) -> TimestampMs {
+        match batch.attributes.timestamp_type() {
+            TimestampType::LogAppendTime => batch.max_timestamp,
+            TimestampType::CreateTime => TimestampMs(batch.base_timestamp.0.wrapping_add(self.timestamp_delta)),
+        }
+    }
+
+    /// The keys and values of the headers, up to the first malformed one.
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+        let mut headers = Reader::new(self.headers);
+        (0..headers.varint().unwrap_or(0))
+            .map_while(move |_| Some((nullable(&mut headers).ok()??, nullable(&mut headers).ok()?)))
+    }
+
     /// The value of the first header with this key. `None` if it is missing, null or malformed.
     pub fn header(&self, key: &[u8]) -> Option<&'a [u8]> {
         let mut headers = Reader::new(self.headers);
@@ -67,12 +83,12 @@ impl<'a> RecordRefs<'a> {
         let size = usize::try_from(size).map_err(|_| WireError::NegativeLength { length: i64::from(size) })?;
         let mut record = Reader::new(self.reader.take(size)?);
         record.u8()?;
-        record.varlong()?;
+        let timestamp_delta = record.varlong()?;
         let offset_delta = record.varint()?;
         let key = nullable(&mut record)?;
         let value = nullable(&mut record)?;
         let offset = KafkaOffset(self.base_offset.0.saturating_add(i64::from(offset_delta)));
-        Ok(RecordRef { offset, key, value, headers: record.take(record.remaining())? })
+        Ok(RecordRef { offset, key, value, timestamp_delta, headers: record.take(record.remaining())? })
     }
 }
 

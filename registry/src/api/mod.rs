@@ -16,8 +16,10 @@ mod settings;
 mod view;
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use thalweg_model::security::acl::Rights;
+use thalweg_schema::Schema;
 
 pub(crate) use self::request::Request;
 pub(crate) use self::routes::Class;
@@ -63,7 +65,7 @@ struct Call<'a> {
 }
 
 pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Outcome> {
-    let mut call = Call { request, setting, state: Cow::Borrowed(state), change: Change::default(), is_lasting: false };
+    let mut call = Call::new(request, state, setting);
     let response = (request.route.handler)(&mut call)?;
     if call.change.deletes {
         let ids = call.state.unused_highest_ids();
@@ -80,7 +82,18 @@ pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) ->
     Ok(Outcome { response, change: call.change, is_lasting: call.is_lasting })
 }
 
-impl Call<'_> {
+/// The schema of a request by id or GUID.
+pub(crate) fn parsed(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Arc<Schema>> {
+    let call = Call::new(request, state, setting);
+    let (subject, version) = call.find_by_key()?;
+    setting.parser.stored(state, subject, &version.definition)
+}
+
+impl<'a> Call<'a> {
+    fn new(request: &'a Request, state: &'a State, setting: &'a Setting<'a>) -> Self {
+        Self { request, setting, state: Cow::Borrowed(state), change: Change::default(), is_lasting: false }
+    }
+
     fn write(&mut self, record: Record) {
         self.change.deletes |= matches!(
             record,

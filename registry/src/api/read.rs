@@ -46,6 +46,12 @@ impl Call<'_> {
         }
     }
 
+    /// A use of the path's id or GUID.
+    pub(super) fn find_by_key(&self) -> Result<Found<'_>> {
+        let key = self.request.parameter(0);
+        if Uuid::try_parse(key).is_ok() { self.pick(uses_of_guid(self), key) } else { self.find_id() }
+    }
+
     /// The first use that the user may read, preferably a live one.
     fn pick<'s>(&self, uses: impl Iterator<Item = Found<'s>>, key: impl std::fmt::Display) -> Result<Found<'s>> {
         let (mut deleted, mut hidden) = (None, None);

@@ -8,13 +8,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use sha2::{Digest as _, Sha256};
+use thalweg_service::workers::Workers;
 use thalweg_service::{Caller, Credentials, Login};
 
 use super::Server;
 use crate::error::{Code, Result, refuse};
 use crate::limits::{LOGIN_LIFETIME, LOGINS_CACHED_MAX};
 use crate::service::now_ms;
-use crate::workers::Workers;
 
 /// Every request carries its password, and checking one takes milliseconds.
 pub(super) struct Logins {

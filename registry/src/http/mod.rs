@@ -1,28 +1,21 @@
-//! The listener: connections, TLS, and the limits on both.
+//! The listener, and the limits on its connections.
 
 mod exchange;
 mod login;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use thalweg_model::security::Principal;
-use thalweg_protocol::ErrorCode;
-use thalweg_service::{Caller, Event};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use thalweg_service::{Accepted, Connected, Listener};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
+use tokio::time::sleep;
 
 use self::login::Logins;
-use crate::limits::{
-    BODIES_BYTES_MAX, CONNECTION_IDLE, CONNECTIONS_MAX, HEAD_BYTES_MAX, RESPONSES_BYTES_MAX, RETRY_BACKOFF,
-};
+use crate::limits::{BODIES_BYTES_MAX, CONNECTION_IDLE, CONNECTIONS_MAX, HEAD_BYTES_MAX, RESPONSES_BYTES_MAX};
 use crate::service::Service;
 
 struct Server {
@@ -36,8 +29,7 @@ struct Server {
 
 pub(crate) async fn serve(service: Arc<Service>, listener: TcpListener) {
     let config = service.broker.host().config();
-    // Clients and segments may use three quarters of the file descriptors.
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(config.connections_max() / 4).max(16)));
+    let listener = Listener::new(crate::NAME, listener, &service.broker, CONNECTIONS_MAX);
     let server = Arc::new(Server {
         security: config.registry.security_listener,
         logins: Logins::new(),
@@ -45,53 +37,21 @@ pub(crate) async fn serve(service: Arc<Service>, listener: TcpListener) {
         responses: Arc::new(Semaphore::new(RESPONSES_BYTES_MAX)),
         service,
     });
-    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
-        match listener.accept().await {
-            Ok((stream, address)) => {
-                let server = Arc::clone(&server);
-                tokio::spawn(async move {
-                    if let Err(why) = server.connect(stream, address).await {
-                        tracing::debug!(client = %address, why, "a connection to the registry failed");
-                    }
-                    drop(place);
-                });
+    loop {
+        let (server, accepted) = (Arc::clone(&server), listener.accept().await);
+        tokio::spawn(async move {
+            let address = accepted.address;
+            if let Err(why) = server.converse(accepted).await {
+                tracing::debug!(client = %address, why, "a connection to the registry failed");
             }
-            Err(error) => {
-                tracing::warn!(%error, "the registry cannot accept a connection");
-                sleep(RETRY_BACKOFF).await;
-            }
-        }
+        });
     }
 }
 
 impl Server {
-    async fn connect(self: Arc<Self>, stream: TcpStream, address: SocketAddr) -> Result<(), String> {
-        stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        let host = self.service.broker.host();
-        let Some(tls) = host.tls(self.security) else {
-            return self.converse(stream, Caller { principal: Principal::anonymous(), address }).await;
-        };
-        let handshake = async {
-            let secured = timeout(CONNECTION_IDLE, TlsAcceptor::from(tls).accept(stream)).await;
-            let secured = secured.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-            let certificate = secured.get_ref().1.peer_certificates().and_then(<[_]>::first);
-            Ok((host.principal_of(self.security, certificate)?, secured))
-        };
-        let (principal, secured) = handshake.await.inspect_err(|why: &String| {
-            // Kafka has no error code for TLS.
-            let (result, details) = (ErrorCode::NetworkException, vec![("reason", why.clone())]);
-            let event = Event { action: "login.tls", resource_type: "user", resource: String::new(), result, details };
-            host.audit(crate::NAME, &Caller { principal: Principal::anonymous(), address }, event);
-        })?;
-        self.converse(secured, Caller { principal, address }).await
-    }
-
     /// One timer ends connections that are idle, and those that send or read too slowly.
-    async fn converse(
-        self: &Arc<Self>,
-        stream: impl AsyncRead + AsyncWrite + Unpin,
-        peer: Caller,
-    ) -> Result<(), String> {
+    async fn converse(self: &Arc<Self>, accepted: Accepted) -> Result<(), String> {
+        let Connected { stream, peer, place: _place } = accepted.connect(&self.service.broker, self.security).await?;
         let is_active = AtomicBool::new(false);
         let exchange = service_fn(|request| {
             is_active.store(true, Ordering::Relaxed);

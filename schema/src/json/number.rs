@@ -47,6 +47,13 @@ impl Number {
         }
     }
 
+    /// Exact for any number of digits.
+    pub fn order(&self, other: &Self) -> Ordering {
+        let Some((one, other)) = self.digits().zip(other.digits()) else { return self.compare(other) };
+        let by_size = one.magnitude().cmp(&other.magnitude());
+        other.negative.cmp(&one.negative).then(if one.negative { by_size.reverse() } else { by_size })
+    }
+
     pub(crate) fn is_multiple_of(&self, divisor: &Self) -> bool {
         let exact = self.digits().zip(divisor.digits()).and_then(|(dividend, divisor)| {
             let scale = dividend.scale.max(divisor.scale);
@@ -111,6 +118,11 @@ pub(crate) struct Digits {
 impl Digits {
     const fn sign(&self) -> &'static str {
         if self.negative { "-" } else { "" }
+    }
+
+    /// The place of the first digit, and the digits without trailing zeros. Zero has none.
+    fn magnitude(&self) -> Option<(i64, &str)> {
+        (self.digits != "0").then(|| (self.digits.len() as i64 - self.scale, self.digits.trim_end_matches('0')))
     }
 
     fn at_scale(&self, scale: i64) -> Option<u128> {

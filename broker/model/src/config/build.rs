@@ -15,11 +15,10 @@ use super::group::GroupBounds;
 use super::group::share::ShareSettings;
 use super::group::streams::StreamsSettings;
 use super::layers::{BrokerLayers, Overrides};
-use super::listeners::{HostPort, Listener, invalid};
+use super::listeners::{HostPort, invalid};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::{Detail, MonitoringSettings};
-use super::registry::RegistrySettings;
 use super::relations::memory_bytes_min;
 use super::transactions::TransactionSettings;
 use super::value::{InvalidValue, Value};
@@ -28,7 +27,7 @@ use crate::quota::rate::Windows;
 use crate::security::acl::Authorizer;
 use crate::security::{Principal, SecurityProtocol};
 
-type Built<T> = Result<T, InvalidValue>;
+pub(super) type Built<T> = Result<T, InvalidValue>;
 
 impl Config {
     pub fn build(layers: BrokerLayers, machine: Machine) -> Result<Self, InvalidValue> {
@@ -41,6 +40,7 @@ impl Config {
             node_id: from.node_id()?,
             broker_rack: from.optional_text("broker.rack")?.filter(|rack| !rack.is_empty()),
             registry: from.registry(&bound)?,
+            console: from.console(&bound)?,
             listeners: bound,
             advertised_listeners,
             bootstrap_servers: from.host_ports("controller.quorum.bootstrap.servers")?,
@@ -167,12 +167,12 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 const WAL_WRITES_IN_FLIGHT: usize = 4;
 
 /// Reads rows of the broker table. A missing key or a wrong type is a bug in this file and panics.
-struct Reader<'a> {
+pub(super) struct Reader<'a> {
     layers: &'a BrokerLayers,
 }
 
 impl Reader<'_> {
-    fn value(&self, name: &str) -> Built<Option<Value>> {
+    pub(super) fn value(&self, name: &str) -> Built<Option<Value>> {
         let Some(key) = tables::broker_key(name) else { panic!("{name} is not in the table of broker settings") };
         self.layers.value(key)
     }
@@ -197,7 +197,7 @@ impl Reader<'_> {
     }
 
     /// Negative counts as zero.
-    fn size(&self, name: &str) -> Built<usize> {
+    pub(super) fn size(&self, name: &str) -> Built<usize> {
         self.integer(name).map(|number| usize::try_from(number).unwrap_or(0))
     }
 
@@ -220,7 +220,7 @@ impl Reader<'_> {
     }
 
     /// The replication factor of a coordinator's topic.
-    fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
+    pub(super) fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
         Ok(ReplicationFactor { wanted: self.factor(name)?, explicit: self.layers.is_set(name) })
     }
 
@@ -261,31 +261,6 @@ impl Reader<'_> {
             topic_replication_factor: self.replication_factor("share.coordinator.state.topic.replication.factor")?,
             topic_segment_bytes: self.blocks("share.coordinator.state.topic.segment.bytes")?,
             topic_min_isr: self.integer("share.coordinator.state.topic.min.isr")?,
-        })
-    }
-
-    fn registry(&self, listeners: &[Listener]) -> Built<RegistrySettings> {
-        let (listener, key) = (self.host_port("thalweg.registry.listener")?, "thalweg.registry.security.listener");
-        let named = self.optional_text(key)?.unwrap_or_default();
-        let differ = listeners.iter().any(|one| listeners.iter().any(|other| one.protocol != other.protocol));
-        let security_listener = match listeners.iter().position(|listener| listener.name.eq_ignore_ascii_case(&named)) {
-            Some(index) => index,
-            None if named.is_empty() && (listener.is_none() || !differ) => 0,
-            None => {
-                let names = listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>().join(", ");
-                return Err(invalid(
-                    key,
-                    if named.is_empty() { "(unset)" } else { &named },
-                    format!("must name the listener whose TLS and users the registry shares: {names}"),
-                ));
-            }
-        };
-        Ok(RegistrySettings {
-            listener,
-            is_optional: false,
-            security_listener,
-            memory_bytes: self.size("thalweg.registry.memory.bytes")?,
-            topic_replication_factor: self.replication_factor("thalweg.registry.topic.replication.factor")?,
         })
     }
 
@@ -330,7 +305,7 @@ impl Reader<'_> {
         })
     }
 
-    fn optional_url(&self, name: &str) -> Built<Option<String>> {
+    pub(super) fn optional_url(&self, name: &str) -> Built<Option<String>> {
         match self.optional_text(name)?.filter(|url| !url.is_empty()) {
             Some(url) if !url.starts_with("http://") && !url.starts_with("https://") => {
                 Err(invalid(name, &url, "a URL that begins with http:// or https://".to_owned()))
@@ -353,7 +328,7 @@ impl Reader<'_> {
     }
 
     /// Negative is forever.
-    fn millis(&self, name: &str) -> Built<Duration> {
+    pub(super) fn millis(&self, name: &str) -> Built<Duration> {
         Ok(u64::try_from(self.integer(name)?).map_or(Duration::MAX, Duration::from_millis))
     }
 
@@ -379,14 +354,14 @@ impl Reader<'_> {
         Ok(self.boolean("auto.leader.rebalance.enable")?.then(|| Duration::from_secs(seconds as u64)))
     }
 
-    fn boolean(&self, name: &str) -> Built<bool> {
+    pub(super) fn boolean(&self, name: &str) -> Built<bool> {
         match self.value(name)? {
             Some(Value::Boolean(value)) => Ok(value),
             other => panic!("{name} is not a boolean in the table: {other:?}"),
         }
     }
 
-    fn optional_text(&self, name: &str) -> Built<Option<String>> {
+    pub(super) fn optional_text(&self, name: &str) -> Built<Option<String>> {
         match self.value(name)? {
             None => Ok(None),
             Some(Value::Text(text)) => Ok(Some(text)),
@@ -426,7 +401,7 @@ impl Reader<'_> {
     }
 
     /// `authorizer.class.name` and the keys that Kafka passes to that class.
-    fn authorizer(&self) -> Built<Option<Arc<Authorizer>>> {
+    pub(super) fn authorizer(&self) -> Built<Option<Arc<Authorizer>>> {
         let (name, class) = ("authorizer.class.name", self.optional_text("authorizer.class.name")?.unwrap_or_default());
         match class.as_str() {
             "" => Ok(None),
@@ -449,7 +424,7 @@ impl Reader<'_> {
         }
     }
 
-    fn list(&self, name: &str) -> Built<Vec<String>> {
+    pub(super) fn list(&self, name: &str) -> Built<Vec<String>> {
         self.optional_list(name).map(Option::unwrap_or_default)
     }
 
@@ -538,7 +513,7 @@ impl Reader<'_> {
         Ok(unique)
     }
 
-    fn host_port(&self, name: &str) -> Built<Option<HostPort>> {
+    pub(super) fn host_port(&self, name: &str) -> Built<Option<HostPort>> {
         let Some(text) = self.optional_text(name)?.filter(|text| !text.is_empty()) else { return Ok(None) };
         let mut parsed = HostPort::parse(&text).map_err(|expected| invalid(name, &text, expected))?;
         parsed.bind_everywhere();

@@ -25,7 +25,7 @@ const FILE_SIZE_MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The part of Kafka's sample `server.properties` that differs from the defaults here: a new group gets its partitions
 /// immediately.
 const WITHOUT_A_FILE: &str = "group.initial.rebalance.delay.ms=0";
-const WITHOUT_SETTINGS: &str = "thalweg.registry.listener=127.0.0.1:8081";
+const WITHOUT_SETTINGS: &str = "thalweg.console.listener=127.0.0.1:8080\nthalweg.registry.listener=127.0.0.1:8081";
 
 /// The loaded settings and the warnings about them.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Config {
             None => (String::new(), WITHOUT_A_FILE.to_owned()),
         };
         let mut loaded = Self::from_text(&file, &text, overrides, Machine::this())?;
-        loaded.config.registry.is_optional = is_bare;
+        (loaded.config.registry.is_optional, loaded.config.console.is_optional) = (is_bare, is_bare);
         Ok(loaded)
     }
 

@@ -24,11 +24,11 @@ pub mod manual;
 pub mod monitoring;
 mod nearest;
 pub mod reference;
-mod registry;
 mod relations;
 mod sasl;
 pub mod schema;
 mod scope;
+mod services;
 pub mod tables;
 pub mod topic;
 pub mod transactions;
@@ -39,7 +39,9 @@ pub use layers::{BrokerLayers, Overrides, Source};
 pub use listeners::{HostPort, Listener};
 pub use load::{ConfigError, Loaded, Mistake, ShellSyntax, Warning, properties};
 pub use machine::Machine;
-pub use registry::{RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy};
+pub use services::{
+    ConsoleSettings, Mask, OidcSettings, PublicUrl, RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy,
+};
 pub use tables::TopicConfig;
 pub use topic::CompressionType;
 pub use transactions::TransactionSettings;

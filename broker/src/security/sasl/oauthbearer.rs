@@ -4,14 +4,12 @@
 //! one, only unsigned tokens are accepted, as in `OAuthBearerUnsecuredValidatorCallbackHandler`. Unsigned tokens prove
 //! nothing, so that mode must be configured explicitly.
 
-mod keys;
 mod provider;
-mod token;
 
 use thalweg_model::security::sasl::{BearerRules, Provider, Refusal};
+use thalweg_service::jwt::Token;
 
 pub use self::provider::ProviderKeys;
-use self::token::Token;
 
 /// The claims of a valid token.
 #[derive(Clone, PartialEq, Eq, Debug)]

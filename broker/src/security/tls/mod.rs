@@ -28,7 +28,6 @@ use self::expiry::Expiry;
 use self::mapping::PrincipalMapper;
 pub(crate) use self::nodes::NodeTls;
 use self::own::Own;
-pub(crate) use self::own::cryptography;
 use self::renewed::Renewed;
 use self::settings::TlsSettings;
 pub(crate) use self::stores::read_file;

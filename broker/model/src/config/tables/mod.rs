@@ -12,10 +12,10 @@ mod monitoring;
 mod network;
 mod quotas_metrics;
 mod reasons;
-mod registry;
 mod replication;
 mod retired;
 mod sasl;
+mod services;
 mod share;
 mod synonyms;
 mod thalweg;
@@ -33,6 +33,7 @@ pub(super) use retired::{FOREIGN, usage_of_foreign};
 pub use synonyms::{Synonym, broker_synonyms, topic_synonyms};
 pub use topic::{TOPIC_SYNONYMS, TopicConfig};
 
+use self::services::{console, registry};
 use super::schema::ConfigKey;
 
 /// The keys of one area of the reference page.
@@ -62,6 +63,7 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "ACLs", keys: authorizer::KEYS },
     Area { title: "Audit log", keys: audit::KEYS },
     Area { title: "Schema registry", keys: registry::KEYS },
+    Area { title: "Console", keys: console::KEYS },
     Area { title: "Internal", keys: internal::KEYS },
 ];
 

@@ -64,6 +64,8 @@ impl ResourceType {
     pub const CLUSTER_NAME: &str = "kafka-cluster";
     /// The highest valid number.
     pub const LAST: i8 = Self::User as i8;
+    pub const ALL: [Self; 6] =
+        [Self::Topic, Self::Group, Self::Cluster, Self::TransactionalId, Self::DelegationToken, Self::User];
 
     /// The error code for a denied operation on this type.
     pub const fn refusal(self) -> ErrorCode {

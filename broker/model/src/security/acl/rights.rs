@@ -23,6 +23,14 @@ impl Rights {
         Self(Some(Arc::new(Known { authorizer, rules, principal, address })))
     }
 
+    /// Whether the operation is allowed on at least one possible resource of this type.
+    pub fn allow_some(&self, operation: Operation, resource: ResourceType) -> bool {
+        self.0.as_ref().is_none_or(|known| {
+            let Known { authorizer, rules, principal, address } = &**known;
+            authorizer.allows_some(rules, Subject { principal, address: *address }, operation, resource)
+        })
+    }
+
     pub fn allow(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|known| {
             let Known { authorizer, rules, principal, address } = &**known;

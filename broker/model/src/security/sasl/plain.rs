@@ -35,6 +35,15 @@ impl Users {
         Self(users.collect())
     }
 
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    /// As secret as the password.
+    pub fn digest_of(&self, user: &str) -> Option<&[u8]> {
+        self.0.get(user).map(Vec::as_slice)
+    }
+
     pub fn knows(&self, user: &str, password: &str) -> bool {
         let given = digest(password);
         let expected = self.0.get(user);

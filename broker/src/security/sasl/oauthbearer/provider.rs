@@ -7,10 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use thalweg_model::security::sasl::{KeySource, SaslSettings};
+use thalweg_service::http_client;
+use thalweg_service::jwt::{Key, Token, parse_set};
 
-use super::keys::{Key, parse_set};
-use super::token::Token;
-use crate::http_client;
 use crate::security::tls::read_file;
 
 const ANSWER_MAX_BYTES: u64 = 1 << 20;

@@ -1,6 +1,7 @@
 //! The typed settings of the schema registry, and of a topic's validation.
 
-use super::{HostPort, Overrides, ReplicationFactor};
+use crate::config::build::{Built, Reader};
+use crate::config::{HostPort, Listener, Overrides, ReplicationFactor};
 
 /// `thalweg.registry.*`
 #[derive(Clone, PartialEq, Debug)]
@@ -12,6 +13,19 @@ pub struct RegistrySettings {
     pub security_listener: usize,
     pub memory_bytes: usize,
     pub topic_replication_factor: ReplicationFactor,
+}
+
+impl Reader<'_> {
+    pub(in crate::config) fn registry(&self, listeners: &[Listener]) -> Built<RegistrySettings> {
+        let (listener, key) = (self.host_port("thalweg.registry.listener")?, "thalweg.registry.security.listener");
+        Ok(RegistrySettings {
+            security_listener: self.security_listener(key, "registry", listener.is_some(), listeners)?,
+            listener,
+            is_optional: false,
+            memory_bytes: self.size("thalweg.registry.memory.bytes")?,
+            topic_replication_factor: self.replication_factor("thalweg.registry.topic.replication.factor")?,
+        })
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

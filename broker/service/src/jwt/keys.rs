@@ -9,7 +9,7 @@ use super::token::{Token, decode};
 
 /// A key that tokens may be signed with.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub(super) struct Key {
+pub struct Key {
     kid: Option<String>,
     /// The only algorithm that it is for.
     alg: Option<String>,
@@ -54,7 +54,7 @@ impl TryFrom<String> for Octets {
 ///
 /// # Errors
 /// If the text is not a JSON Web Key Set.
-pub(super) fn parse_set(text: &[u8]) -> Result<Vec<Key>, String> {
+pub fn parse_set(text: &[u8]) -> Result<Vec<Key>, String> {
     #[derive(Deserialize)]
     struct Set {
         keys: Vec<Value>,
@@ -66,11 +66,11 @@ pub(super) fn parse_set(text: &[u8]) -> Result<Vec<Key>, String> {
 
 impl Key {
     /// Whether the key has this id. `None` matches any key.
-    pub(super) fn is_called(&self, name: Option<&str>) -> bool {
+    pub fn is_called(&self, name: Option<&str>) -> bool {
         name.is_none() || self.kid.as_deref() == name
     }
 
-    pub(super) fn has_signed(&self, token: &Token<'_>) -> bool {
+    pub fn has_signed(&self, token: &Token<'_>) -> bool {
         let algorithm = token.header("alg").unwrap_or_default();
         if self.alg.as_deref().is_some_and(|only| only != algorithm) {
             return false;

@@ -4,17 +4,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-pub(super) struct Token<'a> {
+pub struct Token<'a> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
     /// The text that the signature covers.
-    pub(super) signed: &'a str,
+    pub signed: &'a str,
     /// Empty for an unsigned token.
-    pub(super) signature: Vec<u8>,
+    pub signature: Vec<u8>,
 }
 
 impl<'a> Token<'a> {
-    pub(super) fn parse(text: &'a str) -> Option<Self> {
+    pub fn parse(text: &'a str) -> Option<Self> {
         let (signed, signature) = text.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
         let object = |part: &str| serde_json::from_slice(&decode(part)?).ok();
@@ -23,16 +23,21 @@ impl<'a> Token<'a> {
         (!token.header.contains_key("crit")).then_some(token)
     }
 
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
+    pub fn header(&self, name: &str) -> Option<&str> {
         self.header.get(name)?.as_str()
     }
 
-    pub(super) fn claim(&self, name: &str) -> Option<&str> {
+    pub fn claim(&self, name: &str) -> Option<&str> {
         self.claims.get(name)?.as_str()
     }
 
+    /// Some providers write a boolean as a string.
+    pub fn is_true(&self, name: &str) -> bool {
+        self.claims.get(name).is_some_and(|value| *value == true || *value == "true")
+    }
+
     /// A claim that is a string or a list of strings.
-    pub(super) fn texts(&self, name: &str) -> Vec<&str> {
+    pub fn texts(&self, name: &str) -> Vec<&str> {
         match self.claims.get(name) {
             Some(Value::String(text)) => vec![text],
             Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).collect(),
@@ -42,7 +47,8 @@ impl<'a> Token<'a> {
 
     /// A time in seconds, perhaps with a fraction, as milliseconds; an error if it is something else.
     #[expect(clippy::cast_possible_truncation, reason = "a float that is too large becomes the largest time")]
-    pub(super) fn time_ms(&self, name: &str) -> Result<Option<i64>, ()> {
+    #[expect(clippy::result_unit_err, reason = "there is only one reason")]
+    pub fn time_ms(&self, name: &str) -> Result<Option<i64>, ()> {
         let Some(value) = self.claims.get(name) else { return Ok(None) };
         value.as_f64().map(|seconds| Some((seconds * 1000.0) as i64)).ok_or(())
     }

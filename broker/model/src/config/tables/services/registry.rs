@@ -5,7 +5,7 @@ use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
 
-pub(super) const KEYS: &[ConfigKey] = keys! {
+pub(crate) const KEYS: &[ConfigKey] = keys! {
     "thalweg.registry.listener": String = Unset, Any, High, ReadOnly, Used;
         "HTTP listener of the schema registry, as host:port. If unset, the node serves no registry, except that a \
          start without any settings serves it on 127.0.0.1:8081."
@@ -30,7 +30,7 @@ const STRATEGIES: &[&str] = &[
 ];
 
 /// [`SchemaRules`](crate::config::SchemaRules) reads them.
-pub(super) const TOPIC_KEYS: &[ConfigKey] = keys! {
+pub(crate) const TOPIC_KEYS: &[ConfigKey] = keys! {
     "confluent.key.schema.validation": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether each key must name a schema of its subject."
     "confluent.key.subject.name.strategy": String = Is(CONFLUENT), OneOf(STRATEGIES), Medium, ClusterWide, Used;

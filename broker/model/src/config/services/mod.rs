@@ -1,0 +1,29 @@
+//! The typed settings of the services that run in a node.
+
+mod console;
+mod registry;
+
+pub use self::console::{ConsoleSettings, Mask, OidcSettings, PublicUrl};
+pub use self::registry::{RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy};
+use super::build::{Built, Reader};
+use super::listeners::{Listener, invalid};
+
+impl Reader<'_> {
+    /// The index of the Kafka listener whose TLS and users a service shares.
+    fn security_listener(&self, key: &'static str, service: &str, is_on: bool, listeners: &[Listener]) -> Built<usize> {
+        let named = self.optional_text(key)?.unwrap_or_default();
+        let differ = listeners.iter().any(|one| listeners.iter().any(|other| one.protocol != other.protocol));
+        match listeners.iter().position(|listener| listener.name.eq_ignore_ascii_case(&named)) {
+            Some(index) => Ok(index),
+            None if named.is_empty() && !(is_on && differ) => Ok(0),
+            None => {
+                let names = listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>().join(", ");
+                Err(invalid(
+                    key,
+                    if named.is_empty() { "(unset)" } else { &named },
+                    format!("must name the listener whose TLS and users the {service} shares: {names}"),
+                ))
+            }
+        }
+    }
+}

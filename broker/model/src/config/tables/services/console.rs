@@ -1,0 +1,34 @@
+//! Settings of the console. None is dynamic, so that no client can lift a mask or the read-only switch.
+
+use crate::config::schema::Check::{Any, Between};
+use crate::config::schema::DefaultValue::{Is, Unset};
+use crate::config::schema::Use::Used;
+use crate::config::schema::{ConfigKey, keys};
+
+pub(crate) const KEYS: &[ConfigKey] = keys! {
+    "thalweg.console.listener": String = Unset, Any, High, ReadOnly, Used;
+        "HTTP listener of the console, as host:port. If unset, the node serves no console, except that a start \
+         without any settings serves it on 127.0.0.1:8080."
+    "thalweg.console.security.listener": String = Unset, Any, High, ReadOnly, Used;
+        "Name of the Kafka listener whose TLS and users the console shares. If unset, the first one; it must be set \
+         if the listeners have different security protocols."
+    "thalweg.console.url": String = Unset, Any, Medium, ReadOnly, Used;
+        "Address of the console behind a proxy, with its path prefix: `https://ops.example.com/kafka`. With `https`, \
+         the proxy provides TLS."
+    "thalweg.console.read.only": Boolean = Is("false"), Any, Medium, ReadOnly, Used;
+        "Whether the console refuses every change, whatever the user's rights."
+    "thalweg.console.masks": String = Unset, Any, Medium, ReadOnly, Used;
+        "Fields and headers that the console hides, by topic: `payments:card,cvv;users.*:email`."
+    "thalweg.console.session.ms": Long = Is("28800000"), Between(1_000, 2_592_000_000), Low, ReadOnly, Used;
+        "Time after a login at which the session ends."
+    "thalweg.console.oidc.issuer": String = Unset, Any, Medium, ReadOnly, Used;
+        "URL of an OpenID Connect provider whose users can log in to the console."
+    "thalweg.console.oidc.client.id": String = Unset, Any, Medium, ReadOnly, Used;
+        "The console's client id at the provider."
+    "thalweg.console.oidc.client.secret": Password = Unset, Any, Medium, ReadOnly, Used;
+        "The console's client secret at the provider. It also signs the sessions of the provider's users."
+    "thalweg.console.oidc.scopes": List = Is("openid,profile,email"), Any, Low, ReadOnly, Used;
+        "Scopes that a login asks for."
+    "thalweg.console.oidc.user.claim": String = Is("sub"), Any, Medium, ReadOnly, Used;
+        "Claim of the ID token that is the user's name in access rules. Users must not be able to choose its value."
+};

@@ -1,0 +1,4 @@
+//! Settings of the services that run in a node.
+
+pub(super) mod console;
+pub(super) mod registry;

@@ -1,0 +1,27 @@
+//! The node's schema registry, for other services. It works without the registry's listener.
+
+use std::sync::Arc;
+
+use thalweg_client::driver::BoxFuture;
+use thalweg_schema::Schema;
+use thalweg_schema::wire::SchemaKey;
+
+use crate::Caller;
+
+/// The caller's rights and the audit log apply as over HTTP. The futures need no runtime.
+pub trait Schemas: Send + Sync {
+    /// A request of the REST API. `target` is the percent-encoded path with its query. Returns the response's body.
+    fn request(&self, caller: Caller, method: &str, target: &str, body: Vec<u8>) -> Answer<Vec<u8>>;
+
+    /// `subject` picks the context in which an id counts.
+    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<Arc<Schema>>;
+}
+
+pub type Answer<T> = BoxFuture<'static, Result<T, Refusal>>;
+
+#[derive(Clone, Debug)]
+pub struct Refusal {
+    /// HTTP's status.
+    pub status: u16,
+    pub message: String,
+}
