@@ -32,6 +32,8 @@ want openssl openssl
 # The comparison with protoc (schema/tests). Google's .proto files are in the library's package.
 want protoc protobuf-compiler
 protoc --descriptor_set_out=/dev/null google/protobuf/any.proto > /dev/null 2>&1 || packages+=(libprotobuf-dev)
+# The console (console/tests).
+want chromium chromium
 # The client suites.
 want kcat kcat
 want mvn maven

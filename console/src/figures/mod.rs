@@ -1,0 +1,108 @@
+//! The cluster's figures, from its nodes' own metrics. The console reads them for itself, once for all visitors.
+//!
+//! Only the history is read all the time. The others are read while somebody looks at them.
+
+mod history;
+mod sheet;
+mod watch;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use thalweg_admin::health::Health;
+use thalweg_service::Broker;
+
+pub(crate) use self::history::{History, Point};
+use self::sheet::Fold::{Max, Rate, Sum};
+use self::sheet::Survey;
+pub(crate) use self::sheet::{Row, Sheet};
+pub(crate) use self::watch::Latest;
+use self::watch::Watch;
+
+/// A node that hangs delays the figures of all others by this much.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+const TOPICS: Survey = Survey {
+    detail: "topic",
+    labels: &["topic"],
+    metrics: &[
+        ("topic_size_bytes", Sum),
+        ("topic_produced_bytes_total", Rate),
+        ("topic_produced_records_total", Rate),
+        ("topic_fetched_bytes_total", Rate),
+        ("topic_under_replicated_partitions", Sum),
+        // Each node reports this for the whole cluster.
+        ("topic_leaderless_partitions", Max),
+    ],
+};
+
+/// The members have no topic. While a coordinator moves, two nodes can report a group.
+const GROUPS: Survey = Survey {
+    detail: "topic",
+    labels: &["topic", "group"],
+    metrics: &[("group_lag_records", Max), ("group_lag_seconds", Max), ("group_members", Max)],
+};
+
+const NODES: Survey = Survey {
+    detail: "node",
+    labels: &[sheet::NODE, "core", "dir"],
+    metrics: &[
+        ("produced_bytes_total", Rate),
+        ("fetched_bytes_total", Rate),
+        ("process_start_time_seconds", Max),
+        ("process_resident_memory_bytes", Sum),
+        ("core_busy_seconds_total", Rate),
+        ("partitions", Sum),
+        ("leaders", Sum),
+        ("connections", Sum),
+        ("drive_size_bytes", Sum),
+        ("drive_free_bytes", Sum),
+        ("drive_log_bytes", Sum),
+        ("drive_written_bytes_total", Rate),
+        ("drive_read_bytes_total", Rate),
+    ],
+};
+
+/// A last error has no user, and the other metrics have no error.
+const CLIENTS: Survey = Survey {
+    detail: "node",
+    labels: &["error", "address", "user", "client_id"],
+    metrics: &[
+        ("clients_connections", Sum),
+        ("clients_requests_total", Rate),
+        ("clients_failed_requests_total", Rate),
+        ("clients_request_bytes_total", Rate),
+        ("clients_response_bytes_total", Rate),
+        ("clients_throttled_seconds_total", Rate),
+        ("clients_last_errors", Sum),
+    ],
+};
+
+pub(crate) struct Figures {
+    pub(crate) history: Rc<History>,
+    pub(crate) health: Rc<Watch<Health>>,
+    pub(crate) topics: Rc<Watch<Sheet>>,
+    pub(crate) groups: Rc<Watch<Sheet>>,
+    pub(crate) nodes: Rc<Watch<Sheet>>,
+    pub(crate) clients: Rc<Watch<Sheet>>,
+}
+
+impl Figures {
+    pub(crate) fn start(broker: &Broker) -> Self {
+        // A node handles a connection's requests in order, so each has its own.
+        let client = || broker.own_client(crate::NAME, TIMEOUT);
+        let sheets = |survey: &'static Survey| {
+            Watch::new(client(), Duration::from_secs(5), move |client, last| Box::pin(survey.take(client, last)))
+        };
+        Self {
+            history: History::start(client()),
+            health: Watch::new(client(), Duration::from_secs(2), |mut client, _| {
+                Box::pin(async move { Ok(Health::gather(&mut client).await?) })
+            }),
+            topics: sheets(&TOPICS),
+            groups: sheets(&GROUPS),
+            nodes: sheets(&NODES),
+            clients: sheets(&CLIENTS),
+        }
+    }
+}

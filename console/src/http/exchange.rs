@@ -1,0 +1,167 @@
+//! One request, from its head to its handler.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::{ALLOW, RETRY_AFTER};
+use hyper::{Method, Request, StatusCode};
+use thalweg_service::Caller;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::cookies::Cookie;
+use super::{Reply, assets, guards};
+use crate::limits::{BODY_BYTES_MAX, BODY_TIME_MAX, SMALL_BODY_BYTES};
+use crate::params::Params;
+use crate::problem::{Problem, Result};
+use crate::routes::{self, Class, Route};
+use crate::ui::Page;
+use crate::visit::Visit;
+use crate::{Console, login};
+
+pub(super) async fn answer(console: &Rc<Console>, request: Request<Incoming>, peer: &Caller) -> Reply {
+    let (head, body) = request.into_parts();
+    if !guards::is_own_host(&console.settings, &head.headers) {
+        let why = "Without a login, the console answers only as localhost, or at the address in thalweg.console.url.";
+        return Reply::text(StatusCode::FORBIDDEN, why);
+    }
+    if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
+        return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed").header(ALLOW, "GET, HEAD, POST");
+    }
+    let path = without_base(head.uri.path(), &console.base);
+    if let Some(asset) = assets::find(path) {
+        return asset;
+    }
+    // Until then the node has neither users nor access rules.
+    if !console.broker.host().is_ready() {
+        let reply = Reply::text(StatusCode::SERVICE_UNAVAILABLE, "This node is starting, or waits for its cluster.");
+        return reply.header(RETRY_AFTER, "2").header(hyper::header::REFRESH, "2");
+    }
+    let (route, names) = routes::find(path).unzip();
+    let (identity, caller) = login::identify(console, &head.headers, peer);
+    let known_secret = Cookie::Token.get(console, &head.headers);
+    let secret = known_secret.clone().unwrap_or_else(login::random);
+    let visit = Visit {
+        console: Rc::clone(console),
+        rights: console.broker.rights(&caller),
+        token: identity.token(&secret),
+        path: path.trim_end_matches('/').to_owned(),
+        names: names.unwrap_or_default(),
+        query: Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
+        is_post: head.method == Method::POST,
+        form: Params::default(),
+        file: Bytes::new(),
+        headers: head.headers,
+        caller,
+        identity,
+    };
+    let has_outcome = Cookie::Outcome.get(console, &visit.headers).is_some();
+    let mut reply = admit(visit, route, body).await;
+    if reply.is_html() && has_outcome {
+        reply = Cookie::Outcome.clear(console, reply);
+    }
+    if reply.is_html() && known_secret.is_none() {
+        reply = Cookie::Token.set(console, reply, &secret, None);
+    }
+    reply
+}
+
+/// A proxy may or may not strip the prefix.
+fn without_base<'a>(path: &'a str, base: &str) -> &'a str {
+    let rest = path.strip_prefix(base.trim_end_matches('/')).filter(|rest| rest.is_empty() || rest.starts_with('/'));
+    rest.unwrap_or(path).trim_start_matches('/')
+}
+
+async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming) -> Reply {
+    if !visit.identity.is_admitted() && route.is_none_or(|route| route.class != Class::Login) {
+        return login::ask(&visit);
+    }
+    let Some(route) = route else { return Page::problem(&visit, &Problem::missing("There is no such page.")) };
+    let memory = match prepare(&mut visit, route.class, body).await {
+        Ok(memory) => memory,
+        Err(problem) => return Page::problem(&visit, &problem),
+    };
+    if !visit.is_post {
+        return handle(&visit, route).await;
+    }
+    // A change outlasts the browser's connection.
+    let change = tokio::task::spawn_local(async move { (handle(&visit, route).await, drop(memory)).0 });
+    change.await.expect("a panic ends the process, and the runtime never stops")
+}
+
+/// Reads and checks a POST.
+async fn prepare(visit: &mut Visit, class: Class, body: Incoming) -> Result<Option<OwnedSemaphorePermit>> {
+    if matches!(class, Class::Change | Class::Upload) && visit.console.settings.is_read_only {
+        return Err(Problem::forbidden("This console is read-only.").hint("`thalweg.console.read.only` is set."));
+    }
+    if !visit.is_post {
+        return Ok(None);
+    }
+    if matches!(class, Class::Page | Class::Step) {
+        return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "This page takes no form."));
+    }
+    let bytes_max = if class == Class::Login { SMALL_BODY_BYTES } else { BODY_BYTES_MAX };
+    let too_slow = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "The request did not arrive within a minute.");
+    let received = tokio::time::timeout(BODY_TIME_MAX, receive(&visit.console, body, bytes_max)).await;
+    let (bytes, memory) = received.map_err(too_slow)??;
+    if class == Class::Upload && visit.query.raw("step").is_some() {
+        (visit.form, visit.file) = (std::mem::take(&mut visit.query), bytes.into());
+    } else {
+        visit.form = Params::parse(&bytes);
+    }
+    guards::check_post(visit).map(|()| memory)
+}
+
+/// Only bytes that have arrived are counted, so a slow sender holds little.
+async fn receive(
+    console: &Console,
+    mut body: Incoming,
+    bytes_max: usize,
+) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>)> {
+    let (mut received, mut memory) = (Vec::new(), None::<OwnedSemaphorePermit>);
+    loop {
+        if received.len() as u64 + body.size_hint().lower() > bytes_max as u64 {
+            let message = format!("The request is larger than {}.", thalweg_text::units::bytes(bytes_max as u64));
+            return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message).hint("`thalweg produce` reads any size."));
+        }
+        let Some(frame) = body.frame().await else { return Ok((received, memory)) };
+        let frame = frame.map_err(|error| Problem::invalid(format!("The request broke off: {error}")))?;
+        let Ok(data) = frame.into_data() else { continue };
+        received.extend_from_slice(&data);
+        if received.len() > SMALL_BODY_BYTES {
+            let more = Arc::clone(&console.budgets.bodies).try_acquire_many_owned(data.len() as u32);
+            let more = more.map_err(|_| Problem::busy("The console holds too many large requests. Try again."))?;
+            match &mut memory {
+                Some(held) => held.merge(more),
+                None => memory = Some(more),
+            }
+        }
+    }
+}
+
+async fn handle(visit: &Visit, route: &Route) -> Reply {
+    let budgets = &visit.console.budgets;
+    let _place = match route.class {
+        Class::Step => Some(budgets.steps.acquire().await),
+        Class::Page | Class::Change | Class::Upload => Some(budgets.pages.acquire().await),
+        // Logins have a queue of their own, so that strangers cannot hold up pages.
+        Class::Login => None,
+    };
+    (route.handler)(visit).await.unwrap_or_else(|problem| Page::problem(visit, &problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_base;
+
+    #[test]
+    fn the_prefix_is_optional_and_counts_only_whole() {
+        for (path, rest) in [("/kafka", ""), ("/kafka/topics", "topics"), ("/topics", "topics"), ("/kafkas", "kafkas")]
+        {
+            assert_eq!(without_base(path, "/kafka/"), rest);
+        }
+        assert_eq!(without_base("//other.example/x", "/"), "other.example/x");
+    }
+}

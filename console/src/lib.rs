@@ -1,0 +1,109 @@
+//! The console: a cluster's pages for the browser (ADR 0040).
+//!
+//! ```text
+//! http ─► login ─► routes ─► pages, records ─► ui ─► templates
+//!                              │        └► the cluster, as the visitor
+//!                              └► figures ─► the nodes' metrics, as the console
+//! ```
+//!
+//! One thread runs all requests. Decoding, searching and hashing run on workers.
+//!
+//! **Invariant:** only templates make [`ui::Html`], and they escape every other value.
+//!
+//! **Invariant:** every change and every read of records goes through the visitor's own connection. A page that uses
+//! the node's metadata or the shared figures filters them by the visitor's rights.
+
+mod clients;
+mod figures;
+mod http;
+mod limits;
+mod login;
+mod pages;
+mod params;
+mod problem;
+mod records;
+mod routes;
+mod ui;
+mod visit;
+
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+
+use thalweg_model::config::ConsoleSettings;
+use thalweg_service::workers::{self, Workers};
+use thalweg_service::{Broker, Listener};
+use tokio::task::LocalSet;
+
+/// The name of the service, in client ids and the audit log.
+const NAME: &str = "console";
+
+struct Console {
+    broker: Broker,
+    settings: ConsoleSettings,
+    /// The path of the first page, with a final slash.
+    base: String,
+    has_tls: bool,
+    workers: Workers,
+    clients: clients::Clients,
+    figures: figures::Figures,
+    logins: login::Logins,
+    budgets: limits::Budgets,
+    progress: pages::groups::Observations,
+}
+
+/// Starts the console's thread, if the node has a listener for it.
+pub fn start(broker: Broker) -> Result<(), String> {
+    let settings = broker.host().config().console.clone();
+    let Some(mut address) = settings.listener.clone() else { return Ok(()) };
+    let host = if address.host.is_empty() { "0.0.0.0" } else { &address.host };
+    let socket = match TcpListener::bind((host, address.port)) {
+        Ok(socket) => socket,
+        Err(error) => {
+            let why = format!("cannot listen on {address} (thalweg.console.listener): {error}");
+            if !settings.is_optional {
+                return Err(why);
+            }
+            tracing::warn!("this node serves no console: {why}");
+            return Ok(());
+        }
+    };
+    address.port = socket.local_addr().map_or(address.port, |bound| bound.port());
+    let has_tls = broker.host().tls(settings.security_listener).is_some();
+    let base = format!("{}/", settings.url.as_ref().map_or("", |url| &url.prefix));
+    tracing::info!("the console is at {}://{address}{base}", if has_tls { "https" } else { "http" });
+    let console = move |broker: Broker| Console {
+        workers: Workers::new(limits::WORKERS),
+        clients: clients::Clients::default(),
+        figures: figures::Figures::start(&broker),
+        logins: login::Logins::new(),
+        budgets: limits::Budgets::new(),
+        progress: pages::groups::Observations::default(),
+        broker,
+        settings,
+        base,
+        has_tls,
+    };
+    run(broker, socket, console).map_err(|error| format!("cannot start the console: {error}"))
+}
+
+fn run(
+    broker: Broker,
+    socket: TcpListener,
+    console: impl FnOnce(Broker) -> Console + Send + 'static,
+) -> io::Result<()> {
+    let runtime = workers::runtime(NAME)?;
+    socket.set_nonblocking(true)?;
+    let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
+    let listener = Listener::new(NAME, socket, &broker, limits::CONNECTIONS_MAX);
+    workers::start_thread(NAME, move || {
+        LocalSet::new().block_on(&runtime, async {
+            let console = Rc::new(console(broker));
+            tokio::join!(http::serve(Rc::clone(&console), listener), console.clients.close_idle());
+        });
+    })
+}
+
+fn now_ms() -> i64 {
+    thalweg_client::wall_clock().0
+}

@@ -1,0 +1,68 @@
+//! The console's limits and waits. `docs/console.md` states those that users meet.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+
+pub(crate) const CONNECTIONS_MAX: usize = 512;
+/// A connection is closed after between one and two of these without a request or progress.
+pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(30);
+/// A request's line and headers. An address holds up to six bytes for each partition.
+pub(crate) const HEAD_BYTES_MAX: usize = 128 << 10;
+pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
+/// Before a login, no body may be larger. Smaller ones count against no budget.
+pub(crate) const SMALL_BODY_BYTES: usize = 16 << 10;
+pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The threads that decode and search.
+pub(crate) const WORKERS: usize = 2;
+/// A request to a node, for a page and for a change.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The visitors whose connections to the nodes stay open between their requests.
+pub(crate) const CLIENTS_KEPT_MAX: usize = 32;
+
+pub(crate) const PAGE_ROWS: usize = 50;
+/// Longer text is cut in a table.
+pub(crate) const CELL_CHARACTERS_MAX: usize = 260;
+/// Longer records and schemas are cut on their page.
+pub(crate) const CODE_BYTES_MAX: usize = 24 << 10;
+
+pub(crate) const FETCH_BYTES: usize = 1 << 20;
+/// One batch, decompressed.
+pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
+/// A larger key or value is not decoded.
+pub(crate) const DECODED_BYTES_MAX: usize = 2 << 20;
+pub(crate) const COPIED_BYTES_MAX: u64 = 1 << 30;
+pub(crate) const UPLOADED_RECORDS_MAX: usize = 200_000;
+
+/// Work beyond these waits for its turn, unless a comment says that it is refused.
+pub(crate) struct Budgets {
+    /// Bytes of request bodies. Refused.
+    pub(crate) bodies: Arc<Semaphore>,
+    /// Pages that are being made.
+    pub(crate) pages: Semaphore,
+    /// Steps of searches and live views. They have places of their own, so that they cannot hold up other pages.
+    pub(crate) steps: Semaphore,
+    /// Fetches in flight, in places of [`FETCH_PLACE_BYTES`].
+    pub(crate) fetches: Arc<Semaphore>,
+    /// Downloads, uploads and copies. Refused.
+    pub(crate) transfers: Arc<Semaphore>,
+}
+
+pub(crate) const FETCH_PLACES: u32 = 3;
+/// A topic with larger batches takes several places.
+pub(crate) const FETCH_PLACE_BYTES: usize = 8 << 20;
+
+impl Budgets {
+    pub(crate) fn new() -> Self {
+        Self {
+            bodies: Arc::new(Semaphore::new(2 * BODY_BYTES_MAX)),
+            pages: Semaphore::new(16),
+            steps: Semaphore::new(32),
+            fetches: Arc::new(Semaphore::new(FETCH_PLACES as usize)),
+            transfers: Arc::new(Semaphore::new(2)),
+        }
+    }
+}

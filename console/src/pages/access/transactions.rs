@@ -1,0 +1,80 @@
+//! The open transactions, and aborting one.
+
+use futures::future::join_all;
+use thalweg_admin::transactions;
+use thalweg_client::metadata::known;
+use thalweg_client::{Brokers as _, To, check, text};
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::messages::describe_transactions_response::TransactionState;
+use thalweg_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
+
+use super::page;
+use crate::http::Reply;
+use crate::params;
+use crate::problem::{Problem, Result};
+use crate::ui::{Cell, Command, Done, Form, Link, Notice, Plan, Table, format};
+use crate::visit::{On, Visit};
+
+const LIST: &str = "access/transactions";
+const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+const DESCRIBED_AT_ONCE: usize = 500;
+
+async fn open_on(visit: &Visit, node: i32) -> Result<Vec<TransactionState>> {
+    let (mut client, request) =
+        (visit.client(), ListTransactionsRequest::default().with_state_filters(OPEN.map(text).into()));
+    let listed = client.call_loaded(node, &request, |answer| answer.error_code).await?;
+    check(&format!("node {node} cannot list its transactions"), listed.error_code)?;
+    let mut open = Vec::new();
+    for some in listed.transaction_states.chunks(DESCRIBED_AT_ONCE) {
+        let ids = some.iter().map(|it| it.transactional_id.clone()).collect();
+        let described =
+            client.call(To::Node(node), &DescribeTransactionsRequest::default().with_transactional_ids(ids)).await?;
+        open.extend(
+            described.transaction_states.into_iter().filter(|it| OPEN.contains(&it.transaction_state.as_str())),
+        );
+    }
+    Ok(open)
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
+    let answers = join_all(visit.client().running_nodes().await?.into_iter().map(|node| open_on(visit, node))).await;
+    let (open, now_ms): (Vec<_>, _) = (answers.iter().flatten().flatten().collect(), crate::now_ms());
+    let may_abort = |id: &str| visit.may_change(Operation::Write, On::Transaction(id));
+    let table = Table::new("Open transactions", &open)
+        .text("Transactional id", |it| Cell::text(it.transactional_id.as_str()))
+        .text("State", |it| Cell::text(it.transaction_state.as_str()))
+        .text("Topics", |it| Cell::text(format::some(it.topics.iter().map(|topic| topic.topic.as_str()))))
+        .number("Producer", |it| Cell::id(Some(it.producer_id.0)))
+        .number("Open for", |it| {
+            Cell::seconds(known(it.transaction_start_time_ms).map(|start| (now_ms - start) as f64 / 1000.0))
+        })
+        .number("Timeout", |it| Cell::seconds(Some(f64::from(it.transaction_timeout_ms) / 1000.0)))
+        .actions(|it| {
+            [may_abort(&it.transactional_id)
+                .then(|| Link::new("Abort", params::path(LIST, &it.transactional_id) + "/abort").danger())]
+        })
+        .searchable()
+        .sorted("-open-for")
+        .empty("No transaction is open", "An open one holds up consumers with `read_committed`.");
+    let failures = answers.iter().filter_map(|answer| answer.as_ref().err().map(Notice::from));
+    Ok(page(visit).notices(failures).block(table.html(visit)).live(true).reply(visit))
+}
+
+pub(crate) async fn abort(visit: &Visit) -> Result<Reply> {
+    let id = visit.name();
+    let plan = async {
+        let mut client = visit.client();
+        let described = transactions::describe(&mut client, id).await?;
+        if described.transaction_state.as_str() != "Ongoing" {
+            return Err(Problem::invalid(format!("`{id}` has no open transaction any more.")));
+        }
+        let apply = async move {
+            Ok(transactions::abort(&mut client, &described).await.map(|()| Done::new("The transaction is aborted."))?)
+        };
+        Ok(Plan::new(Command::new("txn abort").operand(id), apply)
+            .effect(format!("The open transaction of `{id}` is aborted, so its records never count."))
+            .effect("Its producer is fenced, and must start again.")
+            .confirms(id))
+    };
+    Form::new("Abort the transaction", "Abort transaction", Link::new("Transactions", LIST)).run(visit, plan).await
+}

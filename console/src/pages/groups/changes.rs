@@ -1,0 +1,116 @@
+//! Resetting a group's offsets, and deleting it.
+
+use thalweg_admin::groups::reset::{self, Goal, Target, Targets};
+use thalweg_admin::groups::{self, Listed};
+use thalweg_admin::scope;
+use thalweg_model::security::acl::Operation;
+use thalweg_text::time::format_ms;
+
+use super::{named, path};
+use crate::http::Reply;
+use crate::params::Params;
+use crate::problem::{Problem, Result};
+use crate::ui::format::{count, number};
+use crate::ui::{Cell, Command, Done, Field, Form, Html, Link, Plan, Table};
+use crate::visit::{On, Visit};
+
+const TARGETS: [(&str, &str); 5] = [
+    ("earliest", "the first record"),
+    ("latest", "the end"),
+    ("time", "a time"),
+    ("offset", "an offset"),
+    ("shift", "a number of records further, or back if negative"),
+];
+
+fn back(group: &Listed) -> Link {
+    Link::new(&group.group, path(&group.group, ""))
+}
+
+fn target(form: &Params, command: Command) -> Result<(Target, Command)> {
+    let number = || form.number::<i64>("at")?.ok_or_else(|| Problem::invalid("The number is missing."));
+    Ok(match form.required("to")? {
+        "earliest" => (Target::Earliest, command.flag("--to-earliest", true)),
+        "latest" => (Target::Latest, command.flag("--to-latest", true)),
+        "time" => {
+            (Target::Time(form.time_ms("at")?), command.option("--to-datetime", [format_ms(form.time_ms("at")?)]))
+        }
+        "offset" => (Target::Offset(number()?), command.option("--to-offset", [number()?])),
+        "shift" => (Target::Shift(number()?), command.option("--shift-by", [number()?])),
+        other => return Err(Problem::invalid(format!("`{other}` is no target."))),
+    })
+}
+
+pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
+    let group = named(visit).await?;
+    let name = group.group.as_str();
+    let plan = async {
+        visit.require(Operation::Read, On::Group(name))?;
+        let named: Vec<_> = visit.form.get("topics").unwrap_or_default().split_whitespace().collect();
+        let scopes = named.iter().map(|text| scope::parse(text)).collect::<Result<_, _>>().map_err(Problem::invalid)?;
+        let command = Command::new("group reset-offsets")
+            .operand(name)
+            .option("--topic", &named)
+            .flag("--all-topics", named.is_empty());
+        let ((target, command), mut client) = (target(&visit.form, command)?, visit.client());
+        let goal = Goal { scopes, targets: Targets::Same(target) };
+        let plan = reset::Plan::new(&mut client, std::slice::from_ref(&group), name, &goal).await?;
+        // The coordinator would commit the other topics, and refuse only this one.
+        plan.changes.iter().try_for_each(|change| visit.require(Operation::Read, On::Topic(&change.topic)))?;
+        let shifts = || plan.changes.iter().filter_map(|change| Some(change.after - change.before?));
+        let (again, skipped) =
+            (-shifts().filter(|it| *it < 0).sum::<i64>(), shifts().filter(|it| *it > 0).sum::<i64>());
+        let (table, partitions) = (table(visit, &plan.changes), count(plan.changes.len(), "partition"));
+        let done = Done::new(format!("The offsets in {partitions} are reset."));
+        let apply = async move { Ok(plan.commit(&mut client).await.map(|()| done)?) };
+        Ok(Plan::new(command.flag("--execute", true), apply)
+            .effect(format!("The group gets other offsets in {partitions}."))
+            .effects((again > 0).then(|| format!("It will read {} again.", count(again, "record"))))
+            .effects((skipped > 0).then(|| format!("It will skip {}.", count(skipped, "record"))))
+            .details([table])
+            .confirms(name))
+    };
+    Form::new("Reset offsets", "Reset offsets", back(&group))
+        .field(Field::choice("to", "Move to", TARGETS))
+        .field(
+            Field::text("at", "Time, offset or number")
+                .hint("A time is like `2026-11-20 07:00` in UTC, or `-2h` for two hours ago."),
+        )
+        .field(
+            Field::text("topics", "Topics")
+                .hint("Such as `orders payments:0,2`. Empty for all in which the group has offsets."),
+        )
+        .run(visit, plan)
+        .await
+}
+
+fn table(visit: &Visit, changes: &[reset::Change]) -> Html {
+    let shift = |by: i64| Cell::text(format!("{}{}", if by > 0 { "+" } else { "" }, number(by)));
+    Table::new("Offsets", changes)
+        .text("Topic", |it| Cell::text(&it.topic))
+        .number("Partition", |it| Cell::id(Some(it.partition)))
+        .number("Now", |it| Cell::id(it.before))
+        .number("Afterwards", |it| {
+            Cell::id(Some(it.after)).note(it.wanted.map(|it| format!("nearest to {it}")).unwrap_or_default())
+        })
+        .number("Change", |it| it.before.map_or_else(Cell::none, |before| shift(it.after - before)))
+        .top(200)
+        .html(visit)
+}
+
+pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
+    let group = named(visit).await?;
+    let name = group.group.as_str();
+    let apply = async {
+        groups::delete(&mut visit.client(), name).await?;
+        Ok(Done::new(format!("Group `{name}` is deleted.")).then("groups"))
+    };
+    let plan = async {
+        visit.require(Operation::Delete, On::Group(name))?;
+        reset::check_idle(&mut visit.client(), &group).await?;
+        Ok(Plan::new(Command::new("group delete").operand(name), apply)
+            .effect(format!("Group `{name}` and its offsets are deleted. No record is."))
+            .effect("A consumer that joins it later starts where its `auto.offset.reset` says.")
+            .confirms(name))
+    };
+    Form::new("Delete the group", "Delete group", back(&group)).run(visit, plan).await
+}

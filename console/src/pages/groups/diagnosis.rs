@@ -1,0 +1,176 @@
+//! One sentence on why a group lags, and one on what to do. No I/O.
+
+use thalweg_admin::groups::lag::{GroupLag, PartitionLag};
+use thalweg_admin::groups::members::Described;
+
+use super::observations::Progress;
+use crate::ui::Tone;
+use crate::ui::format::{amount, count, duration, some};
+
+/// A lag that the group reads within this time is the distance between its commits.
+const NORMAL_SECONDS: f64 = 10.0;
+
+type Diagnosis = (Tone, String, String);
+
+pub(super) fn is_rebalancing(state: &str) -> bool {
+    ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady"].contains(&state)
+}
+
+pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Diagnosis {
+    let (records, lagging) = (count(lag.lag, "record"), || lag.partitions.iter().filter(|it| it.lag > Some(0)));
+    let says = |tone, cause: String, advice: &str| (tone, cause, advice.to_owned());
+    let unknown = some(lag.partitions.iter().filter(|it| it.error.is_some()).map(name));
+    if !unknown.is_empty() {
+        return says(
+            Tone::Bad,
+            format!("The group cannot read {unknown}: no leader responds."),
+            "The overview shows failed nodes.",
+        );
+    }
+    if is_rebalancing(&group.state) {
+        let advice = "That takes seconds. If it goes on, a member keeps crashing or exceeds `max.poll.interval.ms`.";
+        return says(Tone::Warn, format!("The group is rebalancing, and lags by {records}."), advice);
+    }
+    if lag.partitions.iter().all(|it| it.lag.is_none()) {
+        return says(Tone::Plain, "The group has committed no offsets, so its lag is unknown.".to_owned(), "");
+    }
+    if lag.lag == 0 {
+        return says(Tone::Good, "The group has read everything.".to_owned(), "");
+    }
+    if group.members.is_empty() && progress.is_none_or(|it| it.partitions.iter().flatten().all(|(read, _)| *read <= 0))
+    {
+        let advice = "Start its consumers. If it is no longer needed, delete it.";
+        return says(Tone::Warn, format!("The group lags by {records} because it has no member."), advice);
+    }
+    let is_unread = |it: &&PartitionLag| !group.members.iter().any(|member| member.reads(&it.topic, it.partition));
+    if !group.members.is_empty() && lagging().all(|it| is_unread(&it)) {
+        let advice =
+            "Its members no longer subscribe to that topic. `thalweg group delete-offsets` removes old offsets.";
+        return says(Tone::Warn, format!("No member reads {}.", some(lagging().filter(is_unread).map(name))), advice);
+    }
+    progress.map_or_else(|| at_first_sight(lag), |progress| by_progress(lag, progress))
+}
+
+fn at_first_sight(lag: &GroupLag) -> Diagnosis {
+    let worst =
+        lag.partitions.iter().find(|it| lag.partitions.len() > 1 && it.lag.unwrap_or(0) as f64 >= lag.lag as f64 * 0.9);
+    let place = worst.map(|worst| format!(", nearly all of it in {}", name(worst))).unwrap_or_default();
+    let cause = format!("The group lags by {}{place}.", count(lag.lag, "record"));
+    (Tone::Plain, cause, "Watching whether it moves. Keep this page open for 10 seconds.".to_owned())
+}
+
+fn by_progress(lag: &GroupLag, progress: &Progress) -> Diagnosis {
+    let moved = || lag.partitions.iter().zip(&progress.partitions).filter_map(|(it, moved)| Some((it, (*moved)?)));
+    // Its lag is older than the observation.
+    let stuck = moved().filter(|(it, (read, arrived))| *read == 0 && it.lag.unwrap_or(0) > *arrived);
+    let (stuck, time): (Vec<_>, _) = (stuck.map(|(it, _)| it).collect(), duration(progress.seconds.round()));
+    let (read, arrived) = moved().fold((0, 0), |(a, b), (_, (read, arrived))| (a + read.max(0), b + arrived));
+    let (read, arrived) = (read as f64 / progress.seconds, arrived as f64 / progress.seconds);
+    let rates = format!("it reads {} records/s, and {} arrive", amount(read), amount(arrived));
+    let (tone, cause, advice) = match stuck.as_slice() {
+        [one] if lag.partitions.len() > 1 => (
+            Tone::Bad,
+            format!("One partition is stuck: {} has not moved for {time}.", name(one)),
+            format!(
+                "Look at client `{}`, and at the record at offset {}.",
+                one.client_id.as_deref().unwrap_or("?"),
+                one.committed.unwrap_or(0)
+            ),
+        ),
+        [_, ..] if read == 0.0 => (
+            Tone::Bad,
+            format!("The group is stuck: it has committed nothing for {time}."),
+            "Its members are alive. Look at their logs.".to_owned(),
+        ),
+        [_, ..] => (
+            Tone::Bad,
+            format!("{} are stuck, and have not moved for {time}.", count(stuck.len(), "partition")),
+            format!("Look at the members that read {}.", some(stuck.iter().copied().map(name))),
+        ),
+        [] if lag.lag as f64 <= read * NORMAL_SECONDS || read == 0.0 => {
+            (Tone::Good, "The group keeps up. Its lag is the distance between its commits.".to_owned(), String::new())
+        }
+        [] if read <= arrived => (
+            Tone::Warn,
+            format!("The group is too slow: {rates}."),
+            "Add members, up to one for each partition, or make them faster.".to_owned(),
+        ),
+        [] => (
+            Tone::Plain,
+            format!("The group is catching up: {rates}."),
+            format!("At this rate it needs {}.", duration((lag.lag as f64 / (read - arrived)).ceil())),
+        ),
+    };
+    (tone, cause, advice)
+}
+
+fn name(partition: &PartitionLag) -> String {
+    format!("`{}-{}`", partition.topic, partition.partition)
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_admin::groups::members::{Assigned, Member};
+
+    use super::*;
+
+    /// Each partition has its lag, and the records that were read and that arrived in 10 s.
+    fn cause(state: &str, assigned: &[i32], partitions: &[(i64, Option<(i64, i64)>)]) -> String {
+        let member = Member {
+            member: "m".to_owned(),
+            instance_id: None,
+            client_id: "c".to_owned(),
+            host: String::new(),
+            epoch: None,
+            assigned: vec![Assigned { topic: "t".to_owned(), partitions: assigned.to_vec() }],
+        };
+        let group = Described {
+            group: "g".to_owned(),
+            kind: "Classic".to_owned(),
+            state: state.to_owned(),
+            protocol: None,
+            assignor: None,
+            epoch: None,
+            assignment_epoch: None,
+            coordinator: 1,
+            members: (state != "Empty").then_some(member).into_iter().collect(),
+        };
+        let rows = (0..).zip(partitions).map(|(partition, (lag, _))| PartitionLag {
+            topic: "t".to_owned(),
+            partition,
+            committed: Some(0),
+            committed_leader_epoch: None,
+            metadata: None,
+            end_offset: Some(*lag),
+            lag: Some(*lag),
+            member: None,
+            client_id: None,
+            host: None,
+            error: None,
+        });
+        let total = partitions.iter().map(|(lag, _)| lag).sum();
+        let lag = GroupLag { group: "g".to_owned(), state: state.to_owned(), lag: total, partitions: rows.collect() };
+        let progress = Progress { seconds: 10.0, partitions: partitions.iter().map(|(_, moved)| *moved).collect() };
+        diagnose(&group, &lag, progress.partitions.iter().any(Option::is_some).then_some(&progress)).1
+    }
+
+    #[test]
+    fn each_cause_is_told_from_the_others() {
+        for (state, assigned, partitions, words) in [
+            ("Stable", &[0][..], &[(0, None)][..], "has read everything"),
+            ("Empty", &[], &[(5, None)], "has no member"),
+            ("Empty", &[], &[(5, Some((100, 100)))], "keeps up"),
+            ("PreparingRebalance", &[], &[(5, None)], "is rebalancing"),
+            ("Stable", &[0], &[(0, None), (5, None)], "No member reads `t-1`"),
+            ("Stable", &[0, 1], &[(1, None), (99, None)], "nearly all of it in `t-1`"),
+            ("Stable", &[0, 1], &[(3, Some((50, 50))), (99, Some((0, 50)))], "One partition is stuck: `t-1`"),
+            ("Stable", &[0, 1], &[(3, Some((50, 50))), (1, Some((0, 1)))], "keeps up"),
+            ("Stable", &[0, 1], &[(9, Some((0, 0))), (9, Some((0, 5)))], "committed nothing"),
+            ("Stable", &[0], &[(5000, Some((100, 300)))], "too slow: it reads 10 records/s, and 30 arrive"),
+            ("Stable", &[0], &[(5000, Some((300, 100)))], "catching up"),
+        ] {
+            let cause = cause(state, assigned, partitions);
+            assert!(cause.contains(words), "{cause} lacks {words}");
+        }
+    }
+}

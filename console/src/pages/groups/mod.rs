@@ -1,0 +1,204 @@
+//! The list of groups, and a group's members and lag.
+
+mod changes;
+mod diagnosis;
+mod observations;
+
+use std::collections::{BTreeMap, HashMap};
+
+use futures::future::join_all;
+use thalweg_admin::groups::lag::{GroupLag, Meter};
+use thalweg_admin::groups::members::{self, Described, Member};
+use thalweg_admin::groups::{self, Listed};
+use thalweg_client::Brokers as _;
+use thalweg_client::coordinator::Key;
+use thalweg_model::security::acl::Operation;
+
+pub(crate) use self::changes::{delete, reset};
+pub(crate) use self::observations::Observations;
+use super::topics;
+use crate::figures::{Latest, Sheet};
+use crate::http::Reply;
+use crate::params;
+use crate::problem::{Problem, Result};
+use crate::ui::{Cell, Html, Link, Notice, Page, Table, Tone, facts, format};
+use crate::visit::{On, Visit};
+
+fn path(group: &str, rest: &str) -> String {
+    params::path("groups", group) + rest
+}
+
+pub(super) fn cell(group: &str) -> Cell {
+    Cell::link(group, path(group, ""))
+}
+
+/// A group's figures, over the topics that the visitor may see.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Total {
+    members: Option<f64>,
+    topics: usize,
+    pub(super) records: Option<f64>,
+    pub(super) seconds: Option<f64>,
+}
+
+pub(super) fn totals<'a>(visit: &Visit, figures: &'a Latest<Sheet>) -> HashMap<&'a str, Total> {
+    let mut totals = HashMap::<_, Total>::new();
+    for row in figures.rows() {
+        let (total, topic) = (totals.entry(row.label("group")).or_default(), row.label("topic"));
+        if topic.is_empty() {
+            total.members = row.get("group_members");
+        } else if visit.may_see(On::Topic(topic)) {
+            total.topics += 1;
+            total.records = Some(total.records.unwrap_or(0.0) + row.get("group_lag_records").unwrap_or(0.0));
+            total.seconds = Some(total.seconds.unwrap_or(0.0).max(row.get("group_lag_seconds").unwrap_or(0.0)));
+        }
+    }
+    totals
+}
+
+fn state(state: &str) -> Cell {
+    match state {
+        "Stable" => Cell::badge(state, Tone::Good),
+        _ if diagnosis::is_rebalancing(state) => Cell::badge(state, Tone::Warn),
+        _ => Cell::badge(state, Tone::Plain),
+    }
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
+    let mut client = visit.client();
+    let asked = client.running_nodes().await?.into_iter().map(|node| {
+        let mut client = client.clone();
+        async move { groups::of_node(&mut client, node).await.map_err(Problem::from) }
+    });
+    let (answers, figures) = tokio::join!(join_all(asked), visit.console.figures.groups.latest());
+    let totals = totals(visit, &figures);
+    // The right to describe the cluster lists all groups, but describes none.
+    let listed = answers.iter().flatten().flatten().filter(|it| visit.may_see(On::Group(&it.group)));
+    let rows: Vec<_> = listed.map(|it| (it, totals.get(it.group.as_str()).copied().unwrap_or_default())).collect();
+    let table = Table::new("Groups", &rows)
+        .text("Group", |(it, _)| cell(&it.group))
+        .text("State", |(it, _)| state(it.state.as_deref().unwrap_or_default()))
+        .text("Kind", |(it, _)| Cell::text(&it.kind))
+        .number("Members", |(_, total)| Cell::amount(total.members))
+        .number("Topics", |(_, total)| Cell::amount(total.members.map(|_| total.topics as f64)))
+        .number("Lag", |(_, total)| Cell::amount(total.records))
+        .number("Behind by", |(_, total)| Cell::seconds(total.seconds))
+        .searchable()
+        .sorted("group")
+        .empty("No groups yet", "A group appears when a consumer joins it: `thalweg consume TOPIC --group NAME`.");
+    let failures = answers.iter().filter_map(|answer| answer.as_ref().err());
+    let failures =
+        failures.map(|problem| Notice::new(Tone::Warn, "The groups of one node are missing.").says(&problem.message));
+    let page = Page::new("Groups").notices(failures).notices(figures.gaps()).block(table.html(visit));
+    Ok(page.live(figures.is_complete()).reply(visit))
+}
+
+/// The group in the path.
+async fn named(visit: &Visit) -> Result<Listed> {
+    let (name, mut client) = (visit.name(), visit.client());
+    let unknown = || Problem::unknown("group", name, []).hint("An empty group expires with its offsets.");
+    visit.require(Operation::Describe, On::Group(name)).map_err(|_| unknown())?;
+    let coordinator = client.find_coordinator(Key::Group(name)).await?;
+    groups::of_node(&mut client, coordinator.node).await?.into_iter().find(|it| it.group == name).ok_or_else(unknown)
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
+    let (listed, mut client) = (named(visit).await?, visit.client());
+    let measured = async {
+        let mut described = members::describe(&mut client, &listed).await?;
+        // The members of a classic group name their topics themselves, whatever the visitor may see.
+        described.members.iter_mut().for_each(|it| it.assigned.retain(|it| visit.may_see(On::Topic(&it.topic))));
+        let lag = Meter::default().lag_of(&mut client, &described, &[]).await;
+        Ok::<_, Problem>((described, lag.map_err(Problem::from)))
+    };
+    let (measured, figures) = tokio::join!(measured, visit.console.figures.groups.latest());
+    let ((described, lag), name) = (measured?, listed.group.as_str());
+    let on = On::Group(name);
+    let page = Page::new(name)
+        .under(Link::new("Groups", "groups"))
+        .badge(Some(state(&described.state)))
+        .action(visit.may_change(Operation::Read, on), Link::new("Reset offsets", path(name, "/reset")))
+        .action(visit.may_change(Operation::Delete, on), Link::new("Delete", path(name, "/delete")).danger())
+        .attempt(lag.map(|lag| Html::joined(lag_blocks(visit, &described, &lag, &figures))))
+        .block(member_table(visit, &described));
+    Ok(page.live(figures.is_complete()).reply(visit))
+}
+
+fn lag_blocks(visit: &Visit, group: &Described, lag: &GroupLag, figures: &Latest<Sheet>) -> Vec<Html> {
+    let mut by_topic = BTreeMap::<&str, i64>::new();
+    lag.partitions.iter().for_each(|it| *by_topic.entry(&it.topic).or_default() += it.lag.unwrap_or(0));
+    // The age is up to one measurement older than the lag.
+    let age = |topic: &str, lag: i64| {
+        if lag == 0 { Some(0.0) } else { figures.row(&[topic, &group.group]).get("group_lag_seconds") }
+    };
+    let by_topic: Vec<_> = by_topic.into_iter().map(|(topic, lag)| (topic, lag, age(topic, lag))).collect();
+    let progress = visit.console.progress.compare(lag);
+    let (tone, cause, advice) = diagnosis::diagnose(group, lag, progress.as_ref());
+    let summary = facts([
+        ("Lag", Cell::count(lag.lag).note("records")),
+        (
+            "Behind by",
+            Cell::seconds(by_topic.iter().filter_map(|(.., age)| *age).reduce(f64::max)).note("oldest unread record"),
+        ),
+        ("Members", Cell::count(group.members.len())),
+        ("Kind", Cell::text(&group.kind).note(group.assignor.clone().unwrap_or_default())),
+        ("Coordinator", Cell::text(format!("Node {}", group.coordinator))),
+    ]);
+    let topics = Table::new("Topics", &by_topic)
+        .text("Topic", |(topic, ..)| topics::cell(visit, topic))
+        .number("Lag", |(_, lag, _)| Cell::count(*lag))
+        .number("Behind by", |(.., age)| Cell::seconds(*age))
+        .section();
+    let topics = (by_topic.len() > 1).then(|| topics.html(visit));
+    [Notice::new(tone, &cause).says(&advice).html(), summary]
+        .into_iter()
+        .chain(topics)
+        .chain([partition_table(visit, lag)])
+        .collect()
+}
+
+fn partition_table(visit: &Visit, lag: &GroupLag) -> Html {
+    let next_record = |topic: &str, partition: i32, offset: Option<i64>| {
+        let (partition, offset) = (partition.to_string(), offset?.to_string());
+        let address = params::address(
+            &topics::path(topic, "/records"),
+            &[("from", "offset"), ("at", &offset), ("partition", &partition)],
+        );
+        visit.may(Operation::Read, On::Topic(topic)).then_some(address)
+    };
+    Table::new("Partitions", &lag.partitions)
+        .text("Topic", |it| topics::cell(visit, &it.topic))
+        .number("Partition", |it| Cell::id(Some(it.partition)))
+        .number("Committed", |it| Cell::id(it.committed).linked(next_record(&it.topic, it.partition, it.committed)))
+        .number("End offset", |it| {
+            it.error.as_ref().map_or_else(|| Cell::id(it.end_offset), |_| Cell::badge("Unknown", Tone::Bad))
+        })
+        .number("Lag", |it| it.lag.map_or_else(Cell::none, Cell::count))
+        .text("Read by", |it| {
+            Cell::text(it.client_id.clone().unwrap_or_default()).note(host(it.host.as_deref().unwrap_or_default()))
+        })
+        .sorted("-lag")
+        .section()
+        .empty("No offsets", "The group has committed none, and no partition is assigned to it.")
+        .html(visit)
+}
+
+fn host(host: &str) -> &str {
+    host.trim_start_matches('/')
+}
+
+fn member_table(visit: &Visit, group: &Described) -> Html {
+    let assignment = |member: &Member| {
+        let topics = member.assigned.iter().map(|it| format!("{}: {}", it.topic, format::some(&it.partitions)));
+        Cell::text(topics.collect::<Vec<_>>().join("; "))
+    };
+    Table::new("Members", &group.members)
+        .text("Client", |it| Cell::text(&it.client_id).note(it.instance_id.as_ref().unwrap_or(&it.member)))
+        .text("Host", |it| Cell::text(host(&it.host)))
+        .number("Partitions", |it| Cell::count(it.assigned.iter().map(|it| it.partitions.len()).sum::<usize>()))
+        .text("Assignment", assignment)
+        .sorted("client")
+        .section()
+        .empty("No members", "The group's offsets can be reset while it has none.")
+        .html(visit)
+}

@@ -1,0 +1,9 @@
+//! The pages, by section. `records/` has those of a topic's records.
+
+pub(crate) mod access;
+pub(crate) mod groups;
+pub(crate) mod nodes;
+pub(crate) mod overview;
+mod runbooks;
+pub(crate) mod schemas;
+pub(crate) mod topics;

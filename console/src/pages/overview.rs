@@ -1,0 +1,188 @@
+//! The first page: health, the last hour, and the topics and groups that stand out.
+
+use std::collections::BTreeMap;
+
+use thalweg_admin::health::{Condition, Health};
+use thalweg_model::security::acl::Operation;
+
+use super::{groups, runbooks, topics};
+use crate::figures::{Latest, Point, Sheet};
+use crate::http::Reply;
+use crate::problem::Result;
+use crate::ui::format::{count, some};
+use crate::ui::{Cell, Chart, Html, Line, Link, Notice, Page, Table, Tone, Unit, facts, side_by_side};
+use crate::visit::{On, Visit};
+
+const TOP_ROWS: usize = 5;
+const LEADERLESS: &str = "ThalwegPartitionsLeaderless";
+const UNDER_REPLICATED: &str = "ThalwegPartitionsUnderReplicated";
+const REFUSING: &str = "ThalwegPartitionsRefusingWrites";
+const NO_CONTROLLER: &str = "ThalwegControllerLeaderless";
+
+pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
+    if !visit.may_see(On::Cluster) {
+        return Ok(Reply::redirect(&format!("{}topics", visit.console.base)));
+    }
+    let figures = &visit.console.figures;
+    let (health, topics, groups) =
+        tokio::join!(figures.health.latest(), figures.topics.latest(), figures.groups.latest());
+    let (points, verdict) = (figures.history.points(), verdict(&health));
+    let page = Page::new("Overview")
+        .badge(Some(verdict))
+        .notices(health.problem.iter().map(Notice::from))
+        .notices(health.value.iter().flat_map(|health| findings(visit, health)))
+        .block(summary(visit, health.value.as_deref(), &topics))
+        .blocks(visit.may(Operation::DescribeConfigs, On::Cluster).then(|| charts(&points)))
+        .block(side_by_side([busiest(visit, &topics), lagging(visit, &groups)]));
+    let has_health = health.value.is_some() || health.problem.is_some();
+    Ok(page.live(has_health && topics.is_complete() && !points.is_empty()).reply(visit))
+}
+
+fn verdict(health: &Latest<Health>) -> Cell {
+    match (&health.value, &health.problem) {
+        (Some(health), _) if health.healthy => Cell::badge("Healthy", Tone::Good),
+        (None, None) => Cell::badge("Checking…", Tone::Plain),
+        _ => Cell::badge("Not healthy", Tone::Bad),
+    }
+}
+
+const fn runbook_of(condition: Condition) -> Option<&'static str> {
+    match condition {
+        Condition::Down => Some("ThalwegNodeDown"),
+        Condition::Full => Some("ThalwegDriveFull"),
+        Condition::OwedVote => Some(NO_CONTROLLER),
+        Condition::Damaged => Some("ThalwegReplicaDamaged"),
+        Condition::DeadDrive => Some("ThalwegDriveDead"),
+        Condition::InMaintenance | Condition::Decommissioning => None,
+    }
+}
+
+/// In the words of `thalweg cluster health`.
+fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
+    let problem = |tone, title: String, alert| runbooks::explained(Notice::new(tone, &title), alert);
+    let mut findings: Vec<_> = (health.conditions())
+        .map(|(condition, nodes)| {
+            let title = format!("Nodes {}: {}", condition.words(), some(nodes.iter().map(|id| format!("node {id}"))));
+            runbook_of(condition)
+                .map_or_else(|| Notice::new(Tone::Plain, &title), |it| problem(Tone::Bad, title.clone(), it))
+        })
+        .collect();
+    findings.extend(
+        health.controller.is_none().then(|| problem(Tone::Bad, "Controller: nobody leads it".into(), NO_CONTROLLER)),
+    );
+    let partitions = |tone, words: &str, names: &[String], alert| {
+        let is_visible =
+            |name: &&String| name.rsplit_once('-').is_some_and(|(topic, _)| visit.may_see(On::Topic(topic)));
+        let title = format!("{} {words}", count(names.len(), "partition"));
+        (!names.is_empty()).then(|| problem(tone, title, alert).says(&some(names.iter().filter(is_visible))))
+    };
+    findings.extend(partitions(Tone::Bad, "without leader", &health.without_leader, LEADERLESS));
+    let mut refusing = BTreeMap::<_, Vec<_>>::new();
+    for it in &health.refusing_writes {
+        let reason = if visit.may_see(On::Topic(&it.topic)) { it.reason.as_str() } else { "" };
+        refusing.entry(reason).or_default().push(format!("{}-{}", it.topic, it.partition));
+    }
+    for (reason, names) in refusing.into_iter().take(10) {
+        findings.extend(partitions(Tone::Bad, "refusing writes", &names, REFUSING).map(|notice| notice.says(reason)));
+    }
+    findings.extend(partitions(Tone::Warn, "under-replicated", &health.under_replicated, UNDER_REPLICATED));
+    findings.extend(remarks(health));
+    findings
+}
+
+/// These do not count as unhealthy.
+fn remarks(health: &Health) -> impl Iterator<Item = Notice> {
+    let versions = health.versions.iter().map(|(version, nodes)| format!("{version} on {}", some(nodes)));
+    let versions = format!("Versions differ: {}", versions.collect::<Vec<_>>().join("; "));
+    let versions = Notice::new(Tone::Plain, &versions).says("Finish the upgrade (docs/cluster.md).");
+    let open = Notice::new(Tone::Warn, &format!("Nodes open to strangers: {}", some(&health.nodes_open_to_strangers)))
+        .says("Any host that reaches them can join as a node. Set `thalweg.rpc.secret.file` (docs/security.md).");
+    [(health.versions.len() > 1).then_some(versions), (!health.nodes_open_to_strangers.is_empty()).then_some(open)]
+        .into_iter()
+        .flatten()
+}
+
+fn summary(visit: &Visit, health: Option<&Health>, figures: &Latest<Sheet>) -> Html {
+    let visible = topics::visible(visit, false);
+    let nodes = health.map_or_else(Cell::none, |health| {
+        let note = if health.nodes_down.is_empty() {
+            "all up".to_owned()
+        } else {
+            format!("{} down", health.nodes_down.len())
+        };
+        Cell::count(health.nodes).note(note).linked(Some("nodes".to_owned()))
+    });
+    let controller = health.map_or_else(Cell::none, |health| {
+        health.controller.map_or_else(|| Cell::text("None"), |node| Cell::text(format!("Node {node}")))
+    });
+    let sizes = visible.iter().filter_map(|topic| figures.row(&[&topic.name]).get("topic_size_bytes"));
+    facts([
+        ("Nodes", nodes),
+        ("Controller", controller),
+        ("Topics", Cell::count(visible.len()).linked(Some("topics".to_owned()))),
+        ("Partitions", Cell::count(visible.iter().map(|topic| topic.partitions.len()).sum::<usize>())),
+        ("Stored", Cell::bytes(figures.value.as_ref().map(|_| sizes.sum())).note("in all replicas")),
+    ])
+}
+
+fn charts(points: &[Point]) -> Html {
+    let times_ms: Vec<_> = points.iter().map(|point| point.at_ms).collect();
+    let line = |label, value: fn(&Point) -> Option<f64>| Line { label, values: points.iter().map(value).collect() };
+    let chart = |title, unit, lines| {
+        let empty = if points.is_empty() { "Measuring…" } else { "No records were produced in this time." };
+        Chart { title, unit, times_ms: &times_ms, lines, empty }.html()
+    };
+    let latency = vec![line("p50", |it| it.produce_p50_seconds), line("p99", |it| it.produce_p99_seconds)];
+    side_by_side([
+        chart("Throughput", Unit::BytesPerSecond, vec![line("In", |it| it.bytes_in), line("Out", |it| it.bytes_out)]),
+        chart("Records", Unit::PerSecond, vec![line("In", |it| it.records_in), line("Out", |it| it.records_out)]),
+        chart("Produce latency", Unit::Seconds, latency),
+        chart("Largest lag of a group", Unit::Records, vec![line("Records", |it| it.lag_records)]),
+    ])
+}
+
+fn busiest(visit: &Visit, figures: &Latest<Sheet>) -> Html {
+    let visible = topics::visible(visit, false);
+    let rows: Vec<_> = visible.iter().map(|topic| (&*topic.name, figures.row(&[&topic.name]))).collect();
+    Table::new("Busiest topics", &rows)
+        .text("Topic", |(name, _)| topics::cell(visit, name))
+        .number("In", |(_, row)| Cell::byte_rate(row.get("topic_produced_bytes_total")))
+        .number("Out", |(_, row)| Cell::byte_rate(row.get("topic_fetched_bytes_total")))
+        .sorted("-in")
+        .top(TOP_ROWS)
+        .link(topics::may_create(visit).then(|| Link::new("Create topic", "create-topic")).filter(|_| rows.is_empty()))
+        .empty("No topics yet", "Create one here, or with `thalweg topic create greetings`.")
+        .html(visit)
+}
+
+fn lagging(visit: &Visit, figures: &Latest<Sheet>) -> Html {
+    let mut rows: Vec<_> = groups::totals(visit, figures).into_iter().collect();
+    rows.retain(|(name, total)| total.records > Some(0.0) && visit.may_see(On::Group(name)));
+    Table::new("Lagging groups", &rows)
+        .text("Group", |(name, _)| groups::cell(name))
+        .number("Lag", |(_, total)| Cell::amount(total.records))
+        .number("Behind by", |(_, total)| Cell::seconds(total.seconds))
+        .sorted("-lag")
+        .top(TOP_ROWS)
+        .empty(
+            if figures.value.is_some() { "No group lags" } else { "Measuring…" },
+            "Groups that fall behind appear here.",
+        )
+        .html(visit)
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_admin::health::Condition::{Damaged, DeadDrive, Down, Full, OwedVote};
+
+    use super::*;
+
+    #[test]
+    fn every_problem_has_its_runbook() {
+        let of_nodes = [Down, Full, OwedVote, Damaged, DeadDrive].into_iter().filter_map(runbook_of);
+        for alert in of_nodes.chain([LEADERLESS, UNDER_REPLICATED, REFUSING, NO_CONTROLLER]) {
+            let parts = runbooks::parts(alert).unwrap_or_else(|| panic!("{alert}"));
+            assert!(parts.iter().all(|part| part.len() > 20 && !part.contains(['[', ']', '\n'])), "{parts:?}");
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The list of topics, and a topic's partitions and consumers.
+
+mod changes;
+mod settings;
+
+use std::sync::Arc;
+
+use thalweg_admin::health::is_under_replicated;
+use thalweg_admin::sizes::Sizes;
+use thalweg_client::Brokers as _;
+use thalweg_client::metadata::Partition;
+use thalweg_client::offsets::Moment;
+use thalweg_model::metadata::Topic;
+use thalweg_model::security::acl::{Operation, ResourceType};
+
+pub(crate) use self::changes::{add_partitions, create, delete, trim};
+pub(crate) use self::settings::{alter, show as settings};
+use super::groups;
+use crate::figures::Row;
+use crate::http::Reply;
+use crate::params;
+use crate::problem::{Problem, Result};
+use crate::ui::{Cell, Html, Link, Notice, Page, Table, Tone, facts, format};
+use crate::visit::{On, Visit};
+
+pub(crate) fn path(topic: &str, rest: &str) -> String {
+    params::path("topics", topic) + rest
+}
+
+pub(crate) fn link(topic: &str) -> Link {
+    Link::new(topic, path(topic, ""))
+}
+
+/// The records, if the visitor may read them.
+pub(crate) fn landing(visit: &Visit, topic: &str) -> String {
+    path(topic, if visit.may(Operation::Read, On::Topic(topic)) { "/records" } else { "" })
+}
+
+pub(super) fn cell(visit: &Visit, topic: &str) -> Cell {
+    Cell::link(topic, landing(visit, topic))
+}
+
+pub(super) fn may_create(visit: &Visit) -> bool {
+    visit.may_change(Operation::Create, On::Cluster)
+        || !visit.console.settings.is_read_only && visit.rights.allow_some(Operation::Create, ResourceType::Topic)
+}
+
+fn is_internal(topic: &Topic) -> bool {
+    topic.internal || &*topic.name == "_schemas"
+}
+
+/// By name.
+pub(super) fn visible(visit: &Visit, with_internal: bool) -> Vec<Arc<Topic>> {
+    let is_shown =
+        |topic: &&Arc<Topic>| (with_internal || !is_internal(topic)) && visit.may_see(On::Topic(&topic.name));
+    visit.image().topics.values().filter(is_shown).cloned().collect()
+}
+
+/// The heading and the tabs that a topic's pages share.
+pub(crate) fn page(visit: &Visit, topic: &Topic) -> Page {
+    let (name, on) = (&*topic.name, On::Topic(&topic.name));
+    Page::new(name)
+        .under(Link::new("Topics", "topics"))
+        .badge(is_internal(topic).then(|| Cell::badge("Internal", Tone::Plain)))
+        .tab(visit.may(Operation::Read, on), Link::new("Records", path(name, "/records")))
+        .tab(true, Link::new("Partitions", path(name, "")))
+        .tab(true, Link::new("Consumers", path(name, "/consumers")))
+        .tab(visit.may(Operation::DescribeConfigs, on), Link::new("Settings", path(name, "/settings")))
+}
+
+fn status(row: Row<'_>) -> Cell {
+    let count = |metric| row.get(metric).filter(|count| *count > 0.0);
+    match (
+        count("topic_leaderless_partitions"),
+        count("topic_under_replicated_partitions"),
+        row.get("topic_size_bytes"),
+    ) {
+        (Some(count), ..) => Cell::badge(format!("{count} without leader"), Tone::Bad),
+        (_, Some(count), _) => Cell::badge(format!("{count} under-replicated"), Tone::Warn),
+        (_, _, Some(_)) => Cell::badge("In sync", Tone::Good),
+        _ => Cell::none(),
+    }
+}
+
+fn replication_factor(topic: &Topic) -> usize {
+    topic.partitions.first().map_or(0, |partition| partition.replicas.len() - partition.removing.len())
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
+    let with_internal = visit.query.get("internal").is_some();
+    let (figures, topics) = (visit.console.figures.topics.latest().await, visible(visit, with_internal));
+    let rows: Vec<_> = topics.iter().map(|topic| (topic, figures.row(&[&topic.name]))).collect();
+    let advice = if may_create(visit) {
+        "Choose Create topic, or run `thalweg topic create greetings`."
+    } else {
+        "Topics appear here once you may describe them."
+    };
+    let (label, toggled) = if with_internal { ("Hide internal topics", "") } else { ("Show internal topics", "1") };
+    let table = Table::new("Topics", &rows)
+        .text("Topic", |(topic, _)| cell(visit, &topic.name))
+        .sortable("State", |(_, row)| status(*row))
+        .number("Partitions", |(topic, _)| Cell::count(topic.partitions.len()))
+        .number("Replicas", |(topic, _)| Cell::count(replication_factor(topic)))
+        .number("Size", |(_, row)| Cell::bytes(row.get("topic_size_bytes")))
+        .number("Records/s", |(_, row)| Cell::amount(row.get("topic_produced_records_total")))
+        .number("In", |(_, row)| Cell::byte_rate(row.get("topic_produced_bytes_total")))
+        .number("Out", |(_, row)| Cell::byte_rate(row.get("topic_fetched_bytes_total")))
+        .searchable()
+        .sorted("topic")
+        .link(Some(Link::new(label, visit.query.with(&[("internal", toggled), ("page", "")]).at("topics"))))
+        .empty("No topics yet", advice);
+    let page = Page::new("Topics").action(may_create(visit), Link::new("Create topic", "create-topic").primary());
+    Ok(page.notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
+    let topic = visit.topic(visit.name())?;
+    let (name, on) = (&*topic.name, On::Topic(&topic.name));
+    let (figures, partitions) = tokio::join!(visit.console.figures.topics.latest(), partitions(visit, &topic));
+    let row = figures.row(&[name]);
+    let records = row.get("topic_produced_records_total").map(|rate| format!("{} records/s", format::amount(rate)));
+    let summary = facts([
+        ("State", status(row)),
+        ("Partitions", Cell::count(topic.partitions.len())),
+        ("Replicas", Cell::count(replication_factor(&topic))),
+        ("Size", Cell::bytes(row.get("topic_size_bytes")).note("in all replicas")),
+        ("In", Cell::byte_rate(row.get("topic_produced_bytes_total")).note(records.unwrap_or_default())),
+        ("Out", Cell::byte_rate(row.get("topic_fetched_bytes_total"))),
+    ]);
+    let may = |operation| !topic.internal && visit.may_change(operation, on);
+    let page = page(visit, &topic)
+        .action(may(Operation::Alter), Link::new("Add partitions", path(name, "/add-partitions")))
+        .action(may(Operation::Delete), Link::new("Trim", path(name, "/trim")).danger())
+        .action(may(Operation::Delete), Link::new("Delete", path(name, "/delete")).danger())
+        .block(summary)
+        .attempt(partitions.map(Html::joined));
+    Ok(page.live(figures.is_complete()).reply(visit))
+}
+
+/// The table, after the reason if offsets are missing from it.
+async fn partitions(visit: &Visit, topic: &Topic) -> Result<Vec<Html>> {
+    let mut client = visit.client();
+    let described = client.topic(&topic.name).await?;
+    let offsets = async {
+        let starts = client.offsets(&described, Moment::Earliest).await?;
+        Ok::<_, Problem>((starts, client.offsets(&described, Moment::Latest { read_committed: false }).await?))
+    };
+    let offsets = offsets.await;
+    let named: Vec<_> = described.partitions.iter().map(|partition| (&*topic.name, partition)).collect();
+    let has_sizes = offsets.is_ok() && visit.may_see(On::Cluster);
+    let sizes = if has_sizes { Sizes::of_leaders(&mut client, &named).await.ok() } else { None };
+    let extent = |it: &Partition| {
+        offsets.as_ref().ok().and_then(|(starts, ends)| starts.get(it.index).ok().zip(ends.get(it.index).ok()))
+    };
+    let records =
+        |it: &Partition| params::address(&path(&topic.name, "/records"), &[("partition", &it.index.to_string())]);
+    let may_read = visit.may(Operation::Read, On::Topic(&topic.name));
+    let mut table = Table::new("Partitions", &described.partitions)
+        .text("Partition", |it| Cell::id(Some(it.index)).linked(may_read.then(|| records(it))))
+        .sortable("State", |it| partition_status(topic, it))
+        .sortable("Leader", |it| Cell::id(it.leader))
+        .extra("Replicas", |it| Cell::text(format::some(&it.replicas)))
+        .extra("In sync", |it| Cell::text(format::some(&it.in_sync)))
+        .number("First offset", |it| Cell::id(extent(it).map(|(start, _)| start)))
+        .number("End offset", |it| Cell::id(extent(it).map(|(_, end)| end)));
+    if let Some(sizes) = &sizes {
+        table = table.number("Size", |it| Cell::bytes(sizes.on_leader(&topic.name, it).map(|size| size as f64)));
+    }
+    let failure = offsets.as_ref().err().map(|problem| Notice::from(problem).html());
+    Ok(failure.into_iter().chain([table.sorted("partition").html(visit)]).collect())
+}
+
+fn partition_status(topic: &Topic, partition: &Partition) -> Cell {
+    let info = usize::try_from(partition.index).ok().and_then(|index| topic.partitions.get(index));
+    let adding = info.map_or(0, |info| info.adding.len());
+    if partition.leader.is_none() {
+        Cell::badge("Without leader", Tone::Bad)
+    } else if is_under_replicated(partition.in_sync.len(), partition.replicas.len().saturating_sub(adding)) {
+        Cell::badge("Under-replicated", Tone::Warn)
+    } else if info.is_some_and(|info| info.is_reassigning()) {
+        Cell::badge("Moving", Tone::Plain)
+    } else {
+        Cell::badge("In sync", Tone::Good)
+    }
+}
+
+pub(crate) async fn consumers(visit: &Visit) -> Result<Reply> {
+    let (topic, figures) = (visit.topic(visit.name())?, visit.console.figures.groups.latest().await);
+    let is_shown = |row: &Row<'_>| row.label("topic") == &*topic.name && visit.may_see(On::Group(row.label("group")));
+    let rows: Vec<_> = figures.rows().filter(is_shown).collect();
+    let table = Table::new("Groups", &rows)
+        .text("Group", |row| groups::cell(row.label("group")))
+        .number("Members", |row| Cell::amount(figures.row(&["", row.label("group")]).get("group_members")))
+        .number("Lag", |row| Cell::amount(row.get("group_lag_records")))
+        .number("Behind by", |row| Cell::seconds(row.get("group_lag_seconds")))
+        .searchable()
+        .sorted("group")
+        .empty(
+            if figures.value.is_some() { "No group reads this topic" } else { "Measuring…" },
+            "A group appears here once it has committed an offset.",
+        );
+    Ok(page(visit, &topic).notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
+}

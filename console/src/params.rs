@@ -1,0 +1,119 @@
+//! Addresses, and the parameters of a query or a form. Addresses are relative to the console's base.
+
+use std::str::FromStr;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::problem::{Problem, Result};
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+/// No form has this many.
+const PARAMS_MAX: usize = 100;
+
+pub(crate) fn escaped(text: &str) -> impl std::fmt::Display {
+    utf8_percent_encode(text, ESCAPED)
+}
+
+/// `section/name`. Browsers drop the segments `.` and `..` however they are escaped, and groups can have those names,
+/// so they get a `~` before them. So do the empty name, and names that begin with one.
+pub(crate) fn path(section: &str, name: &str) -> String {
+    let guard = if matches!(name, "" | "." | "..") || name.starts_with('~') { "~" } else { "" };
+    format!("{section}/{guard}{}", escaped(name))
+}
+
+/// The inverse of [`path`], for one segment.
+pub(crate) fn name(segment: &str) -> String {
+    let name = percent_decode_str(segment).decode_utf8_lossy();
+    name.strip_prefix('~').unwrap_or(&name).to_owned()
+}
+
+/// A path with a query. Empty values are left out.
+pub(crate) fn address(path: &str, pairs: &[(&str, &str)]) -> String {
+    Params::default().with(pairs).at(path)
+}
+
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Params(Vec<(String, String)>);
+
+impl Params {
+    /// Browsers send every line end of a form as CR LF.
+    pub(crate) fn parse(encoded: &[u8]) -> Self {
+        let pairs = form_urlencoded::parse(encoded).take(PARAMS_MAX);
+        Self(pairs.map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n"))).collect())
+    }
+
+    /// As it was sent.
+    pub(crate) fn raw(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Without spaces around it. An empty one counts as absent.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.raw(name).map(str::trim).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn required(&self, name: &str) -> Result<&str> {
+        self.get(name).ok_or_else(|| Problem::invalid(format!("The {} is missing.", name.replace('-', " "))))
+    }
+
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
+        let invalid = |text| Problem::invalid(format!("`{text}` is no valid number for {}.", name.replace('-', " ")));
+        self.get(name).map(|text| text.parse().map_err(|_| invalid(text))).transpose()
+    }
+
+    pub(crate) fn time_ms(&self, name: &str) -> Result<i64> {
+        let text = self.get(name).unwrap_or_default();
+        thalweg_text::time::parse(text, crate::now_ms()).ok_or_else(|| {
+            Problem::invalid(if text.is_empty() {
+                "The time is missing.".to_owned()
+            } else {
+                format!("`{text}` is no time.")
+            })
+            .hint("Write `2026-11-20 07:00` for UTC, `2026-11-20T07:00+01:00`, or `-15m` for 15 minutes ago.")
+        })
+    }
+
+    /// The lines `KEY=VALUE` of a text area.
+    pub(crate) fn pairs(&self, name: &str) -> Result<Vec<(&str, &str)>> {
+        let lines = self.raw(name).unwrap_or_default().lines().filter(|line| !line.trim().is_empty());
+        let pairs = lines.map(|line| {
+            let pair = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+            pair.filter(|(key, _)| !key.is_empty())
+                .ok_or_else(|| Problem::invalid(format!("`{line}` is not KEY=VALUE.")))
+        });
+        pairs.collect()
+    }
+
+    /// With these values replaced.
+    #[must_use]
+    pub(crate) fn with(&self, changes: &[(&str, &str)]) -> Self {
+        let kept = self.0.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name)).cloned();
+        Self(kept.chain(changes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))).collect())
+    }
+
+    /// Those that are not empty.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    pub(crate) fn at(&self, path: &str) -> String {
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(self.iter()).finish();
+        let path = if path.is_empty() { "./" } else { path };
+        if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{name, path};
+
+    #[test]
+    fn every_name_is_one_segment_that_a_browser_keeps() {
+        for original in ["", ".", "..", "~", "~.", "a/b?c#d", "%2e", " ä\n", "a.b"] {
+            let path = path("groups", original);
+            let segment = path.strip_prefix("groups/").expect("the section");
+            assert!(!matches!(segment, "" | "." | "..") && !segment.contains(['/', '?', '#', ' ']), "{path}");
+            assert_eq!(name(segment), original);
+        }
+    }
+}

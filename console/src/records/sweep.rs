@@ -1,0 +1,66 @@
+//! Reads all matches, one partition after the other. A failure ends it, so nothing is left out in silence.
+
+use std::ops::Range;
+
+use super::query::Start;
+use super::source::{Fetch as _, Keep, Make, Source, Want};
+use crate::limits::FETCH_BYTES;
+use crate::problem::{Problem, Result};
+
+const ATTEMPTS_MAX: usize = 5;
+/// Of one round. Each takes memory, however small its record is.
+const MATCHES_MAX: usize = 10_000;
+
+pub(super) struct Sweep<T> {
+    source: Source,
+    /// For each extent.
+    pub(super) unread: Vec<Range<i64>>,
+    make: Make<T>,
+    /// Of the batches that were read, as they are stored.
+    pub(super) bytes: u64,
+}
+
+impl<T: Send + 'static> Sweep<T> {
+    /// It ends where the oldest open transaction begins.
+    pub(super) async fn new(source: Source, start: Start, make: Make<T>) -> Result<Self> {
+        let ranges = start.ranges(&source).await?;
+        let decided =
+            ranges.into_iter().zip(&source.extents).map(|(range, extent)| range.start..range.end.min(extent.stable));
+        let unread = decided.collect();
+        Self::within(source, unread, make)
+    }
+
+    pub(super) fn within(source: Source, unread: Vec<Range<i64>>, make: Make<T>) -> Result<Self> {
+        if let Some((partition, reason)) =
+            source.extents.iter().find_map(|it| Some((it.partition, it.failure.as_ref()?)))
+        {
+            return Err(unreadable(partition, reason));
+        }
+        Ok(Self { source, unread, make, bytes: 0 })
+    }
+
+    /// The matches of one fetch, which may be none. `None` at the end.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<T>>> {
+        let Some((lane, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
+            return Ok(None);
+        };
+        let (wants, mut reason) = ([Want { lane, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
+        for _ in 0..ATTEMPTS_MAX {
+            match self.source.making(Make::clone(&self.make)).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
+                Some(Ok(read)) if read.next > unread.start => {
+                    (unread.start, self.bytes) = (read.next, self.bytes + read.bytes as u64);
+                    return Ok(Some(read.matches.into_iter().map(|found| found.item).collect()));
+                }
+                Some(Err(failure)) => reason = Some(failure),
+                _ => {}
+            }
+            self.source.find_leaders().await;
+        }
+        let partition = self.source.extents.get(lane).map_or(-1, |extent| extent.partition);
+        Err(unreadable(partition, reason.as_deref().unwrap_or("its leader sends no records")))
+    }
+}
+
+fn unreadable(partition: i32, reason: &str) -> Problem {
+    Problem::busy(format!("Partition {partition} cannot be read: {reason}.")).hint("The overview shows failed nodes.")
+}

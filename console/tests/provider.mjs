@@ -1,0 +1,12 @@
+// An OpenID Connect provider that requires PKCE. Its own login form takes any name.
+// Usage: node provider.mjs PORT CLIENT_SECRET REDIRECT_URI
+
+const { default: Provider } = await import(`${process.env.KEPT}/node_modules/oidc-provider/lib/index.js`);
+
+const [port, secret, redirect] = process.argv.slice(2);
+const provider = new Provider(`http://localhost:${port}`, {
+  clients: [{ client_id: "console", client_secret: secret, redirect_uris: [redirect] }],
+  pkce: { required: () => true },
+  ttl: { IdToken: (_context, token) => (token.available.sub === "brief" ? 5 : 3600) },
+});
+provider.listen(Number(port), "127.0.0.1");
