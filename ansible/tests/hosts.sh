@@ -72,8 +72,8 @@ on() {
   nsenter --target "$(pgrep --parent "$(< "$work/host-$host/pid")" | head -1)" --all -- "$@"
 }
 
-# ask_registry HOST URL [SCHEMA]: the status and the body of a request from that host. With a schema, it is a POST.
-ask_registry() { on "$1" python3 - "${@:2}" < "$(dirname "${BASH_SOURCE[0]}")/registry.py"; }
+# ask_http HOST URL [SCHEMA]: the status and the body of a request from that host. With a schema, it is a POST.
+ask_http() { on "$1" python3 - "${@:2}" < "$(dirname "${BASH_SOURCE[0]}")/ask.py"; }
 
 # Takes the power from host $1: nothing of it answers any more.
 kill_host() {

@@ -107,7 +107,7 @@ monitoring:
 thalweg:
   hosts:
     # One drive is measured: all of them at once would only measure each other.
-    broker-1: {thalweg_probe: quick, thalweg_tune: [huge-pages], thalweg_registry: true}
+    broker-1: {thalweg_probe: quick, thalweg_tune: [huge-pages], thalweg_registry: true, thalweg_console: true}
     # The unit hides home directories.
     broker-2: {thalweg_data_dirs: [/home/drive], thalweg_registry: true, thalweg_registry_port: 8082}
     # The change of release takes this host from an archive to the package.
@@ -118,6 +118,7 @@ thalweg:
     # All hosts share these CPUs.
     thalweg_cpu_pin: false
     thalweg_registry_security_listener: SASL_PLAINTEXT
+    thalweg_console_security_listener: SASL_PLAINTEXT
     thalweg_properties:
       default.replication.factor: 3
       min.insync.replicas: 2
@@ -169,13 +170,19 @@ pass
 
 step 'a schema is registered on one host, and read on another'
 versions=subjects/orders-value/versions
-answer=$(ask_registry 3 "http://$(address 1):8081/$versions" '"string"')
+answer=$(ask_http 3 "http://$(address 1):8081/$versions" '"string"')
 [[ $answer == 401* ]] || fail "the registry needs no login: $answer"
-answer=$(ask_registry 3 "http://admin:$secret@$(address 1):8081/$versions" '"string"')
+answer=$(ask_http 3 "http://admin:$secret@$(address 1):8081/$versions" '"string"')
 [[ $answer == 200*'"id":1'* ]] || fail "the registration failed: $answer"
-answer=$(ask_registry 3 "http://admin:$secret@$(address 2):8082/$versions")
+answer=$(ask_http 3 "http://admin:$secret@$(address 2):8082/$versions")
 [ "$answer" = '200 [1]' ] || fail "host 2 lacks the schema: $answer"
 ! on 3 grep registry /etc/thalweg/server.properties || fail 'host 3 has a registry without thalweg_registry'
+pass
+
+step 'the console asks for a login, and without TLS only on its own host'
+answer=$(ask_http 1 http://127.0.0.1:8080/login)
+[[ $answer == 200*'name="password"'* ]] || fail "the console shows no login: $answer"
+! ask_http 3 "http://$(address 1):8080/login" 2> /dev/null || fail 'the console serves other hosts without TLS'
 pass
 end_of_short_form
 

@@ -60,17 +60,18 @@ await says 'reloaded on SIGHUP' on 1 journalctl --unit thalweg
 says 'Status: "serving clients"' on 1 systemctl status thalweg
 pass
 
-step 'the schema registry, by the docs'
+step 'the console and the schema registry, by the docs'
 versions=subjects/orders-value/versions
-refuses 'Connection refused' ask_registry 1 http://127.0.0.1:8081/subjects
+refuses 'Connection refused' ask_http 1 http://127.0.0.1:8081/subjects
 says 'thalweg.registry.listener' on 1 zcat /usr/share/man/man8/thalwegd.8.gz
 as 1 "$(sed -n '/^sudo sed/,/^```/p' "$packaging/README.md" | grep --invert-match '```')"
-await says '"id":1' ask_registry 1 "http://127.0.0.1:8081/$versions" '"string"'
+await says '"id":1' ask_http 1 "http://127.0.0.1:8081/$versions" '"string"'
+await says 'Overview' ask_http 1 http://127.0.0.1:8080/
 pass
 end_of_short_form
 
 step 'a cluster with TLS, by the printed instructions'
-instructions=$(as 1 "thalweg cluster init prod --registry $(address 1) $(address 2) $(address 3)")
+instructions=$(as 1 "thalweg cluster init prod --registry --console $(address 1) $(address 2) $(address 3)")
 for host in 1 2 3; do
   as 1 "tar --create --directory prod $(address "$host")" | as "$host" 'tar --extract'
   as "$host" "cd $(address "$host"); $(grep '^  sudo ' <<< "$instructions")"
@@ -94,8 +95,9 @@ printf '\xef\xbb\xbfid;item\r\n1;boat\r\n2;"oar; long"\r\n;\r\n' > "$work/orders
 give 1 "$work/orders.csv" orders.csv
 says 'wrote 2 records' as 1 'thalweg --profile alice produce orders --file orders.csv --csv --key-field id'
 refuses 'thalweg acl grant' as 1 'thalweg --profile alice produce payments --file orders.csv --csv'
-secured() { SSL_CERT_FILE=/home/deploy/prod/authority.pem ask_registry 1 "$@"; }
+secured() { SSL_CERT_FILE=/home/deploy/prod/authority.pem ask_http 1 "$@"; }
 says '"id":1' secured "https://alice:wonderland@$(address 2):8081/$versions" '"string"'
+says 'name="password"' secured "https://$(address 2):8080/login"
 says 40301 secured "https://alice:wonderland@$(address 3):8081/subjects/payments-value/versions" '"string"'
 consume='thalweg --profile alice consume orders --group billing --until-end --key'
 says $'2\t{"id":"2","item":"oar; long"}' as 1 "$consume"
@@ -145,7 +147,7 @@ in_image() { buildah run "$container" -- thalweg "$@"; }
 await in_image topic create greetings || fail "the image does not serve: $(< "$work/container.log")"
 in_image produce greetings hello
 says hello in_image consume greetings -e
-says '"id":1' python3 "$packaging/../ansible/tests/registry.py" "http://127.0.0.1:8081/$versions" '"string"'
+says '"id":1' python3 "$packaging/../ansible/tests/ask.py" "http://127.0.0.1:8081/$versions" '"string"'
 # Without root certificates the client stops before it connects.
 refuses 'no TLS with' in_image consume greetings -e --timeout 2 -X security.protocol=ssl
 pass

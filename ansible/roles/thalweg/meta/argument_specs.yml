@@ -41,6 +41,15 @@ argument_specs:
       thalweg_registry_security_listener:
         type: str
         description: Name of the listener whose address, TLS and users the schema registry shares
+      thalweg_console:
+        type: bool
+        description: Whether this broker serves the console
+      thalweg_console_port:
+        type: int
+        description: Port of the console
+      thalweg_console_security_listener:
+        type: str
+        description: Name of the listener whose TLS and users the console shares
       thalweg_rack:
         type: str
         description: Rack of this host

@@ -36,6 +36,20 @@ __thalweg_registry_host: >-
 __thalweg_registry_properties: >-
   {{ {'thalweg.registry.listener': __thalweg_registry_host ~ ':' ~ thalweg_registry_port,
       'thalweg.registry.security.listener': __thalweg_registry_security} if thalweg_registry | bool else {} }}
+# Without TLS the console binds to 127.0.0.1, for a tunnel or a proxy. With it, it binds like the registry.
+__thalweg_console_security: "{{ thalweg_properties['thalweg.console.security.listener'] | default(thalweg_console_security_listener) }}"
+__thalweg_console_shared: >-
+  {{ __thalweg_listeners | select('match', (__thalweg_console_security | regex_escape) ~ '://', ignorecase=true)
+     | first | default(__thalweg_listeners[0]) }}
+__thalweg_console_has_tls: >-
+  {{ __thalweg_console_shared is match('(SASL_)?SSL://', ignorecase=true)
+     or thalweg_properties['listener.security.protocol.map'] | default('')
+        is search('(^|,) *' ~ __thalweg_console_shared | split(':') | first | regex_escape ~ ':(SASL_)?SSL', ignorecase=true) }}
+__thalweg_console_host: >-
+  {{ __thalweg_console_shared | regex_replace('^.*//|:[0-9]+$', '') | default('0.0.0.0', true) if __thalweg_console_has_tls else '127.0.0.1' }}
+__thalweg_console_properties: >-
+  {{ {'thalweg.console.listener': __thalweg_console_host ~ ':' ~ thalweg_console_port,
+      'thalweg.console.security.listener': __thalweg_console_security} if thalweg_console | bool else {} }}
 __thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal.dir'] | default('')] | select | list }}"
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
@@ -48,7 +62,7 @@ __thalweg_open_property: >-
   {{ {'thalweg.rpc.secret.required': false} if __thalweg_secret_property and __thalweg_strangers_taken | default(false) else {} }}
 __thalweg_all_properties: >-
   {{ __thalweg_own_properties
-     | combine(__thalweg_rack_property, __thalweg_admin_property, __thalweg_registry_properties)
+     | combine(__thalweg_rack_property, __thalweg_admin_property, __thalweg_registry_properties, __thalweg_console_properties)
      | combine(__thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
 
 # Where the command line on this host reaches its broker, and where the broker says that it is ready.

@@ -15,6 +15,7 @@ use crate::profiles::{BOOTSTRAP, Profiles, jaas, parse_name};
 
 const CLIENT_PORT: i32 = 9092;
 const RPC_PORT: i32 = 9094;
+const CONSOLE_PORT: i32 = 8080;
 const REGISTRY_PORT: i32 = 8081;
 /// All nodes have this common name, so a further node needs no change of `super.users`.
 const NODE_NAME: &str = "thalweg-node";
@@ -37,6 +38,9 @@ pub(crate) struct Arguments {
     /// Serve the schema registry on port 8081 of each host, with the cluster's TLS and users
     #[arg(long)]
     registry: bool,
+    /// Serve the console on port 8080 of each host, with the cluster's TLS and users
+    #[arg(long)]
+    console: bool,
 }
 
 #[derive(Serialize)]
@@ -48,6 +52,9 @@ struct Created<'a> {
     /// The value of `schema.registry.url` for clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     registry: Option<String>,
+    /// The console of the first host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    console: Option<String>,
 }
 
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -74,7 +81,9 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let urls = hosts.iter().map(|host| format!("https://{}", join(host, REGISTRY_PORT)));
     let registry = arguments.registry.then(|| urls.collect::<Vec<_>>().join(","));
-    let created = Created { directory: name, hosts, profile: name, admin_properties, registry };
+    let console =
+        hosts.first().filter(|_| arguments.console).map(|host| format!("https://{}", join(host, CONSOLE_PORT)));
+    let created = Created { directory: name, hosts, profile: name, admin_properties, registry, console };
     global.output().emit(&created, |created| instructions(created, is_current))
 }
 
@@ -97,7 +106,7 @@ fn addresses(hosts: &[String], port: i32) -> String {
 }
 
 fn server_properties(arguments: &Arguments, id: i32, host: &str, password: &str, token_key: &str) -> String {
-    let Arguments { name, hosts, data_dir, registry } = arguments;
+    let Arguments { name, hosts, data_dir, registry, console } = arguments;
     let log_dirs = if data_dir.is_empty() { format!("/var/lib/thalweg/{name}") } else { data_dir.join(",") };
     let replicas = hosts.len().min(3);
     let mut settings = vec![
@@ -120,6 +129,7 @@ fn server_properties(arguments: &Arguments, id: i32, host: &str, password: &str,
         ("super.users", format!("User:{ADMIN};User:CN={NODE_NAME}")),
     ];
     settings.extend(registry.then(|| ("thalweg.registry.listener", join(host, REGISTRY_PORT))));
+    settings.extend(console.then(|| ("thalweg.console.listener", join(host, CONSOLE_PORT))));
     format!(
         "# Node {id} of the cluster {name}. `man thalwegd` lists all settings.\n{}",
         files::render_properties(&settings)
@@ -138,13 +148,17 @@ fn client_properties(hosts: &[String], authority: &Authority, password: &str) ->
     pairs.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
-fn instructions(Created { directory: name, registry, .. }: &Created<'_>, is_current: bool) -> String {
+fn instructions(Created { directory: name, registry, console, .. }: &Created<'_>, is_current: bool) -> String {
     let registry = registry.as_ref().map(|urls| format!("The schema registry will be at {urls}\n")).unwrap_or_default();
+    let console = console
+        .as_ref()
+        .map(|url| format!("The console will be at {url}. The password is in {name}/admin.properties.\n"));
+    let console = console.unwrap_or_default();
     let profile = if is_current { String::new() } else { format!("  thalweg profile use {name}\n") };
     format!(
         "created {name}/ with a folder for each host, and the profile {name} for the user {ADMIN}\n\
          Keep {name}/ private: it has the authority's key and the password. Clients need only {name}/{CERTIFICATE_FILE}.\n\
-         {registry}\n\
+         {registry}{console}\n\
          Copy each folder to its host, and run there, inside the folder:\n  \
            sudo install --group=thalweg --mode=640 * {SETTINGS_DIR}/\n  \
            sudo systemctl restart --no-block thalweg\n\

@@ -21,10 +21,11 @@ use crate::output::{Table, or_dash};
 use crate::progress;
 
 const NODES: [u16; 3] = [1, 2, 3];
-/// The ports before those of node 1, as in docs/cluster.md: for clients, for peers, for the admin endpoint, and for the
-/// schema registry.
-const PORTS_DEFAULT: [u16; 4] = [9090, 9190, 9640, 8080];
+/// The ports before those of node 1, as in docs/cluster.md: for clients, for peers, for the admin endpoint, for the
+/// schema registry, and for the console.
+const PORTS_DEFAULT: [u16; 5] = [9090, 9190, 9640, 8080, 8090];
 const REGISTRY_LISTENER: &str = "thalweg.registry.listener";
+const CONSOLE_LISTENER: &str = "thalweg.console.listener";
 /// The limit on a start or a stop.
 const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -59,6 +60,9 @@ enum Command {
         /// For a new cluster: serve the schema registry on 8081-8083, or on the three ports after the nine of --port
         #[arg(long)]
         registry: bool,
+        /// For a new cluster: serve the console on 8091-8093, or on the three ports after the twelve of --port
+        #[arg(long)]
+        console: bool,
     },
     /// Stop nodes, and keep their data
     Stop {
@@ -104,6 +108,8 @@ struct NodeStatus {
     /// The schema registry's host and port.
     #[serde(skip_serializing_if = "Option::is_none")]
     registry: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    console: Option<String>,
     pid: Option<i32>,
     log: PathBuf,
 }
@@ -117,8 +123,8 @@ pub(super) fn run(global: &Global, Arguments { dir, command }: &Arguments) -> Re
     let dir = dir.canonicalize().map_err(missing)?;
     let nodes = NODES.map(|id| Node { id, path: dir.join(format!("node-{id}")) });
     match command {
-        Command::Start { chosen, port, config, registry } => {
-            write_settings(&nodes, *port, config, *registry)?;
+        Command::Start { chosen, port, config, registry, console } => {
+            write_settings(&nodes, *port, config, [*registry, *console])?;
             start(&nodes, &chosen.of(&nodes))?;
         }
         Command::Stop { chosen, kill } => stop(&chosen.of(&nodes), if *kill { Signal::KILL } else { Signal::TERM })?,
@@ -146,9 +152,9 @@ impl Node {
         Ok(first.map_or("", |(_, address)| address).to_owned())
     }
 
-    fn registry(&self) -> Result<Option<String>, Failure> {
+    fn listener(&self, key: &str) -> Result<Option<String>, Failure> {
         let pairs = files::read_properties(&self.file("properties"))?;
-        Ok(value_of(&pairs, REGISTRY_LISTENER).filter(|address| !address.is_empty()).map(str::to_owned))
+        Ok(value_of(&pairs, key).filter(|address| !address.is_empty()).map(str::to_owned))
     }
 
     fn spawn(&self) -> Result<Child, Failure> {
@@ -188,18 +194,24 @@ fn write_settings(
     nodes: &[Node],
     port: Option<u16>,
     config: &[(String, String)],
-    registry: bool,
+    [registry, console]: [bool; 2],
 ) -> Result<(), Failure> {
     if nodes.iter().any(|node| node.file("properties").exists()) {
-        if registry {
-            return Err(Failure::usage("--registry is for a new cluster")
-                .hint(format!("set {REGISTRY_LISTENER} in node-N.properties, or choose another --dir")));
+        if registry || console {
+            let (flag, key) =
+                if registry { ("--registry", REGISTRY_LISTENER) } else { ("--console", CONSOLE_LISTENER) };
+            return Err(Failure::usage(format!("{flag} is for a new cluster"))
+                .hint(format!("set {key} in node-N.properties, or choose another --dir")));
         }
         let kept = Failure::usage("--port and --config are for a new cluster")
             .hint("edit node-N.properties, or choose another --dir");
         return if port.is_none() && config.is_empty() { Ok(()) } else { Err(kept) };
     }
-    let [client, peer, admin, http] = port.map_or(PORTS_DEFAULT, |first| [first - 1, first + 2, first + 5, first + 8]);
+    let ports = |first: u16| [first - 1, first + 2, first + 5, first + 8, first.saturating_add(11)];
+    let [client, peer, admin, http, web] = port.map_or(PORTS_DEFAULT, ports);
+    if console && web.checked_add(3).is_none() {
+        return Err(Failure::usage("--console needs fifteen ports").hint("choose a --port of at most 65521"));
+    }
     if registry && http.checked_add(3).is_none() {
         return Err(Failure::usage("--registry needs twelve ports").hint("choose a --port of at most 65524"));
     }
@@ -218,6 +230,7 @@ fn write_settings(
         let own = own
             .into_iter()
             .chain(registry.then(|| (REGISTRY_LISTENER, address(http, *id))))
+            .chain(console.then(|| (CONSOLE_LISTENER, address(web, *id))))
             .filter(|(key, _)| value_of(config, key).is_none())
             .map(|(key, value)| (key.to_owned(), value));
         let pairs: Vec<_> = own.chain(config.iter().cloned()).collect();
@@ -278,7 +291,8 @@ fn status(nodes: &[Node]) -> Result<Status, Failure> {
         Ok(NodeStatus {
             node: node.id,
             address: node.address()?,
-            registry: node.registry()?,
+            registry: node.listener(REGISTRY_LISTENER)?,
+            console: node.listener(CONSOLE_LISTENER)?,
             pid,
             log: node.file("log"),
         })
@@ -304,6 +318,11 @@ fn text_of(status: &Status) -> String {
     let mut text = table.render();
     if !registries.is_empty() {
         text += &format!("\nschema registry: {}", registries.join(","));
+    }
+    for address in
+        status.nodes.iter().filter(|node| node.pid.is_some()).filter_map(|node| node.console.as_ref()).take(1)
+    {
+        text += &format!("\nconsole: http://{address}");
     }
     text + &if runs { format!("\nexport THALWEG_BOOTSTRAP={}", status.bootstrap) } else { String::new() }
 }

@@ -1,6 +1,6 @@
-"""Sends one request to a schema registry, and prints the status and the body. With a schema, the request is a POST.
+"""Sends one request to a console or a schema registry, and prints the status and the body. With a schema, the request is a POST.
 
-Usage: registry.py SCHEME://[USER:PASSWORD@]HOST:PORT/PATH [SCHEMA]
+Usage: ask.py SCHEME://[USER:PASSWORD@]HOST:PORT/PATH [SCHEMA]
 """
 
 import base64
