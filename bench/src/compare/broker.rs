@@ -60,8 +60,8 @@ impl Broker {
         self.started.as_ref()?.launch.tls_bootstrap()
     }
 
-    pub(super) fn registry(&self) -> Option<String> {
-        self.started.as_ref()?.launch.registry()
+    pub(super) fn service_address(&self) -> Option<String> {
+        self.started.as_ref()?.launch.service_address()
     }
 
     pub(super) fn dir(&self) -> Option<&Path> {

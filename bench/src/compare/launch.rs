@@ -54,8 +54,8 @@ pub(super) struct Setup {
     pub(super) disk: Option<Rc<Disk>>,
     /// A PEM file with key and certificate. It adds a TLS listener.
     pub(super) key_store: Option<PathBuf>,
-    /// Thalweg serves its schema registry. That excludes TLS, whose port it takes.
-    pub(super) has_registry: bool,
+    /// Thalweg serves its `registry` or its `console`. That excludes TLS, whose port it takes.
+    pub(super) service: Option<&'static str>,
 }
 
 impl Setup {
@@ -69,12 +69,12 @@ impl Setup {
             memory_cap: None,
             disk: None,
             key_store: None,
-            has_registry: false,
+            service: None,
         }
     }
 }
 
-/// Plain text, then Thalweg's admin listener or Kafka's controller, then Thalweg's RPC listener, then TLS or the registry.
+/// Plain text, then Thalweg's admin listener or Kafka's controller, then Thalweg's RPC listener, then TLS or a service.
 type Ports = [u16; 4];
 
 /// A broker of a cluster. Each is also a controller.
@@ -167,9 +167,9 @@ impl Launch {
         self.setup.key_store.is_some().then(|| format!("127.0.0.1:{port}"))
     }
 
-    pub(super) fn registry(&self) -> Option<String> {
+    pub(super) fn service_address(&self) -> Option<String> {
         let [.., port] = self.ports;
-        self.setup.has_registry.then(|| format!("127.0.0.1:{port}"))
+        self.setup.service.map(|_| format!("127.0.0.1:{port}"))
     }
 
     fn client_listeners(&self) -> String {
@@ -209,7 +209,9 @@ impl Launch {
         set("thalweg.admin.listener", format!("127.0.0.1:{admin}"));
         set("thalweg.rpc.listener", format!("127.0.0.1:{rpc}"));
         set("log.dirs", self.dir.join("data").display().to_string());
-        self.registry().into_iter().for_each(|address| set("thalweg.registry.listener", address));
+        if let Some((service, address)) = self.setup.service.zip(self.service_address()) {
+            set(&format!("thalweg.{service}.listener"), address);
+        }
         if let Some(member) = &self.member {
             set("node.id", member.node.to_string());
             set("controller.quorum.bootstrap.servers", member.addresses().join(","));

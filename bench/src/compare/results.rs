@@ -130,6 +130,10 @@ mod in_order {
     }
 }
 
+pub(super) fn metrics(figures: &[(&str, f64)]) -> Metrics {
+    figures.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]

@@ -45,6 +45,9 @@ pub(super) struct Sizes {
     pub(super) retention_s: u64,
     pub(super) recovery_mib: u64,
     pub(super) schema_versions: u32,
+    /// Each has five partitions and a group.
+    pub(super) console_topics: u32,
+    pub(super) console_search_mib: u64,
     /// The number of kills, and of stops, of a leader in `cluster`.
     pub(super) cluster_stops: u32,
     pub(super) cluster_partitions: u64,
@@ -88,6 +91,8 @@ impl Sizes {
                 retention_s: 20,
                 recovery_mib: 2_048,
                 schema_versions: 100_000,
+                console_topics: 10_000,
+                console_search_mib: 400,
                 cluster_stops: 3,
                 cluster_partitions: 3_000,
             },
@@ -118,6 +123,8 @@ impl Sizes {
                 retention_s: 5,
                 recovery_mib: 64,
                 schema_versions: 2_000,
+                console_topics: 60,
+                console_search_mib: 2,
                 cluster_stops: 1,
                 cluster_partitions: 300,
             },

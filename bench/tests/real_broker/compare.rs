@@ -109,8 +109,22 @@ fn the_registry_is_measured() {
     let done = wait(run.start(Program::Broker.path(), &["registry", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("registry");
-    assert_eq!(rows.len(), 5);
-    for (row, figure) in rows.iter().zip(["loaded_ms", "requests_s", "cpu_x_plain", "cpu_x_plain", "busy_p99_us"]) {
+    assert_eq!(rows.len(), 6);
+    let figures = ["loaded_ms", "requests_s", "cpu_x_plain", "cpu_x_plain", "cpu_x_plain", "busy_p99_us"];
+    for (row, figure) in rows.iter().zip(figures) {
+        assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
+    }
+    run.assert_clean();
+}
+
+#[test]
+fn the_console_is_measured() {
+    let run = Run::new();
+    let done = wait(run.start(Program::Broker.path(), &["console", "--measure", "1"]));
+    assert!(done.status.success(), "{}", text(&done.stderr));
+    let rows = run.rows("console");
+    assert_eq!(rows.len(), 20, "{}", text(&done.stderr));
+    for (row, figure) in rows.iter().zip(["field_mb_s", "field_mb_s", "busy_p99_us"].into_iter().chain(["kb"; 17])) {
         assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
     }
     run.assert_clean();

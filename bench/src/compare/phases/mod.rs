@@ -2,9 +2,11 @@
 
 mod catch_up;
 mod cluster;
+mod console;
 pub(super) mod dedicated;
 mod fan_out;
 pub(super) mod first_read;
+mod http;
 mod idle;
 mod java;
 mod java_defaults;
@@ -81,6 +83,8 @@ pub(crate) enum Phase {
     Recovery,
     /// Thalweg's schema registry: load time, memory, reads, validation, and its effect on producers
     Registry,
+    /// Thalweg's console: searches, their effect on producers, and its pages with 10 000 topics and groups
+    Console,
     /// Three brokers, 100 partitions, four producers, four consumers and a backlog
     #[value(name = "openmessaging")]
     OpenMessaging,
@@ -103,13 +107,14 @@ impl Phase {
             Self::Retention => Stage::Retention,
             Self::Recovery => Stage::Recovery,
             Self::Registry => Stage::Registry,
+            Self::Console => Stage::Console,
             Self::OpenMessaging | Self::Cluster => Stage::Cluster,
             _ => Stage::Shared,
         }
     }
 
     fn applies_to(self, system: &System) -> bool {
-        if self == Self::Registry {
+        if matches!(self, Self::Registry | Self::Console) {
             return system.side() == Side::Ours;
         }
         let needs_start =
@@ -133,7 +138,8 @@ impl Phase {
     }
 
     fn run(self, session: &mut Session<'_>) -> Result<()> {
-        if !matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Registry) {
+        if !matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Registry | Self::Console)
+        {
             session.warm_up()?;
         }
         match self {
@@ -160,6 +166,7 @@ impl Phase {
             Self::Retention => retention::run(session),
             Self::Recovery => recovery::run(session),
             Self::Registry => registry::run(session),
+            Self::Console => console::run(session),
             Self::OpenMessaging => cluster::open_messaging::run(session),
             Self::Cluster => cluster::run(session),
         }
@@ -177,6 +184,7 @@ pub(super) enum Stage {
     Retention,
     Recovery,
     Registry,
+    Console,
     Cluster,
 }
 
@@ -191,7 +199,8 @@ impl Stage {
             Self::Partitions => Ok(Setup::single("one broker, for partitions")),
             Self::Retention => retention::setup(bench),
             Self::Recovery => Ok(Setup::single("one broker, for recovery")),
-            Self::Registry => Ok(Setup { has_registry: true, ..Setup::single("one broker, for the registry") }),
+            Self::Registry => Ok(Setup { service: Some("registry"), ..Setup::single("one broker, for the registry") }),
+            Self::Console => Ok(Setup { service: Some("console"), ..Setup::single("one broker, for the console") }),
             Self::Cluster => Ok(cluster::setup()),
         }
     }

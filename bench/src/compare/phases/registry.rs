@@ -2,8 +2,6 @@
 
 #![expect(clippy::cast_precision_loss, reason = "approximate figures")]
 
-mod http;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -12,9 +10,9 @@ use serde_json::{Value, json};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression};
 
-use self::http::Http;
+use super::http::Http;
 use crate::client::Access;
-use crate::compare::results::{Case, Metrics};
+use crate::compare::results::{Case, metrics};
 use crate::compare::scenario::plain;
 use crate::compare::session::Session;
 use crate::compare::{admin, meter};
@@ -29,7 +27,7 @@ const READERS: usize = 16;
 const RATE: u64 = 5_000;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let address = session.deployment.broker.registry().context("the broker serves no registry")?;
+    let address = session.deployment.broker.service_address().context("the broker serves no registry")?;
     let case = load_time(session, &address)?;
     session.record(PHASE, case)?;
     let case = reads(session, &address)?;
@@ -183,8 +181,4 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
         ("checks_s", per_second(checks?? + more_checks??)),
     ]));
     Ok((format!("{RATE} records/s of 1 KiB, with the registry idle and busy"), figures))
-}
-
-fn metrics(figures: &[(&str, f64)]) -> Metrics {
-    figures.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect()
 }

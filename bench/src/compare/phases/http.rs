@@ -1,4 +1,4 @@
-//! A keep-alive connection that costs less per request than the registry does.
+//! A keep-alive connection that costs less per request than the registry and the console do.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ pub(super) struct Http {
 
 impl Http {
     pub(super) fn open(address: &str) -> Result<Self> {
-        let stream = TcpStream::connect(address).with_context(|| format!("cannot reach the registry at {address}"))?;
+        let stream = TcpStream::connect(address).with_context(|| format!("cannot reach {address}"))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(LIMIT))?;
         Ok(Self { stream: BufReader::new(stream), line: String::new(), body: Vec::new() })
@@ -26,7 +26,7 @@ impl Http {
     pub(super) fn send(&mut self, request: &str, json: &str) -> Result<()> {
         let length = json.len();
         let text = format!(
-            "{request} HTTP/1.1\r\nHost: registry\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{json}"
+            "{request} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{json}"
         );
         Ok(self.stream.get_mut().write_all(text.as_bytes())?)
     }
@@ -36,7 +36,7 @@ impl Http {
         let (mut is_success, mut length) = (false, 0);
         loop {
             self.line.clear();
-            ensure!(self.stream.read_line(&mut self.line)? > 0, "the registry closed the connection");
+            ensure!(self.stream.read_line(&mut self.line)? > 0, "the broker closed the connection");
             match self.line.trim_end().split_once(' ') {
                 Some(("HTTP/1.1", status)) => is_success = status.starts_with("200"),
                 Some(("Content-Length:", number)) => length = number.parse()?,
@@ -46,7 +46,7 @@ impl Http {
         }
         self.body.resize(length, 0);
         self.stream.read_exact(&mut self.body)?;
-        ensure!(is_success, "the registry answered {:.300}", String::from_utf8_lossy(&self.body));
+        ensure!(is_success, "the broker answered {:.300}", String::from_utf8_lossy(&self.body));
         Ok(&self.body)
     }
 

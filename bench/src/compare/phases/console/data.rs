@@ -1,0 +1,143 @@
+//! The records that the console searches, and the topics and groups that it lists.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use serde_json::json;
+use thalweg_client::coordinator::{self, Key, retry_while_moving};
+use thalweg_client::{Connection, NewTopics, check, text, topic_name, wall_clock};
+use thalweg_protocol::TimestampMs;
+use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use thalweg_protocol::messages::{GroupId, OffsetCommitRequest};
+use thalweg_protocol::records::BatchBuilder;
+
+use crate::client::Access;
+use crate::compare::admin;
+use crate::compare::session::Session;
+
+const LIMIT: Duration = Duration::from_secs(300);
+const SEARCHED_PARTITIONS: u64 = 6;
+const PARTITIONS_PER_TOPIC: i32 = 5;
+const NOTE: &str =
+    "Leave the parcel with the neighbour on the second floor, and ring twice. The side door is open until six.";
+
+#[derive(Clone, Copy)]
+pub(super) enum Format {
+    Json,
+    Avro,
+}
+
+impl Format {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Json => "JSON",
+            Self::Avro => "Avro",
+        }
+    }
+
+    /// Five fields: about 200 bytes of JSON, or 140 of Avro.
+    fn order(self, number: u64) -> Vec<u8> {
+        let (customer, total) = (format!("customer-{}", number % 9973), number % 100_000);
+        let long = |number: u64| {
+            let groups = std::iter::successors(Some(2 * number), |rest| Some(rest >> 7).filter(|rest| *rest > 0));
+            groups.map(|rest| rest as u8 & 0x7f | u8::from(rest > 0x7f) << 7).collect::<Vec<_>>()
+        };
+        let string = |text: &str| [long(text.len() as u64), text.into()].concat();
+        match self {
+            Self::Json => {
+                format!(r#"{{"id":{number},"customer":"{customer}","status":"paid","note":"{NOTE}","total":{total}}}"#)
+                    .into()
+            }
+            Self::Avro => {
+                [vec![0, 0, 0, 0, 1], long(number), string(&customer), string("paid"), string(NOTE), long(total)]
+                    .concat()
+            }
+        }
+    }
+}
+
+fn connect(session: &Session<'_>) -> Result<Connection> {
+    Access::default().open(&session.deployment.broker.bootstrap, LIMIT)
+}
+
+fn new_topics(partitions: i32, config: Vec<(&'static str, &'static str)>) -> NewTopics<'static> {
+    NewTopics { partitions, replication: 1, config, timeout: LIMIT }
+}
+
+/// Writes the schema with id 1 to `_schemas`, as a mirror would.
+fn register(session: &Session<'_>, connection: &mut Connection, subject: &str) -> Result<()> {
+    let types = [("id", "long"), ("customer", "string"), ("status", "string"), ("note", "string"), ("total", "long")];
+    let fields = types.map(|(name, kind)| json!({ "name": name, "type": kind }));
+    let schema = json!({ "type": "record", "name": "Order", "fields": fields }).to_string();
+    let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
+    let value = json!({ "subject": subject, "version": 1, "id": 1, "schema": schema, "deleted": false });
+    new_topics(1, vec![("cleanup.policy", "compact")]).create(connection, &["_schemas"], false)?;
+    admin::await_led(
+        std::slice::from_ref(&session.deployment.broker.bootstrap),
+        "_schemas",
+        1,
+        LIMIT,
+        &session.bench.interrupt,
+    )?;
+    let mut batch = BatchBuilder::new();
+    batch.push(TimestampMs(0), Some(key.as_bytes()), Some(value.to_string().as_bytes()), &[])?;
+    admin::write_batch(connection, "_schemas", 0, batch)
+}
+
+/// Returns the topic, and the size of its batches.
+pub(super) fn write_orders(session: &mut Session<'_>, format: Format) -> Result<(String, u64)> {
+    session.create(format.name(), SEARCHED_PARTITIONS, &[])?;
+    let (topic, mut connection) = (session.topic(format.name()), connect(session)?);
+    if let Format::Avro = format {
+        register(session, &mut connection, &format!("{topic}-value"))?;
+    }
+    let (mut bytes, mut numbers) = (0, 0..);
+    for partition in (0..SEARCHED_PARTITIONS as i32).cycle() {
+        let (mut batch, now) = (BatchBuilder::new(), wall_clock());
+        for number in numbers.by_ref().take(500) {
+            batch.push(now, Some(format!("order-{number}").as_bytes()), Some(&format.order(number)), &[])?;
+        }
+        bytes += batch.size_bytes() as u64;
+        admin::write_batch(&mut connection, &topic, partition, batch)?;
+        session.bench.interrupt.check()?;
+        if bytes >= session.bench.sizes.console_search_mib << 20 {
+            break;
+        }
+    }
+    Ok((topic, bytes))
+}
+
+/// Each topic gets a record, and a group that has yet to read it. Returns the names of one topic and one group.
+pub(super) fn fill_cluster(session: &mut Session<'_>, count: u32) -> Result<(String, String)> {
+    let (names, mut connection): (Vec<_>, _) =
+        ((0..count).map(|number| format!("topic-{number}")).collect(), connect(session)?);
+    new_topics(PARTITIONS_PER_TOPIC, Vec::new()).create(
+        &mut connection,
+        &names.iter().map(String::as_str).collect::<Vec<_>>(),
+        false,
+    )?;
+    let last = names.last().context("there are no topics")?;
+    admin::await_acknowledged(&session.deployment.broker.bootstrap, last, LIMIT, &session.bench.interrupt)?;
+    retry_while_moving(LIMIT, || Ok((0, coordinator::find(&mut connection, Key::Group("group"))?)))?;
+    for name in &names {
+        session.bench.interrupt.check()?;
+        admin::write_to(&mut connection, name, 0)?;
+        let offsets =
+            (0..PARTITIONS_PER_TOPIC).map(|index| OffsetCommitRequestPartition::default().with_partition_index(index));
+        let topic = OffsetCommitRequestTopic::default().with_name(topic_name(name)).with_partitions(offsets.collect());
+        let request = OffsetCommitRequest::default()
+            .with_group_id(GroupId(text(&format!("readers-of-{name}"))))
+            .with_generation_id_or_member_epoch(-1)
+            .with_topics(vec![topic]);
+        let (code, ()) = retry_while_moving(LIMIT, || {
+            // Later versions have ids instead of names.
+            let answer = connection.call_within(&request, 2..=9)?;
+            Ok((
+                answer.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).max().unwrap_or(0),
+                (),
+            ))
+        })?;
+        check("a commit", code)?;
+    }
+    Ok((last.clone(), format!("readers-of-{last}")))
+}
