@@ -212,6 +212,24 @@ impl Schema {
         }
     }
 
+    /// One member of what [`Self::decode`] returns, several times faster. After `None`, only `decode` can tell.
+    pub fn decode_member(&self, framed: &Framed<'_>, name: &str) -> Option<Json> {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro::decode_field(avro, framed.payload(), name),
+            Parsed::Protobuf(protobuf) => protobuf.decode_field(framed.message().ok()?, name),
+            Parsed::Json(_) => None,
+        }
+    }
+
+    /// Calls the listener with each name and each scalar of what [`Self::decode`] returns, several times faster.
+    pub fn each_word(&self, framed: &Framed<'_>, listener: &mut dyn FnMut(&str)) -> Result<()> {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), listener),
+            Parsed::Protobuf(protobuf) => protobuf.each_word(framed.message()?, listener),
+            Parsed::Json(_) => json_payload(framed).map(|json| json.tell(listener)),
+        }
+    }
+
     /// Appends what follows the id in a key or value. `message` picks a Protobuf message other than the first.
     pub fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {
         match &self.parsed {

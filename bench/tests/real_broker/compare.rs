@@ -123,8 +123,10 @@ fn the_console_is_measured() {
     let done = wait(run.start(Program::Broker.path(), &["console", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("console");
-    assert_eq!(rows.len(), 20, "{}", text(&done.stderr));
-    for (row, figure) in rows.iter().zip(["field_mb_s", "field_mb_s", "busy_p99_us"].into_iter().chain(["kb"; 17])) {
+    assert_eq!(rows.len(), 21, "{}", text(&done.stderr));
+    for (row, figure) in
+        rows.iter().zip(["field_mb_s", "field_mb_s", "field_mb_s", "busy_p99_us"].into_iter().chain(["kb"; 17]))
+    {
         assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
     }
     run.assert_clean();

@@ -73,6 +73,10 @@ fn letters(name: &str) -> impl Iterator<Item = char> {
     name.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase)
 }
 
+fn frame<'a>(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<'a>> {
+    Framed::of(bytes, header).filter(|framed| !matches!(framed.key, SchemaKey::Id(..=0)))
+}
+
 impl Lens {
     pub(super) fn new(topic: &str, masked: Vec<String>, registry: Option<(Broker, Caller)>) -> Self {
         // A path masks its last name everywhere.
@@ -95,7 +99,7 @@ impl Lens {
 
     fn part<'a>(&self, side: &'static str, bytes: Option<&'a [u8]>, header: Option<&'a [u8]>) -> Part<'a> {
         let Some(bytes) = bytes else { return Part::Null };
-        let framed = Framed::of(bytes, header).filter(|framed| !matches!(framed.key, SchemaKey::Id(..=0)));
+        let framed = frame(bytes, header);
         let part = match framed.map(|framed| self.decode(side, &framed, bytes.len())) {
             Some(Ok(decoded)) => decoded,
             Some(Err(flaw)) => Part::Bytes { bytes, flaw },
@@ -239,6 +243,14 @@ impl<'a> Seen<'a> {
 
     pub(super) fn value(&self) -> &Part<'a> {
         self.value.get_or_init(|| self.lens.part("value", self.record.value, self.header(VALUE_HEADER)))
+    }
+
+    /// The value and its schema, for a look that is cheaper than decoding it. `None` if the topic has masks.
+    pub(super) fn encoded_value(&self) -> Option<(Arc<Schema>, Framed<'a>)> {
+        let is_wanted = !self.lens.has_masks() && self.value.get().is_none();
+        let bytes = self.record.value.filter(|bytes| is_wanted && bytes.len() <= DECODED_BYTES_MAX)?;
+        let framed = frame(bytes, self.header(VALUE_HEADER))?;
+        Some((self.lens.schema("value", framed.key).ok().filter(|it| it.format() != Format::Json)?, framed))
     }
 
     pub(super) fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {

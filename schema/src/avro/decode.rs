@@ -9,42 +9,76 @@ use crate::limits::Walk;
 use crate::{Error, Result, decimal};
 
 pub(crate) fn decode(avro: &Avro, bytes: &[u8]) -> Result<Json> {
-    Decoder::<true>::whole(avro, bytes)
+    Decoder::new(avro, bytes, None).whole::<true>()
 }
 
 /// Allocates nothing for a valid payload.
 pub(crate) fn check(avro: &Avro, bytes: &[u8]) -> Result<()> {
-    Decoder::<false>::whole(avro, bytes).map(drop)
+    Decoder::new(avro, bytes, None).whole::<false>().map(drop)
 }
 
-/// Without `KEEP`, every value comes out empty.
-struct Decoder<'a, const KEEP: bool> {
+/// `None` if the root is no record with that field.
+pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str) -> Option<Json> {
+    let Kind::Record { fields, .. } = &avro[avro.root].kind else { return None };
+    let (mut decoder, mut found) = (Decoder::new(avro, bytes, None), None);
+    decoder.walk.enter().ok()?;
+    for (other, field) in fields {
+        if other == name {
+            found = Some(decoder.value::<true>(field.kind).ok()?);
+        } else {
+            decoder.value::<false>(field.kind).ok()?;
+        }
+    }
+    found.filter(|_| decoder.bytes.is_empty())
+}
+
+pub(crate) fn each_word(avro: &Avro, bytes: &[u8], listener: &mut dyn FnMut(&str)) -> Result<()> {
+    Decoder::new(avro, bytes, Some(listener)).whole::<false>().map(drop)
+}
+
+/// Its methods make empty values without `KEEP`.
+struct Decoder<'a> {
     avro: &'a Avro,
     bytes: &'a [u8],
     walk: Walk,
+    /// Hears each name and each scalar.
+    listener: Option<&'a mut dyn FnMut(&str)>,
+}
+
+fn keep<const KEEP: bool>(make: impl FnOnce() -> Json) -> Json {
+    if KEEP { make() } else { Json::Null }
 }
 
 fn cut_short() -> Error {
     misfit!("the payload ends too early")
 }
 
-impl<'a, const KEEP: bool> Decoder<'a, KEEP> {
-    fn whole(avro: &'a Avro, bytes: &'a [u8]) -> Result<Json> {
-        let root = &avro[avro.root];
+impl<'a> Decoder<'a> {
+    fn new(avro: &'a Avro, bytes: &'a [u8], listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
+        Self { avro, bytes, walk: Walk::of_payload(bytes.len()), listener }
+    }
+
+    fn whole<const KEEP: bool>(mut self) -> Result<Json> {
+        let root = &self.avro[self.avro.root];
         // Confluent's serializers send a schema of just "bytes" without a length.
         if matches!(root.kind, Kind::Bytes) {
-            return Ok(Self::keep(|| binary(root, bytes)));
+            let bytes = self.bytes;
+            if let Some(listener) = &mut self.listener {
+                binary(root, bytes).tell(listener);
+            }
+            return Ok(keep::<KEEP>(|| binary(root, bytes)));
         }
-        let mut decoder = Self { avro, bytes, walk: Walk::of_payload(bytes.len()) };
-        let value = decoder.value(avro.root)?;
-        match decoder.bytes.len() {
+        let value = self.value::<KEEP>(self.avro.root)?;
+        match self.bytes.len() {
             0 => Ok(value),
             rest => Err(misfit!("{rest} bytes follow the end of the value")),
         }
     }
 
-    fn keep(make: impl FnOnce() -> Json) -> Json {
-        if KEEP { make() } else { Json::Null }
+    fn tell(&mut self, word: &str) {
+        if let Some(listener) = &mut self.listener {
+            listener(word);
+        }
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8]> {
@@ -88,18 +122,19 @@ impl<'a, const KEEP: bool> Decoder<'a, KEEP> {
         }
     }
 
-    fn value(&mut self, id: TypeId) -> Result<Json> {
+    fn value<const KEEP: bool>(&mut self, id: TypeId) -> Result<Json> {
         self.walk.enter()?;
         let one = &self.avro[id];
         let value = match &one.kind {
             Kind::Union(branches) => {
                 let index = self.count()?;
-                self.value(*branches.get(index).ok_or_else(|| misfit!("the union has no branch {index}"))?)?
+                self.value::<KEEP>(*branches.get(index).ok_or_else(|| misfit!("the union has no branch {index}"))?)?
             }
             Kind::Record { fields, .. } => {
-                let mut members = KEEP.then(Members::new);
+                let mut members = KEEP.then(|| Members::with_capacity(fields.len()));
                 for (name, field) in fields {
-                    let value = self.value(field.kind).map_err(|error| error.within(name))?;
+                    self.tell(name);
+                    let value = self.value::<KEEP>(field.kind).map_err(|error| error.within(name))?;
                     if let Some(members) = &mut members {
                         members.insert(name.clone(), value);
                     }
@@ -108,25 +143,34 @@ impl<'a, const KEEP: bool> Decoder<'a, KEEP> {
             }
             Kind::Array(inner) => {
                 let mut items = Vec::new();
-                self.blocks(|decoder| decoder.value(*inner).map(|item| items.extend(KEEP.then_some(item))))?;
+                self.blocks(|decoder| decoder.value::<KEEP>(*inner).map(|item| items.extend(KEEP.then_some(item))))?;
                 Json::Array(items)
             }
             Kind::Map(inner) => {
                 let mut members = Vec::new();
                 self.blocks(|decoder| {
-                    let (name, value) = (decoder.string()?, decoder.value(*inner)?);
+                    let (name, value) = (decoder.string()?, decoder.value::<KEEP>(*inner)?);
+                    decoder.tell(name);
                     members.extend(KEEP.then(|| (name.to_owned(), value)));
                     Ok(())
                 })?;
-                Self::keep(|| Json::Object(members.into_iter().collect()))
+                keep::<KEEP>(|| Json::Object(members.into_iter().collect()))
             }
-            _ => self.leaf(one)?,
+            Kind::String if self.listener.is_some() => {
+                self.string().map(|text| self.tell(text)).map(|()| Json::Null)?
+            }
+            _ if self.listener.is_some() => {
+                let scalar = self.leaf::<true>(one)?;
+                scalar.tell(&mut |word| self.tell(word));
+                scalar
+            }
+            _ => self.leaf::<KEEP>(one)?,
         };
         self.walk.leave();
         Ok(value)
     }
 
-    fn leaf(&mut self, one: &Type) -> Result<Json> {
+    fn leaf<const KEEP: bool>(&mut self, one: &Type) -> Result<Json> {
         match &one.kind {
             Kind::Boolean => match self.array()? {
                 [flag @ (0 | 1)] => Ok(Json::Bool(flag == 1)),
@@ -137,17 +181,19 @@ impl<'a, const KEEP: bool> Decoder<'a, KEEP> {
                 if matches!(one.kind, Kind::Int) && i32::try_from(number).is_err() {
                     return Err(misfit!("{number} is no int"));
                 }
-                Ok(Self::keep(|| one.logical.and_then(|time| time.show(number)).map_or(number.into(), Json::String)))
+                Ok(keep::<KEEP>(|| {
+                    one.logical.and_then(|time| time.show(number)).map_or_else(|| number.into(), Json::String)
+                }))
             }
-            Kind::Float => self.array().map(|bytes| Self::keep(|| Json::from_float(f32::from_le_bytes(bytes)))),
-            Kind::Double => self.array().map(|bytes| Self::keep(|| Json::from_double(f64::from_le_bytes(bytes)))),
-            Kind::String => self.string().map(|text| Self::keep(|| text.into())),
-            Kind::Bytes => self.sized().map(|bytes| Self::keep(|| binary(one, bytes))),
-            Kind::Fixed(size) => self.take(*size).map(|bytes| Self::keep(|| binary(one, bytes))),
+            Kind::Float => self.array().map(|bytes| keep::<KEEP>(|| Json::from_float(f32::from_le_bytes(bytes)))),
+            Kind::Double => self.array().map(|bytes| keep::<KEEP>(|| Json::from_double(f64::from_le_bytes(bytes)))),
+            Kind::String => self.string().map(|text| keep::<KEEP>(|| text.into())),
+            Kind::Bytes => self.sized().map(|bytes| keep::<KEEP>(|| binary(one, bytes))),
+            Kind::Fixed(size) => self.take(*size).map(|bytes| keep::<KEEP>(|| binary(one, bytes))),
             Kind::Enum { symbols, .. } => {
                 let index = self.count()?;
                 let symbol = symbols.get_index(index).ok_or_else(|| misfit!("the enum has no symbol {index}"))?;
-                Ok(Self::keep(|| symbol.as_str().into()))
+                Ok(keep::<KEEP>(|| symbol.as_str().into()))
             }
             _ => Ok(Json::Null),
         }

@@ -10,7 +10,7 @@ mod print;
 use std::ops::Index;
 
 pub(crate) use compatibility::compare;
-pub(crate) use decode::{check, decode};
+pub(crate) use decode::{check, decode, decode_field, each_word};
 pub(crate) use encode::encode;
 use indexmap::{IndexMap, IndexSet};
 use logical::Logical;

@@ -57,6 +57,21 @@ impl Json {
         if let Self::Object(members) = self { Some(members) } else { None }
     }
 
+    /// Calls the listener with each name and each scalar. A string has no quotes and no escapes.
+    pub(crate) fn tell(&self, listener: &mut dyn FnMut(&str)) {
+        match self {
+            Self::Null => listener("null"),
+            Self::Bool(flag) => listener(if *flag { "true" } else { "false" }),
+            Self::Number(number) => listener(number.as_str()),
+            Self::String(text) => listener(text),
+            Self::Array(items) => items.iter().for_each(|item| item.tell(listener)),
+            Self::Object(members) => members.iter().for_each(|(name, member)| {
+                listener(name);
+                member.tell(listener);
+            }),
+        }
+    }
+
     /// Sorts the members of every object by name.
     pub(crate) fn sort(&mut self) {
         match self {

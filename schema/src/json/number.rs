@@ -49,6 +49,9 @@ impl Number {
 
     /// Exact for any number of digits.
     pub fn order(&self, other: &Self) -> Ordering {
+        if let (Ok(one), Ok(other)) = (self.0.parse::<i64>(), other.0.parse::<i64>()) {
+            return one.cmp(&other);
+        }
         let Some((one, other)) = self.digits().zip(other.digits()) else { return self.compare(other) };
         let by_size = one.magnitude().cmp(&other.magnitude());
         other.negative.cmp(&one.negative).then(if one.negative { by_size.reverse() } else { by_size })

@@ -8,6 +8,7 @@ mod names;
 mod normalize;
 mod options;
 mod parse;
+mod parts;
 mod payload;
 mod pool;
 mod print;
@@ -162,6 +163,18 @@ impl Protobuf {
 
     pub(crate) fn decode(&self, path: MessagePath<'_>, bytes: &[u8]) -> Result<Json> {
         payload::decode(&self.descriptor(path.indexes())?, bytes)
+    }
+
+    pub(crate) fn decode_field(&self, (path, bytes): (MessagePath<'_>, &[u8]), name: &str) -> Option<Json> {
+        parts::field(&self.descriptor(path.indexes()).ok()?, bytes, name)
+    }
+
+    pub(crate) fn each_word(
+        &self,
+        (path, bytes): (MessagePath<'_>, &[u8]),
+        listener: &mut dyn FnMut(&str),
+    ) -> Result<()> {
+        parts::each_word(&self.descriptor(path.indexes())?, bytes, listener)
     }
 
     pub(crate) fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {

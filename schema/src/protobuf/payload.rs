@@ -5,7 +5,9 @@ use std::io;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use prost::Message as _;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, SerializeOptions};
+use prost_reflect::{
+    Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions,
+};
 use serde_json::ser::{CompactFormatter, Formatter};
 
 use crate::error::misfit;
@@ -13,20 +15,27 @@ use crate::json::{self, Json};
 use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Walk};
 use crate::{Error, Result, decimal};
 
-const DECIMAL: &str = "confluent.type.Decimal";
+pub(super) const DECIMAL: &str = "confluent.type.Decimal";
 
 fn broken(error: impl std::fmt::Display) -> Error {
     misfit!("{:.300}", error.to_string())
 }
 
 pub(super) fn decode(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<Json> {
-    let message = DynamicMessage::decode(descriptor.clone(), bytes).map_err(broken)?;
+    to_json(&message(descriptor, bytes)?)
+}
+
+pub(super) fn message(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage> {
+    DynamicMessage::decode(descriptor.clone(), bytes).map_err(broken)
+}
+
+pub(super) fn to_json(message: &DynamicMessage) -> Result<Json> {
     let options =
         SerializeOptions::new().stringify_64_bit_integers(false).use_proto_field_name(true).skip_default_fields(false);
     let mut serializer = serde_json::Serializer::with_formatter(Vec::new(), Shallow(0));
     message.serialize_with_options(&mut serializer, &options).map_err(broken)?;
     let mut value = json::parse(&String::from_utf8_lossy(&serializer.into_inner()), json::Dialect::STANDARD)?;
-    each_decimal(descriptor, &mut value, &|parts| {
+    each_decimal(&message.descriptor(), &mut value, &|parts| {
         let unscaled = parts.get("value").and_then(Json::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
         Ok(unscaled.and_then(|unscaled| decimal::to_json(&unscaled, parts.get("scale")?.as_i64()?)))
     })?;

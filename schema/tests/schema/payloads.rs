@@ -133,3 +133,41 @@ fn a_heading_names_the_one_field_that_is_spelt_alike() {
         assert_eq!(schema.row(&row.parse().unwrap(), None).to_string(), typed);
     }
 }
+
+/// The names and scalars of a value.
+fn words(value: &thalweg_schema::json::Json) -> Vec<String> {
+    match (value.as_object(), value.as_array()) {
+        (Some(members), _) => members.iter().flat_map(|(name, it)| [vec![name.clone()], words(it)].concat()).collect(),
+        (_, Some(items)) => items.iter().flat_map(words).collect(),
+        _ => vec![value.as_str().map_or_else(|| value.to_string(), str::to_owned)],
+    }
+}
+
+#[test]
+fn the_members_and_words_of_a_payload_are_those_of_its_json() {
+    let scalars = proto(
+        r#"import "google/protobuf/struct.proto";
+        message All { float f = 1; double d = 2; bytes b = 3; bool on = 4; optional string unset = 5; E e = 6;
+        map<int32, All> more = 7; repeated string notes = 8; google.protobuf.Value any = 9; enum E { A = 0; } }"#,
+    );
+    let values = [
+        r#"{"f":0.1,"d":1e300,"b":"/w==","more":{"7":{"on":true}},"notes":["a\nb"],"any":[null]}"#,
+        r#"{"d":"NaN","e":9}"#,
+    ];
+    let samples = samples().into_iter().chain([(Avro, r#""bytes""#.to_owned(), r#""/w==""#)]);
+    let mut shortcuts = 0;
+    for (format, text, value) in samples.chain(values.map(|value| (Protobuf, scalars.clone(), value))) {
+        let schema = parse(format, &text).unwrap();
+        let bytes = encode(&schema, value).unwrap();
+        let framed = Framed::of(&bytes, None).unwrap();
+        let (whole, mut heard) = (schema.decode(&framed).unwrap(), std::collections::BTreeSet::new());
+        schema.each_word(&framed, &mut |word| heard.extend([word.to_owned()])).unwrap();
+        assert_eq!(heard, words(&whole).into_iter().collect(), "{value}");
+        for name in words(&whole).into_iter().chain(["unset".to_owned()]) {
+            let Some(member) = schema.decode_member(&framed, &name) else { continue };
+            assert_eq!(Some(member.to_string()), whole.get(&name).map(ToString::to_string), "{name} of {value}");
+            shortcuts += 1;
+        }
+    }
+    assert!(shortcuts >= 18, "{shortcuts}");
+}

@@ -69,7 +69,7 @@ impl Field {
     pub(super) fn of<'a>(&self, record: &'a Seen<'_>) -> Operand<'a> {
         match self {
             Self::Key(path) => within(record.key(), path),
-            Self::Value(path) => within(record.value(), path),
+            Self::Value(path) => within_encoded(record, path).unwrap_or_else(|| within(record.value(), path)),
             Self::Header(name) => match record.headers().filter(|(other, _)| *other == name.as_bytes()).last() {
                 Some((_, value)) => value.map_or(Operand::Null, |value| Operand::Text(value.into())),
                 None => Operand::Missing,
@@ -79,6 +79,18 @@ impl Field {
             Self::Timestamp => Operand::whole(record.timestamp_ms),
         }
     }
+}
+
+fn within_encoded(record: &Seen<'_>, path: &[Step]) -> Option<Operand<'static>> {
+    let (Step::Member(name), rest) = path.split_first()? else { return None };
+    let (schema, framed) = record.encoded_value()?;
+    let member = schema.decode_member(&framed, name)?;
+    Some(match rest.iter().try_fold(&member, |json, step| step.in_tree(json)).map(Operand::of_json) {
+        Some(Operand::Text(text)) => Operand::Text(text.into_owned().into()),
+        Some(Operand::Number(number)) => Operand::Number(number),
+        Some(Operand::Null) => Operand::Null,
+        Some(Operand::Missing) | None => Operand::Missing,
+    })
 }
 
 fn within<'a>(part: &'a Part<'_>, path: &[Step]) -> Operand<'a> {

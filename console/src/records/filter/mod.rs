@@ -41,6 +41,8 @@ pub(super) struct Literal {
     /// Also for a number in quotes, because formats differ in which of the two a 64-bit number is.
     number: Option<Number>,
     is_null: bool,
+    /// It has none of JSON's punctuation, so it lies within one name or scalar.
+    is_word: bool,
 }
 
 fn number(text: &[u8]) -> Option<Number> {
@@ -58,11 +60,19 @@ impl Literal {
             text: Box::new(Finder::new(text).into_owned()),
             number: number(text.as_bytes()),
             is_null: !is_quoted && text == "null",
+            is_word: !text.is_empty() && !text.contains(['"', '\\', ',', ':', '{', '}', '[', ']']),
         }
     }
 
     fn is_in(&self, text: &[u8]) -> bool {
         self.text.find(text).is_some()
+    }
+
+    /// Rules a value out without decoding it.
+    fn may_be_in_value(&self, record: &Seen<'_>) -> bool {
+        let Some((schema, framed)) = self.is_word.then(|| record.encoded_value()).flatten() else { return true };
+        let mut is_found = false;
+        schema.each_word(&framed, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err() || is_found
     }
 
     /// Text is ordered as a number only against a number. `007` therefore equals only `007`.
@@ -83,7 +93,7 @@ impl Filter {
             Self::Anywhere(literal) => {
                 let is_in = |text: Option<&[u8]>| text.is_some_and(|text| literal.is_in(text));
                 is_in(record.key().text().as_deref())
-                    || is_in(record.value().text().as_deref())
+                    || literal.may_be_in_value(record) && is_in(record.value().text().as_deref())
                     || record.headers().any(|(name, value)| is_in(Some(name)) || is_in(value))
             }
             Self::Compare(field, operator, literal) => compare(&field.of(record), *operator, literal),

@@ -25,6 +25,7 @@ const NOTE: &str =
 pub(super) enum Format {
     Json,
     Avro,
+    Protobuf,
 }
 
 impl Format {
@@ -32,17 +33,21 @@ impl Format {
         match self {
             Self::Json => "JSON",
             Self::Avro => "Avro",
+            Self::Protobuf => "Protobuf",
         }
     }
 
-    /// Five fields: about 200 bytes of JSON, or 140 of Avro.
+    /// Five fields: about 200 bytes of JSON, or 140 of Avro or Protobuf.
     fn order(self, number: u64) -> Vec<u8> {
         let (customer, total) = (format!("customer-{}", number % 9973), number % 100_000);
-        let long = |number: u64| {
-            let groups = std::iter::successors(Some(2 * number), |rest| Some(rest >> 7).filter(|rest| *rest > 0));
+        let varint = |number: u64| {
+            let groups = std::iter::successors(Some(number), |rest| Some(rest >> 7).filter(|rest| *rest > 0));
             groups.map(|rest| rest as u8 & 0x7f | u8::from(rest > 0x7f) << 7).collect::<Vec<_>>()
         };
+        let long = |number: u64| varint(2 * number);
         let string = |text: &str| [long(text.len() as u64), text.into()].concat();
+        let whole = |field: u8, number: u64| [vec![field << 3], varint(number)].concat();
+        let text = |field: u8, text: &str| [vec![field << 3 | 2], varint(text.len() as u64), text.into()].concat();
         match self {
             Self::Json => {
                 format!(r#"{{"id":{number},"customer":"{customer}","status":"paid","note":"{NOTE}","total":{total}}}"#)
@@ -51,6 +56,10 @@ impl Format {
             Self::Avro => {
                 [vec![0, 0, 0, 0, 1], long(number), string(&customer), string("paid"), string(NOTE), long(total)]
                     .concat()
+            }
+            Self::Protobuf => {
+                let fields = [whole(1, number), text(2, &customer), text(3, "paid"), text(4, NOTE), whole(5, total)];
+                [vec![0, 0, 0, 0, 2, 0], fields.concat()].concat()
             }
         }
     }
@@ -64,14 +73,27 @@ fn new_topics(partitions: i32, config: Vec<(&'static str, &'static str)>) -> New
     NewTopics { partitions, replication: 1, config, timeout: LIMIT }
 }
 
-/// Writes the schema with id 1 to `_schemas`, as a mirror would.
-fn register(session: &Session<'_>, connection: &mut Connection, subject: &str) -> Result<()> {
+/// Writes the format's schema to `_schemas`, as a mirror would. Avro's comes first.
+fn register(session: &Session<'_>, connection: &mut Connection, subject: &str, format: Format) -> Result<()> {
     let types = [("id", "long"), ("customer", "string"), ("status", "string"), ("note", "string"), ("total", "long")];
-    let fields = types.map(|(name, kind)| json!({ "name": name, "type": kind }));
-    let schema = json!({ "type": "record", "name": "Order", "fields": fields }).to_string();
+    let (id, kind, schema) = match format {
+        Format::Json => return Ok(()),
+        Format::Avro => {
+            new_topics(1, vec![("cleanup.policy", "compact")]).create(connection, &["_schemas"], false)?;
+            let fields = types.map(|(name, kind)| json!({ "name": name, "type": kind }));
+            (1, "AVRO", json!({ "type": "record", "name": "Order", "fields": fields }).to_string())
+        }
+        Format::Protobuf => {
+            let field = |(number, (name, kind)): (u8, (&str, &str))| {
+                format!("{} {name} = {number};", kind.replace("long", "int64"))
+            };
+            let fields: String = (1..).zip(types).map(field).collect();
+            (2, "PROTOBUF", format!(r#"syntax = "proto3"; message Order {{ {fields} }}"#))
+        }
+    };
     let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
-    let value = json!({ "subject": subject, "version": 1, "id": 1, "schema": schema, "deleted": false });
-    new_topics(1, vec![("cleanup.policy", "compact")]).create(connection, &["_schemas"], false)?;
+    let value =
+        json!({ "subject": subject, "version": 1, "id": id, "schemaType": kind, "schema": schema, "deleted": false });
     admin::await_led(
         std::slice::from_ref(&session.deployment.broker.bootstrap),
         "_schemas",
@@ -88,9 +110,7 @@ fn register(session: &Session<'_>, connection: &mut Connection, subject: &str) -
 pub(super) fn write_orders(session: &mut Session<'_>, format: Format) -> Result<(String, u64)> {
     session.create(format.name(), SEARCHED_PARTITIONS, &[])?;
     let (topic, mut connection) = (session.topic(format.name()), connect(session)?);
-    if let Format::Avro = format {
-        register(session, &mut connection, &format!("{topic}-value"))?;
-    }
+    register(session, &mut connection, &format!("{topic}-value"), format)?;
     let (mut bytes, mut numbers) = (0, 0..);
     for partition in (0..SEARCHED_PARTITIONS as i32).cycle() {
         let (mut batch, now) = (BatchBuilder::new(), wall_clock());

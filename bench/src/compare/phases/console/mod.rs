@@ -30,13 +30,16 @@ const FILTERS: [(&str, &str); 3] = [("key", "key%3Dnone"), ("text", "nowhere"), 
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let address = session.deployment.broker.service_address().context("the broker serves no console")?;
-    for format in [data::Format::Json, data::Format::Avro] {
+    for format in [data::Format::Json, data::Format::Avro, data::Format::Protobuf] {
         let (topic, bytes) = data::write_orders(session, format)?;
         session.settle()?;
+        let mut http = Http::open(&address)?;
+        let page = http.ask(&format!("GET /topics/{topic}/records?q=value.total%3E0+and+neighbour&step=1"), "")?;
+        ensure!(String::from_utf8_lossy(page).contains(">1 record<"), "the records of {topic} are not decoded");
         let mut figures = Vec::new();
         for (name, filter) in FILTERS {
             let began = Instant::now();
-            search(&mut Http::open(&address)?, &topic, filter, &AtomicBool::new(false))?;
+            search(&mut http, &topic, filter, &AtomicBool::new(false))?;
             figures.push((format!("{name}_mb_s"), bytes as f64 / 1e6 / began.elapsed().as_secs_f64()));
         }
         session.row(PHASE, &format!("a search of {}", format.name()), figures)?;
