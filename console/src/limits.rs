@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_schema::limits::Room;
 use tokio::sync::Semaphore;
 
 pub(crate) const CONNECTIONS_MAX: usize = 512;
@@ -33,7 +34,8 @@ pub(crate) const FETCH_BYTES: usize = 1 << 20;
 /// One batch, decompressed.
 pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// A larger key or value is not decoded.
-pub(crate) const DECODED_BYTES_MAX: usize = 2 << 20;
+pub(crate) const DECODED_BYTES_MAX: usize = 1 << 20;
+pub(crate) const DECODED_ROOM: Room = Room(32 << 20);
 pub(crate) const COPIED_BYTES_MAX: u64 = 1 << 30;
 pub(crate) const UPLOADED_RECORDS_MAX: usize = 200_000;
 

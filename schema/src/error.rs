@@ -12,6 +12,8 @@ pub enum Error {
     TooDeep(usize),
     #[error("it takes more than {0} steps to check")]
     TooComplex(usize),
+    #[error("it is too large to be decoded")]
+    TooLarge,
 }
 
 impl Error {

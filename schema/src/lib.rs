@@ -20,6 +20,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use crate::limits::Room;
 pub use error::{Error, Result};
 use input::Column;
 use json::Json;
@@ -205,28 +206,35 @@ impl Schema {
 
     /// A payload as plain JSON: exact numbers and decimals, times in RFC 3339, bytes in base64.
     pub fn decode(&self, framed: &Framed<'_>) -> Result<Json> {
+        self.decode_within(framed, Room::UNLIMITED)
+    }
+
+    /// For a process that must outlive any payload.
+    pub fn decode_within(&self, framed: &Framed<'_>, mut room: Room) -> Result<Json> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::decode(avro, framed.payload()),
-            Parsed::Protobuf(protobuf) => framed.message().and_then(|(path, bytes)| protobuf.decode(path, bytes)),
-            Parsed::Json(_) => json_payload(framed),
+            Parsed::Avro(avro) => avro::decode(avro, framed.payload(), room),
+            Parsed::Protobuf(protobuf) => protobuf.decode(framed.message()?, room),
+            Parsed::Json(_) => {
+                room.take(framed.payload().len() * Room::TEXT_FACTOR).and_then(|()| json_payload(framed))
+            }
         }
     }
 
-    /// One member of what [`Self::decode`] returns, several times faster. After `None`, only `decode` can tell.
-    pub fn decode_member(&self, framed: &Framed<'_>, name: &str) -> Option<Json> {
+    /// One member of the decoded payload, several times faster. After `None`, only decoding can tell.
+    pub fn decode_member(&self, framed: &Framed<'_>, name: &str, room: Room) -> Option<Json> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::decode_field(avro, framed.payload(), name),
-            Parsed::Protobuf(protobuf) => protobuf.decode_field(framed.message().ok()?, name),
+            Parsed::Avro(avro) => avro::decode_field(avro, framed.payload(), name, room),
+            Parsed::Protobuf(protobuf) => protobuf.decode_field(framed.message().ok()?, name, room),
             Parsed::Json(_) => None,
         }
     }
 
-    /// Calls the listener with each name and each scalar of what [`Self::decode`] returns, several times faster.
-    pub fn each_word(&self, framed: &Framed<'_>, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    /// Calls the listener with each name and each scalar of the decoded payload, several times faster.
+    pub fn each_word(&self, framed: &Framed<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), listener),
-            Parsed::Protobuf(protobuf) => protobuf.each_word(framed.message()?, listener),
-            Parsed::Json(_) => json_payload(framed).map(|json| json.tell(listener)),
+            Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), room, listener),
+            Parsed::Protobuf(protobuf) => protobuf.each_word(framed.message()?, room, listener),
+            Parsed::Json(_) => self.decode_within(framed, room).map(|json| json.tell(listener)),
         }
     }
 

@@ -58,3 +58,20 @@ impl Walk {
         self.depth -= 1;
     }
 }
+
+/// The memory that a decoded payload may take, by estimate. Names and defaults can make it a million times larger.
+#[derive(Clone, Copy, Debug)]
+pub struct Room(pub usize);
+
+impl Room {
+    pub const UNLIMITED: Self = Self(usize::MAX);
+    /// For one value in a tree of JSON, for each byte of JSON's text, and for each byte of a Protobuf message.
+    pub(crate) const VALUE_BYTES: usize = 128;
+    pub(crate) const TEXT_FACTOR: usize = 32;
+    pub(crate) const MESSAGE_FACTOR: usize = 128;
+
+    pub(crate) fn take(&mut self, bytes: usize) -> Result<()> {
+        self.0 = self.0.checked_sub(bytes).ok_or(Error::TooLarge)?;
+        Ok(())
+    }
+}

@@ -39,7 +39,8 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
         Fate::Committed => printable_json(&envelope(&name, record, is_exact).to_string()) + "\n",
         Fate::Aborted | Fate::Undecided => String::new(),
     };
-    let sweep = Sweep::new(source, query.start, Arc::new(line)).await?;
+    let mut sweep = Sweep::new(source, query.start, Arc::new(line)).await?;
+    sweep.weigh = String::len;
     let chunks = futures::stream::try_unfold((sweep, place), async |(mut sweep, place)| {
         let lines = sweep.next().await.map_err(|problem| io::Error::other(problem.message))?;
         Ok(lines.map(|lines| (Bytes::from(lines.concat()), (sweep, place))))

@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use thalweg_protocol::records::{BatchHeader, RecordRef};
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{Framed, KEY_HEADER, SchemaKey, VALUE_HEADER};
-use thalweg_schema::{Format, Schema};
+use thalweg_schema::{Error, Format, Schema};
 use thalweg_service::schemas::Refusal;
 use thalweg_service::{Broker, Caller};
 
-use crate::limits::DECODED_BYTES_MAX;
+use crate::limits::{DECODED_BYTES_MAX, DECODED_ROOM};
 
 const MASK: &str = "••••";
 /// Binary keys can look like any number of ids, and each unknown one is a request.
@@ -132,15 +132,15 @@ impl Lens {
         size_bytes: usize,
     ) -> Result<Part<'static>, Option<String>> {
         let schema = self.schema(side, framed.key)?;
-        if size_bytes > DECODED_BYTES_MAX {
-            return Err(Some(format!(
-                "It is too large to be decoded here: see `thalweg consume {} --decode`.",
-                self.topic
-            )));
-        }
-        let json = schema
-            .decode(framed)
-            .map_err(|error| format!("It does not fit the schema with {}: {error}", framed.key))?;
+        let fits = size_bytes <= DECODED_BYTES_MAX;
+        let json = match if fits { schema.decode_within(framed, DECODED_ROOM) } else { Err(Error::TooLarge) } {
+            Ok(json) => json,
+            Err(Error::TooLarge) => {
+                let command = format!("thalweg consume {} --decode", self.topic);
+                return Err(Some(format!("It is too large to be decoded here: see `{command}`.")));
+            }
+            Err(error) => return Err(Some(format!("It cannot be decoded by the schema with {}: {error}", framed.key))),
+        };
         Ok(Part::Decoded { json, schema: Some((schema.format(), framed.key)) })
     }
 
@@ -231,6 +231,11 @@ impl<'a> Seen<'a> {
     ) -> Self {
         let timestamp_ms = record.timestamp(batch).0;
         Self { lens, record, partition, timestamp_ms, fate, key: OnceCell::new(), value: OnceCell::new() }
+    }
+
+    /// Without what it has decoded.
+    pub(super) fn slim(self) -> Self {
+        Self { key: OnceCell::new(), value: OnceCell::new(), ..self }
     }
 
     pub(super) const fn offset(&self) -> i64 {

@@ -1,5 +1,6 @@
 //! One record, whole.
 
+use std::io::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use super::query::{Appearance, Query};
 use super::source::{Make, Source};
 use super::sweep::Sweep;
 use crate::http::Reply;
+use crate::limits::CODE_BYTES_MAX;
 use crate::pages::topics;
 use crate::params::{Params, address};
 use crate::problem::{Problem, Result};
@@ -55,11 +57,20 @@ async fn read<T: Send + 'static>(visit: &Visit, make: impl FnOnce(Appearance) ->
     ))
 }
 
+/// It ends early, because the indentation of deep values can take hundreds of times their size.
+fn indented(json: &thalweg_schema::json::Json) -> String {
+    let mut text = vec![0; 2 * CODE_BYTES_MAX];
+    let mut rest = text.as_mut_slice();
+    write!(rest, "{json:#}").ok();
+    let length = 2 * CODE_BYTES_MAX - rest.len();
+    String::from_utf8_lossy(text.get(..length).unwrap_or_default()).into_owned()
+}
+
 /// The box, and the reason that it is not decoded.
 fn code(title: &str, part: &Part<'_>, appearance: Appearance) -> (Code, Option<String>) {
     let plain = |text: &str, remark: &str| Code::new(title, text, Syntax::Plain).remark(remark);
     let json = |json: &thalweg_schema::json::Json, remark: String| {
-        Code::new(title, &format!("{json:#}"), Syntax::Json).remark(remark)
+        Code::new(title, &indented(json), Syntax::Json).remark(remark)
     };
     match part {
         Part::Null => (plain("", "null"), None),

@@ -31,6 +31,8 @@ const FETCH_VERSION: i16 = 12;
 const ELECTION_WAIT: Duration = Duration::from_millis(500);
 /// A round ends after the batch that exceeds this, decompressed.
 const SIFTED_BYTES_MAX: usize = 4 << 20;
+/// It also ends after the match that exceeds this: decoded records can be far larger than stored ones.
+const MADE_BYTES_MAX: usize = 8 << 20;
 
 pub(super) struct Source {
     console: Rc<Console>,
@@ -155,7 +157,7 @@ impl Source {
 
     /// `make` turns each match into what the caller keeps.
     pub(super) fn making<T>(&self, make: Make<T>) -> Making<'_, T> {
-        Making { source: self, make }
+        Making { source: self, make, weigh: |_| 0 }
     }
 
     fn request(&self, wants: &[(&Want, &Extent)]) -> FetchRequest {
@@ -179,6 +181,14 @@ impl Source {
 pub(super) struct Making<'a, T> {
     source: &'a Source,
     make: Make<T>,
+    weigh: fn(&T) -> usize,
+}
+
+impl<T> Making<'_, T> {
+    /// For items whose size has no limit of its own.
+    pub(super) fn weighing(self, weigh: fn(&T) -> usize) -> Self {
+        Self { weigh, ..self }
+    }
 }
 
 impl<T: Send + 'static> Fetch<T> for Making<'_, T> {
@@ -197,7 +207,7 @@ impl<T: Send + 'static> Making<'_, T> {
         let place = Arc::clone(&console.budgets.fetches).acquire_many_owned(*places).await;
         let fetched = connection.fetch(&self.source.request(&wants), FETCH_VERSION).await?;
         let ranges: Vec<_> = wants.iter().map(|(want, it)| (it.partition, want.offsets.clone(), it.stable)).collect();
-        let (sieve, make) = (Arc::clone(sieve), Arc::clone(&self.make));
+        let (sieve, make, weigh) = (Arc::clone(sieve), Arc::clone(&self.make), self.weigh);
         let sift = move || {
             let (view, mut room, _place) = (fetched.view()?, SIFTED_BYTES_MAX, place);
             check("cannot fetch", view.error_code)?;
@@ -205,7 +215,9 @@ impl<T: Send + 'static> Making<'_, T> {
             let reads = ranges.into_iter().map(|(index, offsets, stable)| {
                 match partitions.iter().find(|it| it.index.0 == index) {
                     Some(partition) => {
-                        Sifting { sieve: &sieve, make: &*make, keep, stable, room: &mut room }.sift(partition, offsets)
+                        let (make, room) = (&*make, &mut room);
+                        Sifting { sieve: &sieve, make, weigh, made_bytes: 0, keep, stable, room }
+                            .sift(partition, offsets)
                     }
                     None => Ok(Read::at(offsets.start)),
                 }
@@ -225,6 +237,8 @@ impl<T> Read<T> {
 struct Sifting<'a, T> {
     sieve: &'a Sieve,
     make: &'a dyn Fn(&Seen<'_>) -> T,
+    weigh: fn(&T) -> usize,
+    made_bytes: usize,
     keep: Keep,
     stable: i64,
     /// The decompressed bytes that are left for this round.
@@ -232,7 +246,7 @@ struct Sifting<'a, T> {
 }
 
 impl<T> Sifting<'_, T> {
-    fn sift(self, partition: &FetchedPartition<'_>, offsets: Range<i64>) -> Result<Read<T>, String> {
+    fn sift(mut self, partition: &FetchedPartition<'_>, offsets: Range<i64>) -> Result<Read<T>, String> {
         // Retention has overtaken the search.
         if partition.log_start_offset.0 > offsets.start {
             return Ok(Read::at(partition.log_start_offset.0.min(offsets.end)));
@@ -275,7 +289,7 @@ impl<T> Sifting<'_, T> {
     }
 
     /// Returns the offset to stop at, if there are enough matches.
-    fn consider<'r>(&self, seen: Seen<'r>, matches: &mut VecDeque<Seen<'r>>, read: &mut Read<T>) -> Option<i64> {
+    fn consider<'r>(&mut self, seen: Seen<'r>, matches: &mut VecDeque<Seen<'r>>, read: &mut Read<T>) -> Option<i64> {
         let (time, after) = (seen.timestamp_ms, seen.offset() + 1);
         read.times_ms = Some((read.times_ms.map_or(time, |(first, _)| first), time));
         if self.sieve.filter.as_ref().is_some_and(|filter| !filter.matches(&seen)) {
@@ -284,11 +298,12 @@ impl<T> Sifting<'_, T> {
         match self.keep {
             Keep::First(most) => {
                 self.keep([seen], read);
-                (read.matches.len() >= most).then_some(after)
+                self.made_bytes += read.matches.back().map_or(0, |made| (self.weigh)(&made.item));
+                (read.matches.len() >= most || self.made_bytes >= MADE_BYTES_MAX).then_some(after)
             }
             // They are made after the batch, because most are dropped again.
             Keep::Last(most) => {
-                matches.push_back(seen);
+                matches.push_back(seen.slim());
                 read.is_cut |= matches.len() > most && matches.pop_front().is_some();
                 None
             }

@@ -16,6 +16,8 @@ pub(super) struct Sweep<T> {
     /// For each extent.
     pub(super) unread: Vec<Range<i64>>,
     make: Make<T>,
+    /// The size of an item, if it can be far larger than its record.
+    pub(super) weigh: fn(&T) -> usize,
     /// Of the batches that were read, as they are stored.
     pub(super) bytes: u64,
 }
@@ -36,7 +38,7 @@ impl<T: Send + 'static> Sweep<T> {
         {
             return Err(unreadable(partition, reason));
         }
-        Ok(Self { source, unread, make, bytes: 0 })
+        Ok(Self { source, unread, make, weigh: |_| 0, bytes: 0 })
     }
 
     /// The matches of one fetch, which may be none. `None` at the end.
@@ -46,7 +48,8 @@ impl<T: Send + 'static> Sweep<T> {
         };
         let (wants, mut reason) = ([Want { lane, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
         for _ in 0..ATTEMPTS_MAX {
-            match self.source.making(Make::clone(&self.make)).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
+            let making = self.source.making(Make::clone(&self.make)).weighing(self.weigh);
+            match making.round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
                 Some(Ok(read)) if read.next > unread.start => {
                     (unread.start, self.bytes) = (read.next, self.bytes + read.bytes as u64);
                     return Ok(Some(read.matches.into_iter().map(|found| found.item).collect()));

@@ -95,8 +95,7 @@ impl Code {
     }
 
     fn of(title: &str, tokens: Vec<(&'static str, String)>, shown: usize, whole: usize) -> Self {
-        let cut = (shown < whole)
-            .then(|| format!("The first {} of {}.", format::bytes(shown as u64), format::bytes(whole as u64)));
+        let cut = (shown < whole).then(|| format!("Only the first {} are shown.", format::bytes(shown as u64)));
         Self { title: title.to_owned(), remark: String::new(), links: Vec::new(), tokens, cut }
     }
 }

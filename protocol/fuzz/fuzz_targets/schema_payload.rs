@@ -5,6 +5,7 @@ mod schema_input;
 
 use libfuzzer_sys::fuzz_target;
 use thalweg_schema::json::Json;
+use thalweg_schema::limits::Room;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Error, Rigor, Schema};
 
@@ -21,7 +22,12 @@ fuzz_target!(|data: &[u8]| {
 
     let Some(framed) = Framed::of(payload, (!header.is_empty()).then_some(header)) else { return };
     let _ = (schema.record_name(Some(&framed)), schema.check(&framed));
+    let _ = schema.each_word(&framed, Room(1 << 20), &mut |_| ());
     if let Ok(decoded) = schema.decode(&framed) {
+        for (name, member) in decoded.as_object().into_iter().flatten().take(8) {
+            let alone = schema.decode_member(&framed, name, Room::UNLIMITED);
+            assert!(alone.as_ref().is_none_or(|alone| alone == member), "{name} is {member}, but alone {alone:?}");
+        }
         let again = decoded.to_string().parse::<Json>();
         assert!(matches!(again, Ok(_) | Err(Error::TooDeep(_))), "{decoded} is no JSON: {again:?}");
         write(&schema, &decoded);

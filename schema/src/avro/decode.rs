@@ -5,22 +5,22 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use super::{Avro, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
 use crate::json::{Json, Members};
-use crate::limits::Walk;
+use crate::limits::{Room, Walk};
 use crate::{Error, Result, decimal};
 
-pub(crate) fn decode(avro: &Avro, bytes: &[u8]) -> Result<Json> {
-    Decoder::new(avro, bytes, None).whole::<true>()
+pub(crate) fn decode(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
+    Decoder::new(avro, bytes, room, None).whole::<true>()
 }
 
 /// Allocates nothing for a valid payload.
 pub(crate) fn check(avro: &Avro, bytes: &[u8]) -> Result<()> {
-    Decoder::new(avro, bytes, None).whole::<false>().map(drop)
+    Decoder::new(avro, bytes, Room::UNLIMITED, None).whole::<false>().map(drop)
 }
 
 /// `None` if the root is no record with that field.
-pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str) -> Option<Json> {
+pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str, room: Room) -> Option<Json> {
     let Kind::Record { fields, .. } = &avro[avro.root].kind else { return None };
-    let (mut decoder, mut found) = (Decoder::new(avro, bytes, None), None);
+    let (mut decoder, mut found) = (Decoder::new(avro, bytes, room, None), None);
     decoder.walk.enter().ok()?;
     for (other, field) in fields {
         if other == name {
@@ -32,8 +32,8 @@ pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str) -> Option<Json
     found.filter(|_| decoder.bytes.is_empty())
 }
 
-pub(crate) fn each_word(avro: &Avro, bytes: &[u8], listener: &mut dyn FnMut(&str)) -> Result<()> {
-    Decoder::new(avro, bytes, Some(listener)).whole::<false>().map(drop)
+pub(crate) fn each_word(avro: &Avro, bytes: &[u8], room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    Decoder::new(avro, bytes, room, Some(listener)).whole::<false>().map(drop)
 }
 
 /// Its methods make empty values without `KEEP`.
@@ -41,6 +41,7 @@ struct Decoder<'a> {
     avro: &'a Avro,
     bytes: &'a [u8],
     walk: Walk,
+    room: Room,
     /// Hears each name and each scalar.
     listener: Option<&'a mut dyn FnMut(&str)>,
 }
@@ -54,8 +55,8 @@ fn cut_short() -> Error {
 }
 
 impl<'a> Decoder<'a> {
-    fn new(avro: &'a Avro, bytes: &'a [u8], listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
-        Self { avro, bytes, walk: Walk::of_payload(bytes.len()), listener }
+    fn new(avro: &'a Avro, bytes: &'a [u8], room: Room, listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
+        Self { avro, bytes, walk: Walk::of_payload(bytes.len()), room, listener }
     }
 
     fn whole<const KEEP: bool>(mut self) -> Result<Json> {
@@ -125,6 +126,10 @@ impl<'a> Decoder<'a> {
     fn value<const KEEP: bool>(&mut self, id: TypeId) -> Result<Json> {
         self.walk.enter()?;
         let one = &self.avro[id];
+        let is_counted = KEEP || self.listener.is_some();
+        if is_counted {
+            self.room.take(Room::VALUE_BYTES)?;
+        }
         let value = match &one.kind {
             Kind::Union(branches) => {
                 let index = self.count()?;
@@ -133,7 +138,10 @@ impl<'a> Decoder<'a> {
             Kind::Record { fields, .. } => {
                 let mut members = KEEP.then(|| Members::with_capacity(fields.len()));
                 for (name, field) in fields {
-                    self.tell(name);
+                    if is_counted {
+                        self.room.take(name.len())?;
+                        self.tell(name);
+                    }
                     let value = self.value::<KEEP>(field.kind).map_err(|error| error.within(name))?;
                     if let Some(members) = &mut members {
                         members.insert(name.clone(), value);
@@ -188,11 +196,16 @@ impl<'a> Decoder<'a> {
             Kind::Float => self.array().map(|bytes| keep::<KEEP>(|| Json::from_float(f32::from_le_bytes(bytes)))),
             Kind::Double => self.array().map(|bytes| keep::<KEEP>(|| Json::from_double(f64::from_le_bytes(bytes)))),
             Kind::String => self.string().map(|text| keep::<KEEP>(|| text.into())),
-            Kind::Bytes => self.sized().map(|bytes| keep::<KEEP>(|| binary(one, bytes))),
-            Kind::Fixed(size) => self.take(*size).map(|bytes| keep::<KEEP>(|| binary(one, bytes))),
+            Kind::Bytes | Kind::Fixed(_) => {
+                let bytes = if let Kind::Fixed(size) = one.kind { self.take(size)? } else { self.sized()? };
+                let value = keep::<KEEP>(|| binary(one, bytes));
+                // A decimal's scale adds zeros.
+                self.room.take(value.as_number().map_or(0, |number| number.as_str().len())).map(|()| value)
+            }
             Kind::Enum { symbols, .. } => {
                 let index = self.count()?;
                 let symbol = symbols.get_index(index).ok_or_else(|| misfit!("the enum has no symbol {index}"))?;
+                self.room.take(if KEEP { symbol.len() } else { 0 })?;
                 Ok(keep::<KEEP>(|| symbol.as_str().into()))
             }
             _ => Ok(Json::Null),

@@ -30,8 +30,11 @@ use syntax::File;
 
 use crate::error::{invalid, misfit};
 use crate::json::Json;
+use crate::limits::Room;
 use crate::wire::MessagePath;
 use crate::{Column, Error, Import, Result, Rigor};
+
+type Payload<'a> = (MessagePath<'a>, &'a [u8]);
 
 /// The file's name in a descriptor.
 const OWN_PATH: &str = "default";
@@ -161,20 +164,21 @@ impl Protobuf {
         payload::check(&self.descriptor(path.indexes())?, bytes)
     }
 
-    pub(crate) fn decode(&self, path: MessagePath<'_>, bytes: &[u8]) -> Result<Json> {
-        payload::decode(&self.descriptor(path.indexes())?, bytes)
+    pub(crate) fn decode(&self, payload: Payload<'_>, room: Room) -> Result<Json> {
+        payload::to_json(&self.read(payload, room)?, room)
     }
 
-    pub(crate) fn decode_field(&self, (path, bytes): (MessagePath<'_>, &[u8]), name: &str) -> Option<Json> {
-        parts::field(&self.descriptor(path.indexes()).ok()?, bytes, name)
+    pub(crate) fn decode_field(&self, payload: Payload<'_>, name: &str, room: Room) -> Option<Json> {
+        parts::field(&self.read(payload, room).ok()?, name, room)
     }
 
-    pub(crate) fn each_word(
-        &self,
-        (path, bytes): (MessagePath<'_>, &[u8]),
-        listener: &mut dyn FnMut(&str),
-    ) -> Result<()> {
-        parts::each_word(&self.descriptor(path.indexes())?, bytes, listener)
+    pub(crate) fn each_word(&self, payload: Payload<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
+        parts::each_word(&self.read(payload, room)?, room, listener)
+    }
+
+    fn read(&self, (path, bytes): Payload<'_>, mut room: Room) -> Result<prost_reflect::DynamicMessage> {
+        room.take(bytes.len() * Room::MESSAGE_FACTOR)?;
+        payload::message(self.descriptor(path.indexes())?, bytes)
     }
 
     pub(crate) fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {

@@ -6,6 +6,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectM
 use super::payload;
 use crate::Result;
 use crate::json::{Json, Number};
+use crate::limits::Room;
 
 /// Well-known types and decimals are no objects of their fields, and extensions add members.
 fn is_plain(descriptor: &MessageDescriptor) -> bool {
@@ -19,7 +20,7 @@ fn is_printed(message: &DynamicMessage, field: &FieldDescriptor) -> bool {
 }
 
 /// `None` for lists, maps, and the rare values whose spelling only the whole printer knows.
-fn single(field: &FieldDescriptor, value: &Value) -> Option<Json> {
+fn single(field: &FieldDescriptor, value: &Value, room: Room) -> Option<Json> {
     let number = |text: String| Some(Json::Number(Number::of(text)));
     match value {
         Value::Bool(flag) => Some((*flag).into()),
@@ -36,46 +37,56 @@ fn single(field: &FieldDescriptor, value: &Value) -> Option<Json> {
             let values = kind.as_enum().filter(|values| values.package_name() != "google.protobuf")?;
             values.get_value(*index).map(|value| value.name().into())
         }
-        Value::Message(inner) => payload::to_json(inner).ok(),
+        Value::Message(inner) => payload::to_json(inner, room).ok(),
         _ => None,
     }
 }
 
-pub(super) fn field(descriptor: &MessageDescriptor, bytes: &[u8], name: &str) -> Option<Json> {
-    let field = descriptor.get_field_by_name(name).filter(|_| is_plain(descriptor))?;
-    let message = payload::message(descriptor, bytes).ok().filter(|message| is_printed(message, &field))?;
-    single(&field, &message.get_field(&field))
+pub(super) fn field(message: &DynamicMessage, name: &str, room: Room) -> Option<Json> {
+    let descriptor = message.descriptor();
+    let field = descriptor.get_field_by_name(name).filter(|it| is_plain(&descriptor) && is_printed(message, it))?;
+    single(&field, &message.get_field(&field), room)
 }
 
-pub(super) fn each_word(descriptor: &MessageDescriptor, bytes: &[u8], listener: &mut dyn FnMut(&str)) -> Result<()> {
-    let message = payload::message(descriptor, bytes)?;
-    if !is_plain(descriptor) || tell_fields(&message, listener).is_none() {
-        payload::to_json(&message)?.tell(listener);
+pub(super) fn each_word(message: &DynamicMessage, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    if !is_plain(&message.descriptor()) || (Teller { listener, room }).fields(message).is_none() {
+        payload::to_json(message, room)?.tell(listener);
     }
     Ok(())
 }
 
 /// The decoder has limited the depth.
-fn tell_fields(message: &DynamicMessage, listener: &mut dyn FnMut(&str)) -> Option<()> {
-    message.descriptor().fields().filter(|field| is_printed(message, field)).try_for_each(|field| {
-        listener(field.name());
-        tell(&field, &message.get_field(&field), listener)
-    })
+struct Teller<'a> {
+    listener: &'a mut dyn FnMut(&str),
+    room: Room,
 }
 
-fn tell(field: &FieldDescriptor, value: &Value, listener: &mut dyn FnMut(&str)) -> Option<()> {
-    match value {
-        Value::String(text) => listener(text),
-        Value::List(items) => items.iter().try_for_each(|item| tell(field, item, listener))?,
-        Value::Map(entries) => {
-            let of_values = field.kind().as_message()?.map_entry_value_field();
-            for (key, entry) in entries {
-                tell(field, &key.clone().into(), listener)?;
-                tell(&of_values, entry, listener)?;
+impl Teller<'_> {
+    fn fields(&mut self, message: &DynamicMessage) -> Option<()> {
+        for field in message.descriptor().fields() {
+            self.room.take(Room::VALUE_BYTES).ok()?;
+            if is_printed(message, &field) {
+                (self.listener)(field.name());
+                self.value(&field, &message.get_field(&field))?;
             }
         }
-        Value::Message(inner) if is_plain(&inner.descriptor()) => tell_fields(inner, listener)?,
-        other => single(field, other)?.tell(listener),
+        Some(())
     }
-    Some(())
+
+    fn value(&mut self, field: &FieldDescriptor, value: &Value) -> Option<()> {
+        match value {
+            Value::String(text) => (self.listener)(text),
+            Value::List(items) => items.iter().try_for_each(|item| self.value(field, item))?,
+            Value::Map(entries) => {
+                let of_values = field.kind().as_message()?.map_entry_value_field();
+                for (key, entry) in entries {
+                    self.value(field, &key.clone().into())?;
+                    self.value(&of_values, entry)?;
+                }
+            }
+            Value::Message(inner) if is_plain(&inner.descriptor()) => self.fields(inner)?,
+            other => single(field, other, self.room)?.tell(self.listener),
+        }
+        Some(())
+    }
 }

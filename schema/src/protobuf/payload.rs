@@ -12,7 +12,7 @@ use serde_json::ser::{CompactFormatter, Formatter};
 
 use crate::error::misfit;
 use crate::json::{self, Json};
-use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Walk};
+use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Room, Walk};
 use crate::{Error, Result, decimal};
 
 pub(super) const DECIMAL: &str = "confluent.type.Decimal";
@@ -21,20 +21,30 @@ fn broken(error: impl std::fmt::Display) -> Error {
     misfit!("{:.300}", error.to_string())
 }
 
-pub(super) fn decode(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<Json> {
-    to_json(&message(descriptor, bytes)?)
+pub(super) fn message(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage> {
+    DynamicMessage::decode(descriptor, bytes).map_err(broken)
 }
 
-pub(super) fn message(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage> {
-    DynamicMessage::decode(descriptor.clone(), bytes).map_err(broken)
+/// Text that ends where its tree would not fit.
+struct Printed(Vec<u8>, Room);
+
+impl io::Write for Printed {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.1.take(bytes.len() * Room::TEXT_FACTOR).map_err(io::Error::other)?;
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
-pub(super) fn to_json(message: &DynamicMessage) -> Result<Json> {
+pub(super) fn to_json(message: &DynamicMessage, room: Room) -> Result<Json> {
     let options =
         SerializeOptions::new().stringify_64_bit_integers(false).use_proto_field_name(true).skip_default_fields(false);
-    let mut serializer = serde_json::Serializer::with_formatter(Vec::new(), Shallow(0));
+    let mut serializer = serde_json::Serializer::with_formatter(Printed(Vec::new(), room), Shallow(0));
     message.serialize_with_options(&mut serializer, &options).map_err(broken)?;
-    let mut value = json::parse(&String::from_utf8_lossy(&serializer.into_inner()), json::Dialect::STANDARD)?;
+    let mut value = json::parse(&String::from_utf8_lossy(&serializer.into_inner().0), json::Dialect::STANDARD)?;
     each_decimal(&message.descriptor(), &mut value, &|parts| {
         let unscaled = parts.get("value").and_then(Json::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
         Ok(unscaled.and_then(|unscaled| decimal::to_json(&unscaled, parts.get("scale")?.as_i64()?)))

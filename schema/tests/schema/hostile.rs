@@ -4,6 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use thalweg_schema::Format::{Avro, Json, Protobuf};
+use thalweg_schema::limits::Room;
 use thalweg_schema::wire::Framed;
 use thalweg_schema::{Error, Format, Policy, Roles, Schema};
 
@@ -12,6 +13,7 @@ use crate::{parse, proto, record};
 
 const DEPTH: usize = 20_000;
 const MUTATIONS: usize = 5_000;
+const ROOM: Room = Room(1 << 20);
 
 fn compare(schema: &Schema) -> Result<usize, Error> {
     schema.cannot_read(schema, Policy::Strict, Roles::BACKWARD).map(|reasons| reasons.len())
@@ -72,6 +74,24 @@ fn a_short_payload_cannot_claim_endless_items() {
     assert!(matches!(schema.decode(&framed), Err(Error::TooComplex(_))));
 }
 
+#[test]
+fn a_payload_that_grows_beyond_its_room_is_not_decoded() {
+    let name = "n".repeat(400);
+    let items = format!(r#"{{"type":"record","name":"I","fields":[{{"name":"{name}","type":"int"}}]}}"#);
+    let avro = record(&format!(r#"{{"name":"all","type":{{"type":"array","items":{items}}}}}"#));
+    let protobuf = proto(&format!("message M {{ repeated M all = 1; int32 {name} = 2; }}"));
+    for (format, text, item) in [(Avro, avro, format!(r#"{{"{name}":0}}"#)), (Protobuf, protobuf, "{}".to_owned())] {
+        let schema = parse(format, &text).unwrap();
+        for (count, fits) in [(10, true), (4000, false)] {
+            let bytes = encode(&schema, &format!(r#"{{"all":[{}]}}"#, vec![item.as_str(); count].join(","))).unwrap();
+            let framed = Framed::of(&bytes, None).unwrap();
+            assert!(bytes.len() < 8192 && schema.decode(&framed).is_ok());
+            assert_eq!(schema.decode_within(&framed, ROOM).is_ok(), fits, "{format}");
+            assert!(fits || schema.decode_member(&framed, "all", ROOM).is_none(), "{format}");
+        }
+    }
+}
+
 /// Replaces a few short stretches, each with a random byte or with another stretch.
 fn mutated(original: &[u8], random: &mut StdRng) -> Vec<u8> {
     let mut bytes = original.to_vec();
@@ -108,7 +128,8 @@ fn damaged_schemas_and_payloads_cause_no_panic() {
             let damaged = mutated(text.as_bytes(), &mut random);
             valid += usize::from(exercise(format, &String::from_utf8_lossy(&damaged), &schema, &payload));
             if let Some(framed) = Framed::of(&mutated(&bytes, &mut random), None) {
-                let _ = (schema.check(&framed), schema.decode(&framed));
+                let _ = (schema.check(&framed), schema.decode(&framed), schema.decode_member(&framed, "sum", ROOM));
+                let _ = schema.each_word(&framed, ROOM, &mut |_| ());
             }
             let _ = encode(&schema, &String::from_utf8_lossy(&mutated(value.as_bytes(), &mut random)));
         }

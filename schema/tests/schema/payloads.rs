@@ -1,6 +1,7 @@
 //! Payloads to and from JSON.
 
 use thalweg_schema::Format::{Avro, Json, Protobuf};
+use thalweg_schema::limits::Room;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Format, Result, Schema};
 
@@ -161,10 +162,10 @@ fn the_members_and_words_of_a_payload_are_those_of_its_json() {
         let bytes = encode(&schema, value).unwrap();
         let framed = Framed::of(&bytes, None).unwrap();
         let (whole, mut heard) = (schema.decode(&framed).unwrap(), std::collections::BTreeSet::new());
-        schema.each_word(&framed, &mut |word| heard.extend([word.to_owned()])).unwrap();
+        schema.each_word(&framed, Room::UNLIMITED, &mut |word| heard.extend([word.to_owned()])).unwrap();
         assert_eq!(heard, words(&whole).into_iter().collect(), "{value}");
         for name in words(&whole).into_iter().chain(["unset".to_owned()]) {
-            let Some(member) = schema.decode_member(&framed, &name) else { continue };
+            let Some(member) = schema.decode_member(&framed, &name, Room::UNLIMITED) else { continue };
             assert_eq!(Some(member.to_string()), whole.get(&name).map(ToString::to_string), "{name} of {value}");
             shortcuts += 1;
         }

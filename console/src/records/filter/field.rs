@@ -8,6 +8,7 @@ use serde::de::{Deserializer as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use thalweg_schema::json::{Json, Number};
 
+use crate::limits::DECODED_ROOM;
 use crate::records::lens::{Part, Seen};
 
 pub(in crate::records) enum Field {
@@ -84,7 +85,7 @@ impl Field {
 fn within_encoded(record: &Seen<'_>, path: &[Step]) -> Option<Operand<'static>> {
     let (Step::Member(name), rest) = path.split_first()? else { return None };
     let (schema, framed) = record.encoded_value()?;
-    let member = schema.decode_member(&framed, name)?;
+    let member = schema.decode_member(&framed, name, DECODED_ROOM)?;
     Some(match rest.iter().try_fold(&member, |json, step| step.in_tree(json)).map(Operand::of_json) {
         Some(Operand::Text(text)) => Operand::Text(text.into_owned().into()),
         Some(Operand::Number(number)) => Operand::Number(number),

@@ -13,6 +13,7 @@ use thalweg_schema::json::{Json, Number};
 
 use self::field::{Field, Operand};
 use super::lens::Seen;
+use crate::limits::DECODED_ROOM;
 
 pub(super) enum Filter {
     /// In the key, the value or a header.
@@ -72,7 +73,8 @@ impl Literal {
     fn may_be_in_value(&self, record: &Seen<'_>) -> bool {
         let Some((schema, framed)) = self.is_word.then(|| record.encoded_value()).flatten() else { return true };
         let mut is_found = false;
-        schema.each_word(&framed, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err() || is_found
+        schema.each_word(&framed, DECODED_ROOM, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err()
+            || is_found
     }
 
     /// Text is ordered as a number only against a number. `007` therefore equals only `007`.
