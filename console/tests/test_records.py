@@ -101,6 +101,8 @@ def test_a_record_with_a_schema_is_exact(page, kind, text, label):
     apply(page, "The record is in partition 0, at offset 1.")
     assert thalweg(f"consume {kind} -e --decode").splitlines()[1] == ORDER
     says(page, "2 records", label + ORDER, label + ORDER.replace("993", "992"))
+    search(page, "740992")
+    says(page, "1 recordSearched all", "9007199254740992")
     search(page, "value.id = 9007199254740993 and value.price > 12345678901234567890.09")
     says(page, "1 recordSearched all")
     follow(page, "1")

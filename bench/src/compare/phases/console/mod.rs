@@ -34,7 +34,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         let (topic, bytes) = data::write_orders(session, format)?;
         session.settle()?;
         let mut http = Http::open(&address)?;
-        let page = http.ask(&format!("GET /topics/{topic}/records?q=value.total%3E0+and+neighbour&step=1"), "")?;
+        let page = http.ask(&format!("GET /topics/{topic}/records?q=value.total%3E0+and+%22ring%22&step=1"), "")?;
         ensure!(String::from_utf8_lossy(page).contains(">1 record<"), "the records of {topic} are not decoded");
         let mut figures = Vec::new();
         for (name, filter) in FILTERS {
