@@ -93,7 +93,7 @@ fn delete_of_share_group(cluster: &mut Cluster, group: &str, topics: &[Partition
     let response = cluster.call_coordinator(Key::Group(group), &request, |response| response.error_code)?;
     Failure::check("cannot delete the offsets", response.error_code, response.error_message.as_deref())?;
     response.responses.iter().try_for_each(|topic| {
-        let what = format_args!("cannot delete the offsets of topic `{}`", topic.topic_name.as_str());
+        let what = format!("cannot delete the offsets of topic `{}`", topic.topic_name.as_str());
         Failure::check(what, topic.error_code, topic.error_message.as_deref())
     })
 }
