@@ -37,13 +37,7 @@ if [ ! -d "$KEPT/nginx" ]; then
     mv unpacked nginx
   )
 fi
-if ! cmp --silent requirements.txt "$KEPT/venv/requirements.txt"; then
-  rm -rf "$KEPT/venv"
-  hash -r
-  python3 -m venv "$KEPT/venv"
-  pip install --quiet --no-compile --requirement requirements.txt
-  cp requirements.txt "$KEPT/venv/"
-fi
+keep_venv "$KEPT/venv"
 if ! cmp --silent package-lock.json "$KEPT/node_modules/installed.json"; then
   cp package.json package-lock.json "$KEPT"
   npm ci --prefix "$KEPT" --silent --no-audit --no-fund --ignore-scripts

@@ -57,13 +57,7 @@ if [ ! -d "$kept/prometheus" ]; then
     mv unpacked prometheus
   )
 fi
-if ! cmp --silent requirements.txt "$kept/venv/requirements.txt"; then
-  rm -rf "$kept/venv"
-  hash -r
-  python3 -m venv "$kept/venv"
-  pip install --quiet --no-compile --requirement requirements.txt
-  cp requirements.txt "$kept/venv/"
-fi
+keep_venv "$kept/venv"
 exec {lock}>&-
 
 shellcheck tests/run.sh
