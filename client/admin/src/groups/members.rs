@@ -117,7 +117,7 @@ async fn consumer(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describ
         ),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
-    Ok(with_epochs(listed, &group.group_state, &group.assignor_name, epochs, members.collect()))
+    Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
 }
 
 async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
@@ -137,7 +137,7 @@ async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described>
         ),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
-    Ok(with_epochs(listed, &group.group_state, &group.assignor_name, epochs, members.collect()))
+    Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
 }
 
 /// A member reads the source topics of its active tasks.
@@ -162,25 +162,20 @@ async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
             .map(|topic| (topic.as_str(), &tasks.partitions))
         })),
     });
-    Ok(Described {
-        assignor: group.assignor_name.as_ref().map(StrBytes::to_string),
-        epoch: Some(group.group_epoch),
-        assignment_epoch: Some(group.assignment_epoch),
-        members: members.collect(),
-        ..base(listed, &group.group_state)
-    })
+    let epochs = (group.group_epoch, group.assignment_epoch);
+    Ok(with_epochs(listed, &group.group_state, group.assignor_name.as_ref(), epochs, members.collect()))
 }
 
 /// A group whose coordinator makes the assignments.
 fn with_epochs(
     listed: &Listed,
     state: &StrBytes,
-    assignor: &StrBytes,
+    assignor: Option<&StrBytes>,
     (epoch, assignment_epoch): (i32, i32),
     members: Vec<Member>,
 ) -> Described {
     Described {
-        assignor: Some(assignor.to_string()),
+        assignor: assignor.map(StrBytes::to_string),
         epoch: Some(epoch),
         assignment_epoch: Some(assignment_epoch),
         members,
