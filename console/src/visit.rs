@@ -1,4 +1,4 @@
-//! One request of a visitor: who it is, what they sent, and what they may do.
+//! One request, with its visitor's identity and rights.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The cluster's figures, from its nodes' own metrics. The console reads them for itself, once for all visitors.
 //!
-//! Only the history is read all the time. The others are read while somebody looks at them.
+//! The history is read all the time. The other figures are read only while pages request them.
 
 mod history;
 mod sheet;

@@ -1,4 +1,4 @@
-//! Who a visitor is: by a session after a login, or by a client certificate.
+//! A visitor's identity, from a login's session or a client certificate.
 
 mod brake;
 mod oidc;

@@ -1,4 +1,4 @@
-//! Who may do what, and how much: users, rules, roles and quotas.
+//! Users, access rules, roles and quotas.
 
 pub mod quotas;
 pub mod roles;

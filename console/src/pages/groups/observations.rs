@@ -1,4 +1,4 @@
-//! The recent offsets of the groups that somebody looks at. Two of them show whether a group moves.
+//! The recent offsets of the groups whose pages are open. Two samples show a group's progress.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};

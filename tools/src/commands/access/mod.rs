@@ -1,4 +1,4 @@
-//! Who may do what, and how much: `thalweg user`, `acl`, `role`, `quota` and `token`.
+//! Users, rights and quotas: `thalweg user`, `acl`, `role`, `quota` and `token`.
 
 pub(crate) mod acl;
 pub(crate) mod quota;

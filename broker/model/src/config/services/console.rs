@@ -21,7 +21,7 @@ const SECRET_CHARACTERS_MIN: usize = 16;
 #[derive(Clone, PartialEq, Debug)]
 pub struct ConsoleSettings {
     pub listener: Option<HostPort>,
-    /// Nobody asked for the listener, so the node also starts without it.
+    /// The listener is a default, so a taken port does not stop the node.
     pub is_optional: bool,
     /// An index into `listeners`.
     pub security_listener: usize,
@@ -78,7 +78,7 @@ impl PublicUrl {
         (is_valid && !prefix.contains("//")).then_some(url)
     }
 
-    /// Whether nobody else can read or change the traffic.
+    /// Whether the traffic has TLS or stays on loopback.
     pub fn is_private(&self) -> bool {
         let address = HostPort::parse(&self.host).or_else(|_| HostPort::parse(&format!("{}:80", self.host)));
         self.is_secure || address.is_ok_and(|address| address.is_loopback())

@@ -7,7 +7,7 @@ use crate::config::{HostPort, Listener, Overrides, ReplicationFactor};
 #[derive(Clone, PartialEq, Debug)]
 pub struct RegistrySettings {
     pub listener: Option<HostPort>,
-    /// Nobody asked for the listener, so the node also starts without it.
+    /// The listener is a default, so a taken port does not stop the node.
     pub is_optional: bool,
     /// An index into `listeners`.
     pub security_listener: usize,
