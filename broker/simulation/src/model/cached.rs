@@ -41,8 +41,9 @@ impl Cached {
         let was_exposed = self.pending.remove(&(entry.index, entry.term)).is_some();
         let is_replaced =
             |(index, term): &Position| *index == entry.index || *index > entry.index && *term < entry.term;
-        let replaced: Vec<_> = self.pending.extract_if(.., |position, _| is_replaced(position)).collect();
-        for (position, (batch, voters)) in replaced {
+        let replaced: Vec<_> = self.pending.keys().copied().filter(is_replaced).collect();
+        for position in replaced {
+            let Some((batch, voters)) = self.pending.remove(&position) else { continue };
             self.check_forfeit(&position, &voters)?;
             self.lost.insert(position, batch);
         }
