@@ -229,7 +229,8 @@ impl Schema {
         }
     }
 
-    /// Calls the listener with each name and each scalar of the decoded payload, several times faster.
+    /// Calls the listener with each name and each scalar of the decoded payload, several times faster. It may also
+    /// hear a value that a later one replaces.
     pub fn each_word(&self, framed: &Framed<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
         match &self.parsed {
             Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), room, listener),

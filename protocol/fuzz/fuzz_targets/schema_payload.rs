@@ -24,9 +24,13 @@ fuzz_target!(|data: &[u8]| {
     let _ = (schema.record_name(Some(&framed)), schema.check(&framed));
     let _ = schema.each_word(&framed, Room(1 << 20), &mut |_| ());
     if let Ok(decoded) = schema.decode(&framed) {
+        let mut heard = std::collections::HashSet::new();
+        let told = schema.each_word(&framed, Room::UNLIMITED, &mut |word| heard.extend([word.to_owned()]));
         for (name, member) in decoded.as_object().into_iter().flatten().take(8) {
             let alone = schema.decode_member(&framed, name, Room::UNLIMITED);
             assert!(alone.as_ref().is_none_or(|alone| alone == member), "{name} is {member}, but alone {alone:?}");
+            let is_heard = heard.contains(name) && member.as_str().is_none_or(|text| heard.contains(text));
+            assert!(told.is_err() || is_heard, "{name} is {member}, but the words are {heard:?}");
         }
         let again = decoded.to_string().parse::<Json>();
         assert!(matches!(again, Ok(_) | Err(Error::TooDeep(_))), "{decoded} is no JSON: {again:?}");

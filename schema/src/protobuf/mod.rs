@@ -4,6 +4,7 @@
 mod compatibility;
 mod descriptor;
 mod from_descriptor;
+mod layout;
 mod names;
 mod normalize;
 mod options;
@@ -21,6 +22,7 @@ use std::sync::OnceLock;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 pub(crate) use compatibility::compare;
 use descriptor::FileProto;
+use layout::{Layout, Layouts};
 use names::{Names, join};
 use pool::BUILT_IN;
 pub use pool::is_built_in;
@@ -45,6 +47,8 @@ pub(crate) struct Protobuf {
     names: Names,
     /// Built for the first payload.
     pool: OnceLock<Result<DescriptorPool>>,
+    /// Built for the first search.
+    layouts: OnceLock<Layouts>,
 }
 
 /// The paths that a file imports.
@@ -77,7 +81,7 @@ impl Protobuf {
         if rigor == Rigor::New {
             names.check(&file)?;
         }
-        Ok(Self { file, imports, names, pool: OnceLock::new() })
+        Ok(Self { file, imports, names, pool: OnceLock::new(), layouts: OnceLock::new() })
     }
 
     pub(crate) fn text(&self) -> String {
@@ -164,21 +168,27 @@ impl Protobuf {
         payload::check(&self.descriptor(path.indexes())?, bytes)
     }
 
-    pub(crate) fn decode(&self, payload: Payload<'_>, room: Room) -> Result<Json> {
-        payload::to_json(&self.read(payload, room)?, room)
+    pub(crate) fn decode(&self, (path, bytes): Payload<'_>, room: Room) -> Result<Json> {
+        payload::decode(self.descriptor(path.indexes())?, bytes, room)
     }
 
-    pub(crate) fn decode_field(&self, payload: Payload<'_>, name: &str, room: Room) -> Option<Json> {
-        parts::field(&self.read(payload, room).ok()?, name, room)
+    fn layout(&self, path: MessagePath<'_>) -> Option<(&Layouts, &Layout)> {
+        let pool = self.pool().as_ref().ok()?;
+        let layouts = self.layouts.get_or_init(|| Layouts::of(pool));
+        Some((layouts, layouts.named(&self.message_name(path.indexes()).ok()?)?))
+    }
+
+    pub(crate) fn decode_field(&self, (path, bytes): Payload<'_>, name: &str, room: Room) -> Option<Json> {
+        parts::field(self.layout(path)?.1, bytes, name, room)
     }
 
     pub(crate) fn each_word(&self, payload: Payload<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
-        parts::each_word(&self.read(payload, room)?, room, listener)
-    }
-
-    fn read(&self, (path, bytes): Payload<'_>, mut room: Room) -> Result<prost_reflect::DynamicMessage> {
-        room.take(bytes.len() * Room::MESSAGE_FACTOR)?;
-        payload::message(self.descriptor(path.indexes())?, bytes)
+        let (path, bytes) = payload;
+        let tell = |(layouts, layout)| parts::Teller { layouts, listener, room }.message(layout, bytes, 0);
+        if self.layout(path).and_then(tell).is_none() {
+            self.decode(payload, room)?.tell(listener);
+        }
+        Ok(())
     }
 
     pub(crate) fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {

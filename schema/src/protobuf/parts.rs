@@ -1,91 +1,149 @@
-//! Parts of a message's JSON, for searches. Printing all of it takes several times as long.
+//! Parts of a message's JSON, for searches. They are read from the encoding, several times faster than a whole message.
+//!
+//! `None` stands for a broken payload, or a rare one that only the whole decoder gets right.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage as _, Value};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use prost_reflect::Kind;
 
+use super::layout::{Field, FieldSet, Layout, Layouts};
 use super::payload;
-use crate::Result;
 use crate::json::{Json, Number};
 use crate::limits::Room;
 
-/// Well-known types and decimals are no objects of their fields, and extensions add members.
-fn is_plain(descriptor: &MessageDescriptor) -> bool {
-    descriptor.package_name() != "google.protobuf"
-        && descriptor.full_name() != payload::DECIMAL
-        && descriptor.extension_ranges().len() == 0
+/// Less than the 100 levels of `prost`.
+const DEPTH_MAX: usize = 32;
+
+/// A value whose type is not known yet.
+#[derive(Clone, Copy)]
+enum Raw<'a> {
+    Bits(u64),
+    Bytes(&'a [u8]),
 }
 
-fn is_printed(message: &DynamicMessage, field: &FieldDescriptor) -> bool {
-    !field.supports_presence() || message.has_field(field)
-}
+impl<'a> Raw<'a> {
+    fn read(wire_type: WireType, bytes: &mut &'a [u8]) -> Option<Self> {
+        Some(match wire_type {
+            WireType::Varint => Self::Bits(decode_varint(bytes).ok()?),
+            WireType::ThirtyTwoBit => Self::Bits(u32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?).into()),
+            WireType::SixtyFourBit => Self::Bits(u64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?)),
+            WireType::LengthDelimited => {
+                let length = usize::try_from(decode_varint(bytes).ok()?).ok()?;
+                Self::Bytes(bytes.split_off(..length)?)
+            }
+            WireType::StartGroup | WireType::EndGroup => return None,
+        })
+    }
 
-/// `None` for lists, maps, and the rare values whose spelling only the whole printer knows.
-fn single(field: &FieldDescriptor, value: &Value, room: Room) -> Option<Json> {
-    let number = |text: String| Some(Json::Number(Number::of(text)));
-    match value {
-        Value::Bool(flag) => Some((*flag).into()),
-        Value::I32(whole) => number(whole.to_string()),
-        Value::I64(whole) => number(whole.to_string()),
-        Value::U32(whole) => number(whole.to_string()),
-        Value::U64(whole) => number(whole.to_string()),
-        Value::F32(float) if float.abs() < f32::MAX => number(serde_json::to_string(float).ok()?),
-        Value::F64(float) if float.is_finite() => number(serde_json::to_string(float).ok()?),
-        Value::String(text) => Some(text.as_str().into()),
-        Value::Bytes(bytes) => Some(BASE64_STANDARD.encode(bytes).into()),
-        Value::EnumNumber(index) => {
-            let kind = field.kind();
-            let values = kind.as_enum().filter(|values| values.package_name() != "google.protobuf")?;
-            values.get_value(*index).map(|value| value.name().into())
+    fn default_of(kind: &Kind) -> Self {
+        match kind {
+            Kind::String | Kind::Bytes | Kind::Message(_) => Self::Bytes(&[]),
+            Kind::Enum(values) => Self::Bits(values.default_value().number() as u64),
+            _ => Self::Bits(0),
         }
-        Value::Message(inner) => payload::to_json(inner, room).ok(),
+    }
+}
+
+/// Visits each value of a message, and returns the fields that have one.
+fn each_value<'a>(
+    layout: &Layout,
+    mut bytes: &'a [u8],
+    mut visit: impl FnMut(&Field, Raw<'a>) -> Option<()>,
+) -> Option<FieldSet> {
+    let mut seen = 0;
+    while !bytes.is_empty() {
+        let (number, wire_type) = decode_key(&mut bytes).ok()?;
+        let Some((field, bit)) = layout.numbered(number) else {
+            skip_field(wire_type, number, &mut bytes, DecodeContext::default()).ok()?;
+            continue;
+        };
+        // The decoder would replace or merge an earlier value.
+        if seen & (field.rivals | if field.is_repeated { 0 } else { bit }) != 0 {
+            return None;
+        }
+        seen |= bit;
+        match Raw::read(wire_type, &mut bytes)? {
+            raw if wire_type == field.kind.wire_type() => visit(field, raw)?,
+            Raw::Bytes(mut packed) if field.is_repeated => {
+                while !packed.is_empty() {
+                    visit(field, Raw::read(field.kind.wire_type(), &mut packed)?)?;
+                }
+            }
+            _ => return None,
+        }
+    }
+    Some(seen)
+}
+
+fn to_json(kind: &Kind, raw: Raw<'_>, room: Room) -> Option<Json> {
+    let number = |text: String| Some(Json::Number(Number::of(text)));
+    let zigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
+    match (kind, raw) {
+        (Kind::Bool, Raw::Bits(bits)) => Some((bits != 0).into()),
+        (Kind::Int32 | Kind::Sfixed32, Raw::Bits(bits)) => number((bits as i32).to_string()),
+        (Kind::Int64 | Kind::Sfixed64, Raw::Bits(bits)) => number((bits as i64).to_string()),
+        (Kind::Uint32 | Kind::Fixed32, Raw::Bits(bits)) => number((bits as u32).to_string()),
+        (Kind::Uint64 | Kind::Fixed64, Raw::Bits(bits)) => number(bits.to_string()),
+        (Kind::Sint32, Raw::Bits(bits)) => number(zigzag((bits as u32).into()).to_string()),
+        (Kind::Sint64, Raw::Bits(bits)) => number(zigzag(bits).to_string()),
+        (Kind::Float, Raw::Bits(bits)) => {
+            let float = Some(f32::from_bits(bits as u32)).filter(|float| float.abs() < f32::MAX)?;
+            number(serde_json::to_string(&float).ok()?)
+        }
+        (Kind::Double, Raw::Bits(bits)) => {
+            let float = Some(f64::from_bits(bits)).filter(|float| float.is_finite())?;
+            number(serde_json::to_string(&float).ok()?)
+        }
+        (Kind::Enum(values), Raw::Bits(bits)) if values.package_name() != "google.protobuf" => {
+            values.get_value(bits as i32).map(|value| value.name().into())
+        }
+        (Kind::String, Raw::Bytes(bytes)) => Some(str::from_utf8(bytes).ok()?.into()),
+        (Kind::Bytes, Raw::Bytes(bytes)) => Some(BASE64_STANDARD.encode(bytes).into()),
+        (Kind::Message(inner), Raw::Bytes(bytes)) => payload::decode(inner.clone(), bytes, room).ok(),
         _ => None,
     }
 }
 
-pub(super) fn field(message: &DynamicMessage, name: &str, room: Room) -> Option<Json> {
-    let descriptor = message.descriptor();
-    let field = descriptor.get_field_by_name(name).filter(|it| is_plain(&descriptor) && is_printed(message, it))?;
-    single(&field, &message.get_field(&field), room)
+pub(super) fn field(layout: &Layout, bytes: &[u8], name: &str, room: Room) -> Option<Json> {
+    let wanted = layout.fields.iter().find(|field| field.name == name).filter(|field| !field.is_repeated)?;
+    let mut found = (!wanted.has_presence).then(|| Raw::default_of(&wanted.kind));
+    each_value(layout, bytes, |field, raw| {
+        if field.number == wanted.number {
+            found = Some(raw);
+        }
+        Some(())
+    })?;
+    to_json(&wanted.kind, found?, room)
 }
 
-pub(super) fn each_word(message: &DynamicMessage, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
-    if !is_plain(&message.descriptor()) || (Teller { listener, room }).fields(message).is_none() {
-        payload::to_json(message, room)?.tell(listener);
-    }
-    Ok(())
-}
-
-/// The decoder has limited the depth.
-struct Teller<'a> {
-    listener: &'a mut dyn FnMut(&str),
-    room: Room,
+pub(super) struct Teller<'a> {
+    pub(super) layouts: &'a Layouts,
+    pub(super) listener: &'a mut dyn FnMut(&str),
+    pub(super) room: Room,
 }
 
 impl Teller<'_> {
-    fn fields(&mut self, message: &DynamicMessage) -> Option<()> {
-        for field in message.descriptor().fields() {
-            self.room.take(Room::VALUE_BYTES).ok()?;
-            if is_printed(message, &field) {
-                (self.listener)(field.name());
-                self.value(&field, &message.get_field(&field))?;
+    pub(super) fn message(&mut self, layout: &Layout, bytes: &[u8], depth: usize) -> Option<()> {
+        self.room.take(layout.fields.len() * Room::VALUE_BYTES).ok().filter(|()| depth < DEPTH_MAX)?;
+        let seen = each_value(layout, bytes, |field, raw| self.value(field, raw, depth))?;
+        for (index, field) in layout.fields.iter().enumerate() {
+            let is_seen = seen >> index & 1 == 1;
+            let has_default = !field.has_presence || layout.is_map_entry;
+            if !layout.is_map_entry && (is_seen || has_default) {
+                (self.listener)(&field.name);
+            }
+            if has_default && !is_seen && !field.is_repeated {
+                self.value(field, Raw::default_of(&field.kind), depth)?;
             }
         }
         Some(())
     }
 
-    fn value(&mut self, field: &FieldDescriptor, value: &Value) -> Option<()> {
-        match value {
-            Value::String(text) => (self.listener)(text),
-            Value::List(items) => items.iter().try_for_each(|item| self.value(field, item))?,
-            Value::Map(entries) => {
-                let of_values = field.kind().as_message()?.map_entry_value_field();
-                for (key, entry) in entries {
-                    self.value(field, &key.clone().into())?;
-                    self.value(&of_values, entry)?;
-                }
-            }
-            Value::Message(inner) if is_plain(&inner.descriptor()) => self.fields(inner)?,
-            other => single(field, other, self.room)?.tell(self.listener),
+    fn value(&mut self, field: &Field, raw: Raw<'_>, depth: usize) -> Option<()> {
+        match (&field.kind, raw, self.layouts.inside(field)) {
+            (Kind::String, Raw::Bytes(bytes), _) => (self.listener)(str::from_utf8(bytes).ok()?),
+            (_, Raw::Bytes(bytes), Some(inner)) => self.message(inner, bytes, depth + 1)?,
+            (kind, ..) => to_json(kind, raw, self.room)?.tell(self.listener),
         }
         Some(())
     }

@@ -21,17 +21,22 @@ fn broken(error: impl std::fmt::Display) -> Error {
     misfit!("{:.300}", error.to_string())
 }
 
-pub(super) fn message(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage> {
-    DynamicMessage::decode(descriptor, bytes).map_err(broken)
+pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], room: Room) -> Result<Json> {
+    { room }.take(bytes.len() * Room::MESSAGE_FACTOR)?;
+    to_json(&DynamicMessage::decode(descriptor, bytes).map_err(broken)?, room)
 }
 
 /// Text that ends where its tree would not fit.
-struct Printed(Vec<u8>, Room);
+struct Printed {
+    text: Vec<u8>,
+    room: Room,
+    is_full: bool,
+}
 
 impl io::Write for Printed {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.1.take(bytes.len() * Room::TEXT_FACTOR).map_err(io::Error::other)?;
-        self.0.write(bytes)
+        self.is_full |= self.room.take(bytes.len() * Room::TEXT_FACTOR).is_err();
+        if self.is_full { Err(io::ErrorKind::OutOfMemory.into()) } else { self.text.write(bytes) }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -39,12 +44,14 @@ impl io::Write for Printed {
     }
 }
 
-pub(super) fn to_json(message: &DynamicMessage, room: Room) -> Result<Json> {
+fn to_json(message: &DynamicMessage, room: Room) -> Result<Json> {
     let options =
         SerializeOptions::new().stringify_64_bit_integers(false).use_proto_field_name(true).skip_default_fields(false);
-    let mut serializer = serde_json::Serializer::with_formatter(Printed(Vec::new(), room), Shallow(0));
-    message.serialize_with_options(&mut serializer, &options).map_err(broken)?;
-    let mut value = json::parse(&String::from_utf8_lossy(&serializer.into_inner().0), json::Dialect::STANDARD)?;
+    let mut printed = Printed { text: Vec::new(), room, is_full: false };
+    let written =
+        message.serialize_with_options(&mut serde_json::Serializer::with_formatter(&mut printed, Shallow(0)), &options);
+    written.map_err(|error| if printed.is_full { Error::TooLarge } else { broken(error) })?;
+    let mut value = json::parse(&String::from_utf8_lossy(&printed.text), json::Dialect::STANDARD)?;
     each_decimal(&message.descriptor(), &mut value, &|parts| {
         let unscaled = parts.get("value").and_then(Json::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
         Ok(unscaled.and_then(|unscaled| decimal::to_json(&unscaled, parts.get("scale")?.as_i64()?)))

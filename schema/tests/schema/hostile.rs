@@ -86,7 +86,7 @@ fn a_payload_that_grows_beyond_its_room_is_not_decoded() {
             let bytes = encode(&schema, &format!(r#"{{"all":[{}]}}"#, vec![item.as_str(); count].join(","))).unwrap();
             let framed = Framed::of(&bytes, None).unwrap();
             assert!(bytes.len() < 8192 && schema.decode(&framed).is_ok());
-            assert_eq!(schema.decode_within(&framed, ROOM).is_ok(), fits, "{format}");
+            assert_eq!(schema.decode_within(&framed, ROOM).err(), (!fits).then_some(Error::TooLarge), "{format}");
             assert!(fits || schema.decode_member(&framed, "all", ROOM).is_none(), "{format}");
         }
     }

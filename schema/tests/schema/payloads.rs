@@ -149,11 +149,14 @@ fn the_members_and_words_of_a_payload_are_those_of_its_json() {
     let scalars = proto(
         r#"import "google/protobuf/struct.proto";
         message All { float f = 1; double d = 2; bytes b = 3; bool on = 4; optional string unset = 5; E e = 6;
-        map<int32, All> more = 7; repeated string notes = 8; google.protobuf.Value any = 9; enum E { A = 0; } }"#,
+        map<int32, All> more = 7; repeated string notes = 8; google.protobuf.Value any = 9; enum E { A = 0; }
+        sint32 s = 10; sint64 z = 11; int32 i = 12; sfixed32 x = 13; fixed64 y = 14; repeated sint32 packed = 15;
+        oneof choice { uint32 left = 16; All right = 17; } map<string, int64> counts = 18; }"#,
     );
     let values = [
         r#"{"f":0.1,"d":1e300,"b":"/w==","more":{"7":{"on":true}},"notes":["a\nb"],"any":[null]}"#,
         r#"{"d":"NaN","e":9}"#,
+        r#"{"s":-2147483648,"z":-3,"i":-4,"x":-5,"y":18446744073709551615,"packed":[-6,7],"left":8,"counts":{"":0}}"#,
     ];
     let samples = samples().into_iter().chain([(Avro, r#""bytes""#.to_owned(), r#""/w==""#)]);
     let mut shortcuts = 0;
@@ -171,4 +174,25 @@ fn the_members_and_words_of_a_payload_are_those_of_its_json() {
         }
     }
     assert!(shortcuts >= 18, "{shortcuts}");
+}
+
+/// Joined encodings are one message, in which the later values count.
+#[test]
+fn the_members_and_words_of_a_merged_message_are_those_of_its_json() {
+    let text = r#"import "google/protobuf/duration.proto";
+        message M { int32 n = 1; oneof choice { string left = 2; string right = 3; } google.protobuf.Duration d = 4; }"#;
+    let schema = parse(Protobuf, &proto(text)).unwrap();
+    for (first, second, name, word) in [
+        (r#"{"n":1}"#, r#"{"n":2}"#, "n", "2"),
+        (r#"{"left":"l"}"#, r#"{"right":"r"}"#, "left", "r"),
+        (r#"{"d":"3s"}"#, r#"{"d":"0.5s"}"#, "d", "3.500s"),
+    ] {
+        let bytes = [encode(&schema, first).unwrap(), encode(&schema, second).unwrap().split_off(6)].concat();
+        let framed = Framed::of(&bytes, None).unwrap();
+        let member = schema.decode_member(&framed, name, Room::UNLIMITED);
+        assert!(member.is_none() || member.as_ref() == schema.decode(&framed).unwrap().get(name), "{name}");
+        let mut is_heard = false;
+        schema.each_word(&framed, Room::UNLIMITED, &mut |heard| is_heard |= heard == word).unwrap();
+        assert!(is_heard, "{word}");
+    }
 }
