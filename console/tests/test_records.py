@@ -114,6 +114,21 @@ def test_a_record_with_a_schema_is_exact(page, kind, text, label):
     says(page, "000000  00 00 00 00")
 
 
+def test_a_record_that_would_decode_to_many_megabytes_is_shown_as_bytes(page):
+    text = f'syntax = "proto3"; message M {{ repeated M all = 1; int32 {"n" * 400} = 2; }}'
+    with_schema("swelling", "protobuf", text)
+    thalweg("produce swelling --schema swelling-value", "{}")
+    frame = read("swelling")[0]["value"]
+    value = frame + "\n\0" * 100_000
+    write("swelling", [{"key": "large", "value": value}])
+    page.goto("/topics/swelling/records/0/1")
+    says(page, "It is too large to be decoded here", "thalweg consume swelling --decode")
+    page.goto("/topics/swelling/records?q=value.all[0] exists or key = large")
+    says(page, "1 recordSearched all")
+    lines = page.request.get("/topics/swelling/download?as=decoded&from=oldest").text().splitlines()
+    assert [json.loads(it)["value"] for it in lines] == [{"all": [], "n" * 400: 0}, value]
+
+
 def test_aborted_and_open_records_are_marked_and_not_exported(page):
     thalweg("topic create ledger")
     client = producer(**{"transactional.id": "ledger", "transaction.timeout.ms": 900_000})
