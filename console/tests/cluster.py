@@ -38,6 +38,7 @@ OWN_SETTINGS = {
         "thalweg.console.oidc.issuer": f"http://localhost:{PROVIDER_PORT}",
         "thalweg.console.oidc.client.id": "console",
         "thalweg.console.oidc.client.secret": OIDC_SECRET,
+        "thalweg.console.oidc.user.claim": "preferred_username",
     },
     3: {"thalweg.console.url": PROXY, "thalweg.console.read.only": "true"},
 }

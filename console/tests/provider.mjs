@@ -6,6 +6,9 @@ const { default: Provider } = await import(`${process.env.KEPT}/node_modules/oid
 const [port, secret, redirect] = process.argv.slice(2);
 const provider = new Provider(`http://localhost:${port}`, {
   clients: [{ client_id: "console", client_secret: secret, redirect_uris: [redirect] }],
+  // As the standard says, only the UserInfo endpoint has the claims of the scope `profile`.
+  claims: { profile: ["preferred_username"] },
+  findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, preferred_username: sub.toLowerCase() }) }),
   pkce: { required: () => true },
   ttl: { IdToken: (_context, token) => (token.available.sub === "brief" ? 5 : 3600) },
 });

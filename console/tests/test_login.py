@@ -1,5 +1,6 @@
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
@@ -11,8 +12,9 @@ from cluster import OIDC_SECRET, PROVIDER_PORT, PROXY, SETTINGS, Node, console, 
 NGINX = """daemon off; master_process off; pid pid; error_log stderr; events {}
 http {
   access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
-  server { listen 127.0.0.1:18000; location /kafka/ { proxy_pass http://127.0.0.1:18083%s; } }
+  server { listen 127.0.0.1:18000; %s }
 }"""
+DOCUMENTED = Path("../../docs/console-access.md").read_text().split("In nginx:\n```")[1].split("```")[0]
 ALONE = {"listeners": "SASL_SSL://127.0.0.1:9092", "thalweg.console.listener": "0.0.0.0:8443", "thalweg.cores": 1}
 
 
@@ -121,7 +123,7 @@ def test_a_real_provider_logs_in_with_pkce_and_renews_the_session(nodes, new_pag
 
     with running("node", "provider.mjs", str(PROVIDER_PORT), OIDC_SECRET, f"{console(2)}/login/callback"):
         eventually(lambda: get(f"http://127.0.0.1:{PROVIDER_PORT}/jwks"))
-        log_in_there(page, "olga")
+        log_in_there(page, "OLGA")
         says(page, "hers")
         assert page.request.get("/nodes").status == 403
         assert page.request.get("/login/callback?code=stolen&state=other").status == 403
@@ -139,7 +141,7 @@ def test_a_real_provider_logs_in_with_pkce_and_renews_the_session(nodes, new_pag
 def test_a_read_only_console_works_under_a_prefix_behind_nginx(nodes, new_page, folder, stripping):
     topic = f"proxied{len(stripping)}"
     fill(topic, 1, [{"value": str(n)} for n in range(60)])
-    (folder / "nginx.conf").write_text(NGINX % stripping)
+    (folder / "nginx.conf").write_text(NGINX % DOCUMENTED.replace("10.0.0.11:8080", f"127.0.0.1:18083{stripping}"))
     with running("nginx", "-p", folder, "-c", "nginx.conf", "-e", "stderr"):
         eventually(lambda: get("http://127.0.0.1:18000/kafka/login"))
         page = new_page(PROXY)

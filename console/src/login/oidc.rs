@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::header::HOST;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use thalweg_model::config::{OidcSettings, PublicUrl};
 use thalweg_model::security::Principal;
 use thalweg_protocol::ErrorCode;
@@ -45,11 +46,13 @@ struct Endpoints {
     authorization_endpoint: String,
     token_endpoint: String,
     jwks_uri: String,
+    userinfo_endpoint: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct Granted {
     id_token: Option<String>,
+    access_token: Option<String>,
     error: Option<String>,
     error_description: Option<String>,
 }
@@ -66,7 +69,7 @@ impl Provider {
         }
         let issuer = settings.issuer.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
-        let found: Endpoints = self.calls.run(move || json(&get(&url)?)).await?;
+        let found: Endpoints = self.calls.run(move || json(&get(&url, None)?)).await?;
         if found.issuer.trim_end_matches('/') != issuer {
             return Err(format!("it calls itself {}, and not {issuer}", found.issuer));
         }
@@ -75,7 +78,7 @@ impl Provider {
             PublicUrl::parse(&origin.join("/")).is_some_and(|url| url.is_private())
         };
         let urls = [&found.authorization_endpoint, &found.token_endpoint, &found.jwks_uri];
-        if let Some(url) = urls.into_iter().find(|url| !is_private(url)) {
+        if let Some(url) = urls.into_iter().chain(&found.userinfo_endpoint).find(|url| !is_private(url)) {
             return Err(format!("its endpoint {url} has no TLS"));
         }
         let found = Arc::new(found);
@@ -146,23 +149,23 @@ async fn redeem(visit: &Visit, settings: &OidcSettings, secret: &str) -> Result<
     ];
     let (settings, nonce) = (settings.clone(), part("nonce", secret));
     let redeem = move || {
-        let token = request_token(&endpoints.token_endpoint, &settings, form)?;
-        let keys = jwt::parse_set(&get(&endpoints.jwks_uri)?)?;
+        let (token, access_token) = request_token(&endpoints.token_endpoint, &settings, form)?;
+        let keys = jwt::parse_set(&get(&endpoints.jwks_uri, None)?)?;
         let token = Token::parse(&token).ok_or("its ID token is malformed")?;
-        check(&token, &keys, &endpoints.issuer, &settings, &nonce)
+        let expires_ms = check(&token, &keys, &endpoints.issuer, &settings, &nonce)?;
+        let claim = settings.user_claim.as_str();
+        let user = match (token.claim(claim), endpoints.userinfo_endpoint.as_ref().zip(access_token)) {
+            (None, Some((url, access_token))) => user_in_info(&token, &json(&get(url, Some(&access_token))?)?, claim),
+            (own, _) => user(claim, own, token.is_true("email_verified")),
+        };
+        Ok((user?, expires_ms))
     };
     provider.calls.run(redeem).await
 }
 
-/// OpenID Connect Core, 3.1.3.7.
-fn check(
-    token: &Token<'_>,
-    keys: &[Key],
-    issuer: &str,
-    settings: &OidcSettings,
-    nonce: &str,
-) -> Result<(String, i64), String> {
-    let (client, claim) = (settings.client_id.as_str(), settings.user_claim.as_str());
+/// OpenID Connect Core, 3.1.3.7. Returns the expiry.
+fn check(token: &Token<'_>, keys: &[Key], issuer: &str, settings: &OidcSettings, nonce: &str) -> Result<i64, String> {
+    let client = settings.client_id.as_str();
     let expires_ms = token.time_ms("exp").ok().flatten().unwrap_or(0);
     let is_ours = token.texts("aud").contains(&client) && token.claim("azp").is_none_or(|party| party == client);
     let rules = [
@@ -171,27 +174,49 @@ fn check(
         (is_ours, "is for another client"),
         (token.claim("nonce") == Some(nonce), "belongs to another login"),
         (now_ms() < expires_ms, "has expired; compare the clocks"),
-        (claim != "email" || token.is_true("email_verified"), "has an address that is not verified"),
     ];
-    if let Some((_, flaw)) = rules.iter().find(|(holds, _)| !holds) {
-        return Err(format!("its ID token {flaw}"));
-    }
-    let user = token.claim(claim).filter(|user| !user.is_empty());
-    Ok((user.ok_or_else(|| format!("its ID token has no claim `{claim}`"))?.to_owned(), expires_ms))
+    rules.iter().find(|(holds, _)| !holds).map_or(Ok(expires_ms), |(_, flaw)| Err(format!("its ID token {flaw}")))
 }
 
-fn request_token(url: &str, settings: &OidcSettings, form: [(&str, String); 4]) -> Result<String, String> {
+fn user(claim: &str, value: Option<&str>, is_verified: bool) -> Result<String, String> {
+    match value.filter(|user| !user.is_empty()) {
+        None => Err(format!("it has no claim `{claim}` for this user")),
+        Some(_) if claim == "email" && !is_verified => Err("the user's address is not verified".to_owned()),
+        Some(user) => Ok(user.to_owned()),
+    }
+}
+
+/// A provider may leave the claims of a scope to its UserInfo endpoint (OpenID Connect Core, 5.3.2 and 5.4).
+fn user_in_info(token: &Token<'_>, info: &Value, claim: &str) -> Result<String, String> {
+    let text = |name| info.get(name).and_then(Value::as_str);
+    if text("sub").is_none_or(|subject| token.claim("sub") != Some(subject)) {
+        return Err("its UserInfo is of another user".to_owned());
+    }
+    user(claim, text(claim), info.get("email_verified") == Some(&Value::Bool(true)))
+}
+
+/// Returns the ID token and the access token.
+fn request_token(
+    url: &str,
+    settings: &OidcSettings,
+    form: [(&str, String); 4],
+) -> Result<(String, Option<String>), String> {
     let credentials = format!("{}:{}", escaped(&settings.client_id), escaped(settings.client_secret.reveal()));
     let request =
         http_client::agent(url).post(url).header("authorization", format!("Basic {}", STANDARD.encode(credentials)));
     let answer = request.config().http_status_as_error(false).max_redirects(0).build().send_form(form);
     let body = answer.and_then(|mut answer| answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec());
-    let Granted { id_token, error, error_description } = json(&body.map_err(|error| format!("{url}: {error}"))?)?;
-    id_token.ok_or_else(|| error_description.or(error).unwrap_or_else(|| "it sent no ID token".to_owned()))
+    let granted: Granted = json(&body.map_err(|error| format!("{url}: {error}"))?)?;
+    let refusal = granted.error_description.or(granted.error).unwrap_or_else(|| "it sent no ID token".to_owned());
+    Ok((granted.id_token.ok_or(refusal)?, granted.access_token))
 }
 
-fn get(url: &str) -> Result<Vec<u8>, String> {
-    let answer = http_client::agent(url).get(url).call();
+fn get(url: &str, access_token: Option<&str>) -> Result<Vec<u8>, String> {
+    let request = http_client::agent(url).get(url);
+    let answer = match access_token {
+        Some(token) => request.header("authorization", format!("Bearer {token}")).call(),
+        None => request.call(),
+    };
     let body = answer.and_then(|mut answer| answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec());
     body.map_err(|error| format!("{url}: {error}"))
 }
@@ -244,7 +269,7 @@ mod tests {
 
     use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
     use ring::signature::{Ed25519KeyPair, KeyPair as _};
-    use serde_json::{Value, json};
+    use serde_json::json;
     use thalweg_model::security::sasl::Secret;
 
     use super::*;
@@ -260,7 +285,12 @@ mod tests {
         let settings =
             OidcSettings { issuer, client_id, client_secret: Secret::new(""), scopes: Vec::new(), user_claim };
         let keys = jwt::parse_set(set.to_string().as_bytes()).unwrap();
-        check(&Token::parse(&token).unwrap(), &keys, "i", &settings, "n").map(|(user, _)| user)
+        let token = Token::parse(&token).unwrap();
+        check(&token, &keys, "i", &settings, "n")?;
+        match change.get("info") {
+            Some(info) => user_in_info(&token, info, claim),
+            None => user(claim, token.claim(claim), token.is_true("email_verified")),
+        }
     }
 
     #[test]
@@ -276,6 +306,8 @@ mod tests {
             ("sub", json!({"exp": 1}), 1, "expired"),
             ("sub", json!({"sub": ""}), 1, "no claim"),
             ("email", json!({"email": "a@b"}), 1, "not verified"),
+            ("email", json!({"info": {"sub": "ann", "email": "a@b"}}), 1, "not verified"),
+            ("name", json!({"info": {"sub": "bob", "name": "Bob"}}), 1, "another user"),
         ] {
             assert!(checked(claim, change, seed).unwrap_err().contains(words), "{words}");
         }
