@@ -128,6 +128,7 @@ pub fn log_config(topic: &TopicConfig) -> LogConfig {
         file_delete_delay_ms: topic.file_delete_delay_ms,
         delete_enabled: topic.cleanup_policy.delete,
         compact_enabled: topic.cleanup_policy.compact,
+        compact_before: i64::MAX,
         min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: topic.min_compaction_lag_ms,
         max_compaction_lag_ms: topic.max_compaction_lag_ms,

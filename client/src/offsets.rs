@@ -85,7 +85,7 @@ pub fn list_offsets(
 }
 
 /// Like [`list_offsets`], for a leader's id.
-pub(crate) async fn on_leader(
+pub async fn on_leader(
     brokers: &mut impl Brokers,
     leader: i32,
     topics: &[FetchedTopic],

@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
+use crate::link::{LinkReply, LinkRequest};
 
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
@@ -82,6 +83,7 @@ pub enum AdminRequest {
     },
     /// The next page of this node's audit files.
     Audit(Box<crate::audit::Query>),
+    Link(Box<LinkRequest>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -100,6 +102,7 @@ pub enum AdminReply {
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
     Audit(crate::audit::Page),
+    Link(Box<LinkReply>),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,

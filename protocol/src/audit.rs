@@ -26,6 +26,7 @@ pub const CATEGORIES: &[&str] = &[
     "cluster",
     "node",
     "schema",
+    "link",
 ];
 
 /// All actions.
@@ -41,6 +42,8 @@ pub const ACTIONS: &[&str] = &[
     "transaction.abort", "transaction.commit",
     "cluster.set_feature", "cluster.rebalance", "cluster.recover_metadata",
     "node.start", "node.stop", "node.join", "node.set_state", "node.unregister", "node.add_voter", "node.remove_voter",
+    "link.create", "link.alter", "link.delete", "link.promote", "link.cancel", "link.failover", "link.failback",
+    "link.resume", "link.fence", "link.unfence", "link.drill",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",
     "schema.delete_mode", "schema.delete_context", "schema.associate", "schema.dissociate",
     LOST,

@@ -1,7 +1,7 @@
 //! Validation of a peer's message before the library steps it. The library panics on some invalid messages.
 
 use raft::StateRole;
-use thalweg_raft_types::{EntryKind, LogEntry, Term};
+use thalweg_raft_types::{EntryKind, LogEntry, Rewind, Term};
 
 use crate::group::Group;
 use crate::group::replacement::is_progress_reset_request;
@@ -125,6 +125,7 @@ fn check_data(entry: &LogEntry) -> Result<(), &'static str> {
             MembershipChange::decode(&entry.data).is_ok() || SoleVoter::decode(&entry.data).is_some()
         }
         EntryKind::LogStart => entry.log_start().is_some(),
+        EntryKind::Rewind => Rewind::decode(&entry.data).is_some(),
     };
     if fits { Ok(()) } else { Err("an entry's data does not match its kind") }
 }

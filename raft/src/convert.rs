@@ -3,14 +3,15 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::{StateRole, eraftpb};
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::{EntryKind, HardState, Incarnation, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, HardState, Incarnation, LogEntry, RaftIndex, Rewind, Term};
 
 use crate::membership::{Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerMessageKind, PeerSnapshot};
 use crate::ready::Role;
 
-/// The context that distinguishes a log start from a batch among the library's normal entries.
+/// The contexts that distinguish these kinds from a batch among the library's normal entries.
 const LOG_START_CONTEXT: Bytes = Bytes::from_static(b"s");
+const REWIND_CONTEXT: Bytes = Bytes::from_static(b"r");
 
 pub(crate) fn role(state: StateRole) -> Role {
     match state {
@@ -35,6 +36,7 @@ pub(crate) fn log_entry(entry: eraftpb::Entry) -> LogEntry {
     let (kind, data) = match entry.get_entry_type() {
         eraftpb::EntryType::EntryNormal if entry.data.is_empty() => (EntryKind::Noop, Bytes::new()),
         eraftpb::EntryType::EntryNormal if entry.context.is_empty() => (EntryKind::Batch, entry.data),
+        eraftpb::EntryType::EntryNormal if entry.context == REWIND_CONTEXT => (EntryKind::Rewind, entry.data),
         eraftpb::EntryType::EntryNormal => (EntryKind::LogStart, entry.data),
         _ if !entry.context.is_empty() => (EntryKind::Membership, entry.context),
         _ if entry.data.is_empty() => (EntryKind::Membership, MembershipChange::leave_joint().encode()),
@@ -52,6 +54,7 @@ pub(crate) fn library_entry(entry: &LogEntry) -> eraftpb::Entry {
         EntryKind::Batch | EntryKind::Noop => {}
         EntryKind::Membership => made.set_entry_type(eraftpb::EntryType::EntryConfChangeV2),
         EntryKind::LogStart => made.context = LOG_START_CONTEXT,
+        EntryKind::Rewind => made.context = REWIND_CONTEXT,
     }
     made
 }
@@ -60,6 +63,13 @@ pub(crate) fn log_start_proposal(offset: KafkaOffset) -> eraftpb::Entry {
     let mut made = eraftpb::Entry::default();
     made.data = LogEntry::log_start_data(offset);
     made.context = LOG_START_CONTEXT;
+    made
+}
+
+pub(crate) fn rewind_proposal(rewind: &Rewind) -> eraftpb::Entry {
+    let mut made = eraftpb::Entry::default();
+    made.data = rewind.encode();
+    made.context = REWIND_CONTEXT;
     made
 }
 

@@ -123,6 +123,23 @@ impl Group {
         self.node.raft.raft_log.persisted == self.node.raft.raft_log.last_index()
     }
 
+    /// Raft allows any rise of the term. The campaign is that of a transfer, so the followers' leases do not delay it.
+    pub(crate) fn campaign_above(&mut self, term: Term) {
+        let raft = &self.node.raft;
+        let is_idle = self.log_is_persisted() && raft.raft_log.applied == raft.raft_log.last_index();
+        if !self.is_leader() || !is_idle || raft.term > term.0 {
+            return;
+        }
+        self.wake();
+        let raft = &mut self.node.raft;
+        raft.become_follower(raft.term.max(term.0), raft::INVALID_ID);
+        let mut message = raft::eraftpb::Message::default();
+        message.set_msg_type(raft::eraftpb::MessageType::MsgTimeoutNow);
+        (message.from, message.term) = (raft.id, raft.term);
+        // A follower's step fails only for a proposal.
+        let _ = raft.step(message);
+    }
+
     /// Whether this replica may lack entries that it, or an earlier replica on this node, acknowledged. It must not
     /// become leader then.
     pub(crate) fn may_lack_entries(&self) -> bool {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft::eraftpb;
 use slog::{Discard, Logger, o};
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::{GroupId, GroupMap, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, GroupMap, LogEntry, RaftIndex, Rewind, Term};
 
 use crate::admit::Admission;
 use crate::config::{GroupRestore, RaftConfig, raft_id};
@@ -99,6 +99,11 @@ impl MultiRaft {
         campaigned.and_then(|()| self.with(group, |_| ()))
     }
 
+    /// Lets a leader resign and campaign in a term above `term`. Does nothing while it has entries in flight.
+    pub fn campaign_above(&mut self, group: GroupId, term: Term) {
+        let _closed_meanwhile = self.with(group, |it| it.campaign_above(term));
+    }
+
     /// Makes this replica the only voter, because the other members are permanently lost. Returns those members, or
     /// `None` if the call must be retried. Remove them with [`Self::propose_membership`] as soon as this node leads, or
     /// they are members again after a restart.
@@ -136,6 +141,11 @@ impl MultiRaft {
         offset: KafkaOffset,
     ) -> Result<(RaftIndex, Term), ProposeError> {
         self.propose_entry(group, convert::log_start_proposal(offset))
+    }
+
+    /// Returns the entry's index and term.
+    pub fn propose_rewind(&mut self, group: GroupId, rewind: &Rewind) -> Result<(RaftIndex, Term), ProposeError> {
+        self.propose_entry(group, convert::rewind_proposal(rewind))
     }
 
     /// Proposes a membership change. Several changes at once go through a joint configuration, which the group leaves

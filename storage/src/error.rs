@@ -93,7 +93,7 @@ impl StorageError {
     }
 
     /// Whether files of one log are missing, unreadable or corrupt.
-    pub(crate) fn is_damage(&self) -> bool {
+    pub fn is_damage(&self) -> bool {
         match self {
             Self::SegmentDamaged { .. } => true,
             Self::Io { source, .. } => source.kind() == io::ErrorKind::NotFound || is_drive_error(source),

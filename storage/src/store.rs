@@ -38,6 +38,7 @@ mod rehome;
 mod repair;
 mod retention;
 mod returned;
+mod rewind;
 mod room;
 mod scrub;
 mod set_aside;

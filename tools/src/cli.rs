@@ -9,8 +9,8 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
-    audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, log, manual, node, produce,
-    profile, reassign, schema, top, topic, txn,
+    audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, link, log, manual, node,
+    produce, profile, reassign, schema, top, topic, txn,
 };
 use crate::output::Output;
 
@@ -49,13 +49,16 @@ impl Cli {
 }
 
 /// Commands that destroy something, with their aliases.
-const HARMFUL: [&str; 12] = [
+const HARMFUL: [&str; 15] = [
     "abort",
     "decommission",
     "delete",
     "delete-offsets",
+    "failback",
+    "failover",
     "forget",
     "offset-delete",
+    "promote",
     "recover",
     "revoke",
     "rm",
@@ -162,6 +165,9 @@ pub(crate) enum Command {
     /// Nodes: decommission, forget, maintenance, controller voters
     #[command(subcommand)]
     Node(node::Command),
+    /// Links to other clusters: mirror, promote, fail over, fail back
+    #[command(subcommand)]
+    Link(link::Command),
     /// Move replicas between nodes: plan, start, throttle, cancel
     #[command(subcommand)]
     Reassign(reassign::Command),

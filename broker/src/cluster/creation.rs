@@ -28,7 +28,7 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     check_name(name)
         .map_err(|why| Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}")))?;
     // The directory of the controller's log is next to the topics' directories, so the names would clash.
-    if name == LOG_TOPIC {
+    if name == LOG_TOPIC || name == thalweg_link::CUTS_TOPIC {
         let message = format!("Creation of internal topic {name} is prohibited.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }

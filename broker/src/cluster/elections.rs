@@ -127,14 +127,13 @@ impl Core {
 
     /// The partitions that this core leads although their preferred replica could.
     fn led_for_others(&self) -> Vec<(GroupId, NodeId)> {
-        let partitions = self.replicas.partitions.borrow();
-        let preferred = partitions.iter().filter_map(|(group, partition)| {
-            let partition = partition.borrow();
-            let first = NodeId(*partition.replicas().first()?);
-            (partition.serves() && first != self.shared.config.node_id).then_some((*group, first))
-        });
-        let preferred: Vec<_> = preferred.collect();
-        drop(partitions);
-        preferred.into_iter().filter(|(group, to)| self.may_take_over(*group, *to)).collect()
+        let (image, me) = (self.image(), self.shared.config.node_id);
+        let successor = |group: GroupId| {
+            let preferred =
+                self.with_partition(group, |it| image.preferred_leaders(it.replicas(), &it.config.leader_racks))?;
+            let mut better = preferred.into_iter().take_while(|node| *node != me);
+            Some((group, better.find(|to| self.may_take_over(group, *to))?))
+        };
+        self.replicas.groups_where(|partition| partition.serves()).into_iter().filter_map(successor).collect()
     }
 }

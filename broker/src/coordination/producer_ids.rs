@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use thalweg_model::limits::PRODUCER_ID_BLOCK_SIZE;
-use thalweg_model::metadata::{Command, Outcome};
+use thalweg_model::metadata::{Command, OWN_PRODUCER_IDS, Outcome};
 use thalweg_protocol::ProducerId;
 
 use crate::controller::ControllerError;
@@ -18,7 +18,8 @@ impl ProducerIds {
     /// Requests another block if this one is empty.
     pub(crate) async fn next(&self, core: &Rc<Core>) -> Result<ProducerId, ControllerError> {
         let (next, end) = self.0.get();
-        if next < end {
+        // A block from before the cluster's first link may hold the ids of mirrored producers.
+        if next < end && (next >= OWN_PRODUCER_IDS.start || !core.image().has_had_links()) {
             self.0.set((next + 1, end));
             return Ok(ProducerId(next));
         }

@@ -208,6 +208,7 @@ impl Core {
         }
         self.in_background(replication::members::run(Rc::clone(self)));
         self.in_background(replication::repair::run(Rc::clone(self)));
+        self.in_background(replication::rewind::run(Rc::clone(self)));
         self.in_background(replication::recovery::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_peer_events());
         self.in_background(crate::handlers::fetch::watch::run_log_starts(Rc::clone(self)));
@@ -281,6 +282,7 @@ impl Core {
         self.accept_clients(clients);
         self.shared.ready.store(true, Ordering::Release);
         self.in_background(crate::services::run_openings(Rc::clone(self)));
+        self.in_background(crate::services::links::run_jobs(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_returned());
         tracing::info!(
             topics = self.image().topics.len(),

@@ -20,5 +20,7 @@ pub mod twins;
 
 /// Whether only the broker may write to a topic or delete its records.
 pub fn is_broker_owned(core: &crate::cores::Core, name: &str) -> bool {
-    crate::cluster::creation::is_internal(name) || crate::audit::topic::is_audit_topic(core, name)
+    crate::cluster::creation::is_internal(name)
+        || crate::audit::topic::is_audit_topic(core, name)
+        || name == thalweg_link::CUTS_TOPIC
 }

@@ -7,6 +7,7 @@ mod clients;
 mod exposition;
 mod groups;
 mod lag;
+mod links;
 mod node;
 mod per_core;
 mod process;

@@ -159,6 +159,16 @@ metrics! {
         peer_dropped_messages_total: Counter[node], "Raft messages to another node that were not sent";
         peer_refused_total: Counter[], "Connections refused on the listener for other nodes";
     }
+    "Links" {
+        link_lag_records: Gauge[link, topic], "Offsets that the source has beyond the mirror's partitions that this node leads";
+        link_lag_bytes: Gauge[link, topic], "An estimate of their size";
+        link_lag_seconds: Gauge[link, topic], "The longest time since one of those partitions had all of its source. It also grows while the source is silent";
+        link_received_bytes_total: Counter[link], "Bytes of batches fetched from the source";
+        link_stopped_partitions: Gauge[link], "Partitions that are no longer copied. The controller's leader reports it, and the next three";
+        link_problems: Gauge[link], "Problems in `thalweg link status`, such as topics that cannot be mirrored";
+        link_cut_age_seconds: Gauge[link], "The age of the cut at which a failover would end";
+        link_stranded_records: Gauge[link], "Offsets that the source has added to promoted topics";
+    }
     "Schema registry" {
         registry_requests_total: Counter[status], "HTTP requests, by the class of their status: 2xx, 4xx or 5xx";
         registry_stale_reads_total: Counter[], "Reads that were answered without having reached the end of _schemas";

@@ -10,7 +10,7 @@ use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::store::Urgency;
 
-use super::{Ack, Completion, Host, Partition, Role, WrittenAck};
+use super::{Ack, Completion, Host, Partition, WrittenAck};
 
 /// The wire value of acks=all: the response waits for the commit.
 pub(crate) const ACKS_ALL: i16 = -1;
@@ -78,7 +78,8 @@ impl Partition {
     /// Validates and appends this partition's records from a Produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: TimestampMs) -> Produced {
         let Sent { records, acks, guard, checked, admitted } = sent;
-        if let Err(rejection) = self.check_writable(core, acks).and_then(|()| self.check_memory(core, admitted)) {
+        let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
+        if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
             return self.turn_away(records, now, rejection);
         }
         if self.verifications.is_forgotten(guard) {
@@ -169,7 +170,7 @@ impl Partition {
         // Writes are accepted from the election on, although reads wait for a committed entry of this term. That is
         // safe: the log is complete, and a batch commits only after that entry. Rejecting writes until then could
         // reject a new producer's first batch and accept its pipelined second one.
-        if !self.leads() {
+        if !self.leads() || self.log.borrow().is_rewinding() {
             let why = "this replica does not lead the partition";
             return Err(ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
@@ -224,9 +225,18 @@ impl Partition {
         mut batch: BytesMut,
         cached_at: Option<TimestampMs>,
     ) -> Result<(RaftIndex, Term), AppendError> {
-        let (Role::Leader(term) | Role::Elected(term)) = self.role else { return Err(AppendError::NotLeader) };
-        stamp(&mut batch, self.log.borrow().next_offset(), term.leader_epoch());
-        let data = batch.freeze();
+        stamp(&mut batch, self.log.borrow().next_offset(), self.leader_epoch());
+        self.propose_stamped(core, batch.freeze(), cached_at)
+    }
+
+    /// The batch must begin at the log's end.
+    pub(super) fn propose_stamped(
+        &mut self,
+        core: &impl Host,
+        data: Bytes,
+        cached_at: Option<TimestampMs>,
+    ) -> Result<(RaftIndex, Term), AppendError> {
+        let term = self.term().ok_or(AppendError::NotLeader)?;
         let (index, proposed_in) = core.propose(self.group, data.clone())?;
         assert_eq!(proposed_in, term, "a proposal was accepted in another term than this partition leads in");
         self.note_traffic(data.len());

@@ -8,7 +8,8 @@ impl Partition {
     /// The log start that this leader has yet to propose for its own retention.
     pub(crate) fn log_start_to_propose(&self) -> Option<KafkaOffset> {
         let wanted = self.log.borrow().unreplicated_log_start()?;
-        (self.serves() && wanted > self.replication.proposed_start).then_some(wanted)
+        (self.serves() && !self.log.borrow().is_rewinding() && wanted > self.replication.proposed_start)
+            .then_some(wanted)
     }
 
     pub(crate) fn note_proposed_log_start(&mut self, offset: KafkaOffset) {

@@ -1,8 +1,8 @@
 //! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
-//! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start` and
-//! `transaction` (markers and verification).
+//! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
+//! `mirror` (links) and `transaction` (markers and verification).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.
@@ -14,6 +14,7 @@ mod followers;
 mod host;
 mod in_sync;
 mod log_start;
+mod mirror;
 mod read;
 pub mod replay;
 mod stamp;
@@ -36,7 +37,7 @@ pub use read::EpochCheck;
 pub(crate) use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_model::config::{Config, TopicConfig};
-use thalweg_model::metadata::{Leader, Leadership, Topic};
+use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Topic};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
@@ -91,6 +92,8 @@ pub struct Partition {
     verifications: verification::Verifications,
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
+    mirror: Option<Arc<Mirror>>,
+    fence: Option<Arc<Fence>>,
 }
 
 /// This replica's role in its Raft group.
@@ -149,6 +152,8 @@ impl Partition {
             work: 0,
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
+            mirror: None,
+            fence: None,
         }))
     }
 
@@ -162,7 +167,9 @@ impl Partition {
         self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
         self.config.write_caching &= !topic.internal;
         self.rules = self.config.batch_rules();
-        self.log.borrow_mut().set_config(settings::log_config(&self.config));
+        (self.mirror, self.fence) = (topic.mirror.clone(), topic.fence.clone());
+        let log_config = self.held_for_link(settings::log_config(&self.config));
+        self.log.borrow_mut().set_config(log_config);
         self.leadership = Arc::clone(&info.leadership);
         self.replicas.clone_from(&info.replicas);
         self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
@@ -306,9 +313,13 @@ impl Partition {
         self.watchers.wake();
     }
 
-    /// Replaces the log after a snapshot was installed.
+    /// Replaces the log after a snapshot was installed. It ends at an earlier offset if this replica has missed a rewind.
     pub fn replace_log(&mut self, log: LogRef) {
-        assert!(self.committed_offset() <= log.borrow().high_watermark(), "a snapshot of group {} is old", self.group);
+        assert!(
+            self.log.borrow().commit_index() <= log.borrow().commit_index(),
+            "a snapshot of group {} is old",
+            self.group
+        );
         self.log = log;
         self.wake_watchers();
     }

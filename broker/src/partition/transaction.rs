@@ -32,6 +32,10 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<oneshot::Receiver<Result<(), ErrorCode>>, ErrorCode> {
         self.check_writable(core, ACKS_ALL).map_err(|rejection| rejection.code)?;
+        // A failback has taken the topic over. The source's markers end its transactions.
+        if self.is_mirror() {
+            return Ok(self.await_all());
+        }
         self.log.borrow().producers().check_end(end)?;
         let batch = control::marker_batch(marker, end.coordinator_epoch, end.producer, end.epoch, now);
         // One small record fits any batch.

@@ -186,6 +186,12 @@ impl ReplicaHost for Rc<Core> {
     }
 
     fn notify(&self, group: GroupId, event: Event<'_>) {
+        let has_racks = || self.with_partition(group, |it| it.leads() && !it.config.leader_racks.is_empty());
+        if matches!(event, Event::NoticeChanged | Event::Configured | Event::Applied { began_to_serve: true, .. })
+            && has_racks() == Some(true)
+        {
+            self.leadership.preferred.raise();
+        }
         match event {
             Event::RoleChanged(role) => follow_role(self, group, role),
             Event::Applied { committed, began_to_serve } => {

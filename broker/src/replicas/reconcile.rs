@@ -21,7 +21,7 @@ impl Core {
             self.clients.quotas.adopt(&old.security.quotas, &image.security.quotas);
             self.view.adopted.raise();
             if self.id.0 == 0 {
-                self.shared.services.image.store(image);
+                self.shared.services.adopt(image);
             }
         }
     }

@@ -30,9 +30,13 @@ pub async fn create(
     })
 }
 
-/// Starts Raft for a log whose entries and hard state are durable. A sole voter campaigns at once.
+/// Starts Raft for a log whose entries and hard state are durable. A sole voter campaigns at once. A log that must be
+/// rewound opens after that.
 pub fn open(host: &impl ReplicaHost, log: LogRef) {
     let (group, descriptor) = (log.borrow().group(), Rc::clone(log.borrow().descriptor()));
+    if log.borrow().must_rewind() {
+        return host.replicas().rewinds.add(group, false);
+    }
     let name = || format!("{}-{}", descriptor.topic, descriptor.partition);
     let (first, votes_from) = host.first_members(group, &descriptor);
     let restore = restore_of(&log.borrow(), log.borrow().hard_state(), first, votes_from)

@@ -31,7 +31,7 @@ pub async fn delete_records(
     let (log, term, start) = {
         let partition = partition.borrow();
         // As in Kafka, `cleanup.policy` must include `delete`.
-        if !partition.config.cleanup_policy.delete {
+        if !partition.config.cleanup_policy.delete || partition.is_mirror() {
             return Err(ErrorCode::PolicyViolation);
         }
         let offset = offset.unwrap_or_else(|| partition.high_watermark());
@@ -79,8 +79,11 @@ pub(super) fn replicate_retention(host: &impl ReplicaHost) {
 }
 
 /// Like a batch, the entry goes into the log at once. See [`super::ready::propose_members`].
-fn propose(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) -> Result<RaftIndex, ProposeError> {
+pub(super) fn propose(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) -> Result<RaftIndex, ProposeError> {
     let replicas = host.replicas();
+    if host.store().log(group).is_none_or(|log| log.borrow().is_rewinding()) {
+        return Err(ProposeError::UnknownGroup(group));
+    }
     let (index, term) = replicas.raft.borrow_mut().propose_log_start(group, start)?;
     let entry = LogEntry { index, term, kind: EntryKind::LogStart, data: LogEntry::log_start_data(start) };
     host.store().persist_entry(group, entry);

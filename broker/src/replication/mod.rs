@@ -13,8 +13,10 @@
 //! | `migration` | `plan` and `migrator`: which replica moves to another core, and in which steps | the host |
 //! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
 //!
-//! A host spawns the `run` tasks of `members`, `repair` and `recovery`, and calls [`tick`].
+//! A host spawns the `run` tasks of `members`, `repair`, `recovery` and `rewind`, and calls [`tick`].
+//! `mirror` and `cut` carry out what the crate `thalweg-link` decides.
 
+pub mod cut;
 mod host;
 pub mod in_sync;
 pub mod lifecycle;
@@ -22,11 +24,13 @@ pub mod log_start;
 pub mod members;
 pub mod messages;
 pub mod migration;
+pub mod mirror;
 pub mod notices;
 pub mod ready;
 pub mod reconcile;
 pub mod recovery;
 pub mod repair;
+pub mod rewind;
 pub mod shipments;
 pub mod snapshots;
 
@@ -62,6 +66,7 @@ pub struct ReplicaSet {
     member_work: members::MemberWork,
     repairs: RefCell<repair::Schedule>,
     shipments: shipments::Shipments,
+    rewinds: rewind::Rewinds,
 }
 
 impl ReplicaSet {
@@ -79,6 +84,7 @@ impl ReplicaSet {
             member_work: members::MemberWork::default(),
             repairs: RefCell::default(),
             shipments: shipments::Shipments::default(),
+            rewinds: rewind::Rewinds::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use thalweg_storage::log::{AppendError, read_entries};
 use thalweg_storage::store::{Store, Urgency};
 use thalweg_storage::types::WalSequence;
 
-use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, snapshots};
+use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, rewind, snapshots};
 use crate::partition::PartitionRef;
 
 /// Proposes a membership change. Like a batch, it goes into the log at once. Otherwise a batch that is appended before
@@ -80,6 +80,9 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     if let Some(follower) = ready.snapshot_wanted {
         snapshots::offer_to(host, group, follower);
     }
+    if partition.borrow().log.borrow().must_rewind() {
+        rewind::begin(host, group);
+    }
 }
 
 fn persist_entries(
@@ -105,7 +108,11 @@ fn persist_entries(
 /// Restarts a replica whose leader sent an entry that the log refuses. Raft has accepted the entry in memory, but its
 /// acknowledgement waits for the write and is discarded with the group.
 fn reject_entries(host: &impl ReplicaHost, group: GroupId, hard_state: Option<HardState>, error: &AppendError) {
-    tracing::error!(%group, %error, "the leader sent an invalid entry; its replica may be damaged");
+    match (error, host.store().log(group)) {
+        // The replica rewinds before it opens again.
+        (AppendError::AwaitsRewind { rewind, .. }, Some(log)) => drop(log.borrow_mut().commit(*rewind)),
+        _ => tracing::error!(%group, %error, "the leader sent an invalid entry; its replica may be damaged"),
+    }
     if let (Some(state), Some(log)) = (hard_state, host.store().log(group)) {
         // The entries before the invalid one may be of the new term.
         let commit = log.borrow().commit_index();

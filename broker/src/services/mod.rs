@@ -4,6 +4,7 @@
 //! node, a core relays it over a peer connection whose handshake names the principal.
 
 mod host;
+pub(crate) mod links;
 mod login;
 
 use std::io;
@@ -18,6 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use arc_swap::ArcSwap;
 use bytes::BytesMut;
 use futures::future::select;
+use thalweg_link::service::{Job, Links};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::limits::{IDLE_READ_BYTES, SERVICE_CONNECTIONS_MAX};
@@ -43,6 +45,9 @@ pub(crate) struct Services {
     pub(crate) config: ArcSwap<Config>,
     /// Set before the cores start.
     pub(crate) registry: OnceLock<Registry>,
+    pub(crate) links: OnceLock<Links>,
+    /// The first core takes it.
+    link_jobs: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
     requests: mpsc::Sender<Opening>,
     /// The first core takes it when the node is ready.
     openings: Mutex<Option<mpsc::Receiver<Opening>>>,
@@ -57,6 +62,8 @@ impl Services {
             image: ArcSwap::default(),
             config: ArcSwap::from_pointee(config.clone()),
             registry: OnceLock::new(),
+            links: OnceLock::new(),
+            link_jobs: Mutex::default(),
             requests,
             openings: Mutex::new(Some(openings)),
             places: Arc::new(Semaphore::new(SERVICE_CONNECTIONS_MAX)),
@@ -66,6 +73,22 @@ impl Services {
 
     pub(crate) fn broker(shared: &Arc<Shared>) -> Broker {
         Broker::new(Arc::clone(shared) as _, shared.services.requests.clone())
+    }
+
+    pub(crate) fn start_links(shared: &Arc<Shared>) -> io::Result<()> {
+        let (jobs, queued) = mpsc::unbounded_channel();
+        *shared.services.link_jobs.lock().unwrap_or_else(PoisonError::into_inner) = Some(queued);
+        let _ = shared.services.links.set(Links::start(Self::broker(shared), jobs)?);
+        Ok(())
+    }
+
+    fn take_link_jobs(&self) -> Option<mpsc::UnboundedReceiver<Job>> {
+        self.link_jobs.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    pub(crate) fn adopt(&self, image: Arc<ClusterImage>) {
+        self.image.store(image);
+        self.links.get().into_iter().for_each(Links::note_image);
     }
 
     /// Counts a connection until the permit is dropped.

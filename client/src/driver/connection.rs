@@ -35,6 +35,11 @@ impl Fetched {
     pub fn view(&self) -> Result<FetchView<'_>> {
         fetch::view(&self.frame, self.version, self.correlation_id)
     }
+
+    /// A part of [`Self::view`], without a copy.
+    pub fn share(&self, part: &[u8]) -> Bytes {
+        self.frame.slice_ref(part)
+    }
 }
 
 impl Connection {

@@ -11,6 +11,8 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 /// All formats begin with an offset and a length, and have the magic byte at this position.
 const MAGIC_AT: usize = 16;
+/// A converted batch ends after this size.
+const BATCH_BYTES: usize = 256 << 10;
 /// The header of Kafka's LZ4 frames. In format 0, its last byte is a wrong checksum (KAFKA-3160).
 const LZ4_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
 
@@ -25,10 +27,18 @@ struct Message<'a> {
 
 /// The records of a response in format 2. They are copied only if one of them has an older format.
 pub(super) fn upgraded(records: &[u8]) -> Result<Cow<'_, [u8]>, RecordError> {
+    upgraded_from(records, i64::MIN)
+}
+
+/// Like [`upgraded`], without the old messages before an offset.
+///
+/// # Errors
+/// When an old message is damaged.
+pub fn upgraded_from(records: &[u8], from: i64) -> Result<Cow<'_, [u8]>, RecordError> {
     if !entries(records).any(is_legacy) {
         return Ok(Cow::Borrowed(records));
     }
-    let mut output = Output::default();
+    let mut output = Output { from, ..Output::default() };
     for entry in entries(records) {
         // The rest is fetched again. This bounds the memory for many small messages that decompress to large ones.
         if output.batches.len() + output.open_bytes() > DECOMPRESSED_SIZE_MAX_BYTES {
@@ -89,6 +99,7 @@ impl<'a> Message<'a> {
 /// Consecutive offsets share a batch.
 #[derive(Default)]
 struct Output {
+    from: i64,
     batches: Vec<u8>,
     /// The last batch, and its next offset.
     open: Option<(BatchBuilder, i64)>,
@@ -114,7 +125,10 @@ impl Output {
     }
 
     fn add(&mut self, message: &Message<'_>) -> Result<(), RecordError> {
-        if self.open.as_ref().is_some_and(|(_, next)| *next != message.offset) {
+        if message.offset < self.from {
+            return Ok(());
+        }
+        if self.open.as_ref().is_some_and(|(_, next)| *next != message.offset) || self.open_bytes() > BATCH_BYTES {
             self.close()?;
         }
         let begin = || (BatchBuilder::new().with_base_offset(KafkaOffset(message.offset)), 0);

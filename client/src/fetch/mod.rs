@@ -10,6 +10,7 @@ use thalweg_protocol::{FetchView, Request as _};
 use uuid::Uuid;
 
 pub use self::fetcher::Fetcher;
+pub use self::legacy::upgraded_from;
 pub use self::records::{Position, Reading, Visit, next_offset};
 pub use self::session::Session;
 use crate::metadata::Topic;

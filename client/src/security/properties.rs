@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use thalweg_protocol::java_text;
+use thalweg_protocol::link::Login;
 
 use crate::{Error, Result};
 
@@ -14,6 +15,8 @@ pub struct Properties {
     origin: String,
     values: BTreeMap<String, String>,
     overrides: BTreeMap<String, String>,
+    /// The contents of the files that the properties name, by property. With them, no file of this host is read.
+    files: Option<BTreeMap<String, Vec<u8>>>,
 }
 
 impl Properties {
@@ -33,12 +36,33 @@ impl Properties {
             hint: None,
         })?;
         let values = properties.into_iter().map(|property| (property.key, property.value.trim().to_owned()));
-        Ok(Self { origin, values: values.collect(), overrides: BTreeMap::new() })
+        Ok(Self { origin, values: values.collect(), ..Self::default() })
+    }
+
+    /// The TLS and SASL properties with their files, for a client on another host.
+    pub fn export(&self) -> Result<Login> {
+        let is_wanted = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it));
+        let all = self.values.iter().chain(&self.overrides).filter(|(key, _)| is_wanted(key));
+        let values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let mut files = BTreeMap::new();
+        for key in values.keys().filter(|key| key.ends_with("location")) {
+            files.extend(self.contents(&[key])?.map(|(_, bytes)| (key.clone(), bytes)));
+        }
+        Ok(Login { values, files })
+    }
+
+    /// The inverse of [`Self::export`].
+    pub fn import(origin: String, Login { values, files }: Login) -> Self {
+        Self { origin, values, overrides: BTreeMap::new(), files: Some(files) }
     }
 
     /// Overrides a property in all its spellings.
     pub fn set(&mut self, key: &str, value: &str) {
         self.overrides.insert(key.to_owned(), value.to_owned());
+    }
+
+    pub(super) const fn is_imported(&self) -> bool {
+        self.files.is_some()
     }
 
     pub(super) fn is_overridden(&self, key: &str) -> bool {
@@ -60,6 +84,10 @@ impl Properties {
         let Some((name, value)) = self.find(names) else { return Ok(None) };
         if !name.ends_with("location") {
             return Ok(Some((name, value.as_bytes().to_vec())));
+        }
+        if let Some(files) = &self.files {
+            let bytes = files.get(name).ok_or_else(|| self.invalid(&format!("{name}: the file was not sent")))?;
+            return Ok(Some((name, bytes.clone())));
         }
         let read = std::fs::read(value).map_err(|error| self.invalid(&format!("{name}={value}: {error}")))?;
         // PEM may have been saved as UTF-16, or with a byte-order mark. PKCS12 must keep its bytes.

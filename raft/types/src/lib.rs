@@ -1,6 +1,10 @@
 //! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
+mod rewind;
+
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+
+pub use self::rewind::Rewind;
 
 /// Declares a newtype over a `u64` counter.
 #[macro_export]
@@ -101,6 +105,8 @@ pub enum EntryKind {
     Membership = 2,
     /// An advance of the partition's log start offset. A checkpoint uses the number 3 for another purpose.
     LogStart = 4,
+    /// A [`Rewind`].
+    Rewind = 5,
 }
 
 impl EntryKind {
@@ -111,6 +117,7 @@ impl EntryKind {
             1 => Some(Self::Noop),
             2 => Some(Self::Membership),
             4 => Some(Self::LogStart),
+            5 => Some(Self::Rewind),
             _ => None,
         }
     }

@@ -3,10 +3,10 @@
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, RecordError};
 
-use super::PartitionLog;
 use super::shared::{add, subtract};
 use super::tail::TailEntry;
 use super::transactions::{Control, Part};
+use super::{PartitionLog, Stamp};
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
 /// Why an entry cannot follow the log's last entry. This means a bug if the entry came from a live leader, and damage
@@ -25,6 +25,9 @@ pub enum AppendError {
     NotABatch { index: RaftIndex, source: RecordError },
     #[error("entry {index} holds {len} bytes, its batch has {expected}")]
     WrongLength { index: RaftIndex, len: usize, expected: usize },
+    /// A leader sends such an entry only after the rewind is committed.
+    #[error("entry {index} follows the rewind in entry {rewind}, which this replica has not carried out")]
+    AwaitsRewind { index: RaftIndex, rewind: RaftIndex },
 }
 
 impl PartitionLog {
@@ -50,9 +53,17 @@ impl PartitionLog {
         self.truncate(entry.index);
         let (base_offset, is_batch) = (self.next_offset(), header.is_some());
         let next_offset = header.map_or(base_offset, |header| header.next_offset());
-        let undo = header.and_then(|header| self.producers.record(&header, control, self.shared.now()));
+        let undo = header.and_then(|header| match header.leader_epoch == entry.term.leader_epoch() {
+            true => self.producers.record(&header, control, self.shared.now()),
+            false => self.producers.record_mirrored(&header, control, self.shared.now()),
+        });
         let part = header.and_then(|header| Part::of(&header, control));
         self.terms.note(entry.term, entry.index, base_offset);
+        if let Some(header) = header {
+            let stamp = Stamp { epoch: header.leader_epoch, index: entry.index, offset: base_offset };
+            self.terms.note_batch(entry.term, stamp);
+        }
+        self.rewinding.note(&entry);
         let entry = TailEntry { entry, base_offset, next_offset, undo, part };
         add(&self.shared.memory.unflushed_bytes, entry.size_bytes());
         self.tail.push(entry);
@@ -73,6 +84,10 @@ impl PartitionLog {
         let last = self.term_at(index.previous()).unwrap_or(Term::ZERO);
         if entry.term < last {
             return Err(AppendError::TermBackwards { index, term: entry.term, last });
+        }
+        let is_of_raft = matches!(entry.kind, EntryKind::Noop | EntryKind::Membership);
+        if let Some(rewind) = self.rewind_index().filter(|rewind| *rewind < index && !is_of_raft) {
+            return Err(AppendError::AwaitsRewind { index, rewind });
         }
         if entry.kind != EntryKind::Batch {
             return Ok(None);
@@ -107,6 +122,7 @@ impl PartitionLog {
             }
         }
         self.terms.truncate(index);
+        self.rewinding.truncate(index);
         self.exposed = self.exposed.min(self.next_offset());
     }
 

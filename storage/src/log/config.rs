@@ -23,6 +23,8 @@ pub struct LogConfig {
     pub delete_enabled: bool,
     /// `cleanup.policy` contains `compact`.
     pub compact_enabled: bool,
+    /// Compaction leaves the segments alone that end after this offset. A mirror may still be rewound to it.
+    pub compact_before: i64,
     /// `min.cleanable.dirty.ratio`
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`
@@ -49,6 +51,7 @@ impl Default for LogConfig {
             file_delete_delay_ms: 60_000,
             delete_enabled: true,
             compact_enabled: false,
+            compact_before: i64::MAX,
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,

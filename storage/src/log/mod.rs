@@ -29,6 +29,7 @@ mod flush;
 mod incarnation;
 mod index;
 mod members;
+mod mirrored;
 mod offset_map;
 pub mod producers;
 mod read;
@@ -36,6 +37,7 @@ mod recover;
 mod repair;
 mod replace;
 mod retention;
+mod rewind;
 mod scrub;
 mod segment;
 mod shared;
@@ -75,6 +77,8 @@ pub use self::read::{MemoryRead, ReadResult, read, read_within};
 pub use self::repair::{RepairAnswer, RepairRequest, Repaired};
 pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, repair, resume_writing};
 pub use self::retention::enforce_retention;
+pub use self::rewind::Rewound;
+pub(crate) use self::rewind::{discard_rewound_bytes, rewind};
 pub(crate) use self::scrub::scrub;
 pub(crate) use self::segment::{
     Active, Content, FileKind, SNAPSHOT_SUFFIX, Segment, cleaned_path, file_name, file_path, parse_file_name,
@@ -86,7 +90,7 @@ pub(crate) use self::ship::{drop_stale_delivery, encode_installed, pack};
 pub(crate) use self::state::{STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
 use self::tail::Tail;
 pub use self::terms::TermStart;
-pub(crate) use self::terms::Terms;
+pub(crate) use self::terms::{Stamp, Terms};
 pub use self::transactions::AbortedTransaction;
 use self::transactions::Transactions;
 pub use self::transactions::control::Control;
@@ -141,6 +145,7 @@ pub struct PartitionLog {
     shipped: Rc<()>,
     delivered: ship::Delivered,
     pub(crate) damage: damage::Damage,
+    rewinding: rewind::Rewinding,
 }
 
 impl PartitionLog {
@@ -188,6 +193,7 @@ impl PartitionLog {
             shipped: Rc::default(),
             delivered: ship::Delivered::default(),
             damage: damage::Damage::default(),
+            rewinding: rewind::Rewinding::default(),
         }
     }
 
@@ -341,7 +347,7 @@ impl PartitionLog {
 
     /// Kafka's epochs: each with the offset at which it begins.
     pub fn epochs(&self) -> Vec<(LeaderEpoch, KafkaOffset)> {
-        self.terms.epochs(self.log_start)
+        self.terms.epochs(self.log_start, self.next_offset())
     }
 
     /// `LeaderEpochFileCache.endOffsetFor`. Returns (-1, -1) if the end offset is unknown.

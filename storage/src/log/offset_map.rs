@@ -41,10 +41,18 @@ impl OffsetMap {
         self.raft_only.get(at)
     }
 
-    /// Drops the entries before `index`. Membership changes after `noted` stay, because their result is not recorded
-    /// yet.
+    /// Drops the entry of a rewind that was carried out.
+    pub(super) fn rewind(&mut self, offset: KafkaOffset) {
+        self.raft_only.retain(|held| held.entry.kind != EntryKind::Rewind);
+        self.raft_only.iter_mut().for_each(|held| held.offset = held.offset.min(offset));
+    }
+
+    /// Drops the entries before `index`. A rewind and the membership changes after `noted` stay, because their results
+    /// are not recorded yet.
     pub(super) fn compact(&mut self, index: RaftIndex, noted: RaftIndex) {
-        let stays = |entry: &LogEntry| entry.kind == EntryKind::Membership && entry.index > noted;
+        let stays = |entry: &LogEntry| {
+            entry.kind == EntryKind::Rewind || entry.kind == EntryKind::Membership && entry.index > noted
+        };
         self.raft_only.retain(|held| held.entry.index >= index || stays(&held.entry));
     }
 }

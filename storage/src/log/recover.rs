@@ -33,7 +33,8 @@ impl PartitionLog {
     /// Applies a recorded log start. It proves that every batch with an earlier offset was committed, but not the
     /// Raft-only entries that follow those.
     pub(crate) fn replay_log_start(&mut self, offset: KafkaOffset) {
-        let reached = self.tail.iter().take_while(|entry| entry.base_offset < offset).last();
+        let before = self.tail.iter().take_while(|entry| entry.base_offset < offset);
+        let reached = before.filter(|entry| entry.is_batch()).last();
         if let Some(index) = reached.map(|entry| entry.entry.index)
             && index > self.commit
         {

@@ -167,5 +167,6 @@ impl PartitionLog {
         }
         // Needed even if compaction has already advanced Raft's first index further.
         self.terms.compact(index);
+        self.terms.forget_stamps_before(next_offset);
     }
 }

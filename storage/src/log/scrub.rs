@@ -189,7 +189,7 @@ pub(super) async fn run(survey: &mut Survey, mut pace: Option<&mut Pace<'_>>) ->
 
 /// Gives an intact, sealed segment's file its exact length. An interrupted repair leaves padding, and an empty segment
 /// is intact without a file.
-async fn restore_length(log: &LogRef, view: &SegmentView) -> Result<(), StorageError> {
+pub(super) async fn restore_length(log: &LogRef, view: &SegmentView) -> Result<(), StorageError> {
     let (shared, path) = (std::rc::Rc::clone(&log.borrow().shared), &view.place.path);
     let file = match view.open().await {
         Err(_) if view.size_bytes == 0 => {

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::{BufMut as _, BytesMut};
-use thalweg_protocol::{KafkaOffset, ProducerId, TimestampMs};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerId, TimestampMs};
 
 use super::segment::block_tail::BlockTail;
 use super::segment::sums::Sums;
@@ -12,7 +12,7 @@ use super::shared::CoreShared;
 use super::transactions::Transactions;
 use super::{
     Active, Content, LogConfig, LogDescriptor, LogPoint, Members, OffsetMap, PartitionLog, ProducerState, RaftOnly,
-    Segment, TermStart, Terms,
+    Segment, Stamp, TermStart, Terms,
 };
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -44,6 +44,9 @@ const WITH_INTEGRITY: u8 = 0x80;
 const HAS_SUMS: u8 = 1;
 const HAS_ABORTED_SUM: u8 = 2;
 const IS_SUSPECT: u8 = 4;
+
+/// A flag in the list of terms: the entry is a [`Stamp`], with the epoch in its low 32 bits.
+const IS_STAMP: u64 = 1 << 32;
 
 /// The entry kind of a direct append that could not be read back. It may be readable when its drive returns.
 const REFERENCE: u8 = 3;
@@ -79,8 +82,12 @@ impl PartitionLog {
         self.flushed.encode(out);
         out.put_u64_le(commit.0);
         let flushed_terms = self.terms.starts().iter().filter(|start| start.index <= self.flushed.index);
-        out.put_count(flushed_terms.clone().count());
+        let flushed_stamps = self.terms.stamps().iter().filter(|stamp| stamp.index <= self.flushed.index);
+        out.put_count(flushed_terms.clone().count() + flushed_stamps.clone().count());
         flushed_terms.for_each(|start| encode_term(start, out));
+        for &Stamp { epoch, index, offset } in flushed_stamps {
+            encode_term(&TermStart { term: Term(IS_STAMP | u64::from(epoch.0.cast_unsigned())), index, offset }, out);
+        }
         out.put_count(self.offset_map.entries().len());
         for held in self.offset_map.entries() {
             encode_entry(&held.entry, out);
@@ -140,8 +147,9 @@ impl PartitionLog {
         log.compacted = LogPoint::decode(reader)?;
         log.flushed = LogPoint::decode(reader)?;
         let commit = RaftIndex(reader.u64("commit index")?);
-        log.terms = Terms::from_starts(list(reader, 24, "terms", decode_term)?);
+        log.terms = decode_terms(reader)?;
         log.offset_map = OffsetMap::from_entries(list(reader, 29, "Raft-only entries", decode_raft_only)?);
+        log.offset_map.entries().for_each(|held| log.rewinding.note(&held.entry));
         log.restore_segments(list(reader, 73, "segments", |reader| Segment::decode(reader, version))?);
         let producers = ProducerState::decode(reader)?;
         let open = if version < WITH_TRANSACTIONS {
@@ -384,10 +392,17 @@ fn encode_term(start: &TermStart, out: &mut BytesMut) {
     out.put_i64_le(start.offset.0);
 }
 
+fn decode_terms(reader: &mut Reader) -> Result<Terms, CodecError> {
+    let (stamps, starts): (Vec<_>, _) =
+        list(reader, 24, "terms", decode_term)?.into_iter().partition(|start| start.term.0 & IS_STAMP != 0);
+    let stamp = |TermStart { term, index, offset }| Stamp { epoch: LeaderEpoch(term.0 as i32), index, offset };
+    Ok(Terms::new(starts, stamps.into_iter().map(stamp).collect()))
+}
+
 fn decode_term(reader: &mut Reader) -> Result<TermStart, CodecError> {
     let term = reader.u64("term")?;
     // A larger term has no leader epoch.
-    if i32::try_from(term).is_err() {
+    if i32::try_from(term).is_err() && term >> 32 != IS_STAMP >> 32 {
         return Err(CodecError::BadValue { what: "term", found: term });
     }
     Ok(TermStart {

@@ -97,6 +97,11 @@ impl Tail {
         self.entries.push_back(entry);
     }
 
+    /// Moves the entries, which must all be Raft-only, to another offset.
+    pub(super) fn rebase(&mut self, offset: KafkaOffset) {
+        self.entries.iter_mut().for_each(|entry| (entry.base_offset, entry.next_offset) = (offset, offset));
+    }
+
     pub(super) fn pop_back(&mut self) -> Option<TailEntry> {
         self.totals.pop_back();
         self.entries.pop_back()

@@ -1,6 +1,7 @@
 //! The Raft term of each entry, and the Kafka leader epochs derived from the terms.
 //!
-//! One list serves both. Each term starts at a Raft index and at the Kafka offset of the next record.
+//! One list serves both. Each term starts at a Raft index and at the Kafka offset of the next record. A mirror's batches
+//! keep their source's epochs, so from the first such batch on a second list has the epochs in the batches' headers.
 
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
@@ -15,15 +16,55 @@ pub struct TermStart {
     pub offset: KafkaOffset,
 }
 
+/// The first of a run of batches with one epoch in their headers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Stamp {
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) index: RaftIndex,
+    pub(crate) offset: KafkaOffset,
+}
+
 /// The terms in a log, oldest first; indexes and terms strictly increase.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Terms {
     starts: Vec<TermStart>,
+    stamps: Vec<Stamp>,
 }
 
 impl Terms {
-    pub(crate) fn from_starts(starts: Vec<TermStart>) -> Self {
-        Self { starts }
+    pub(crate) fn new(starts: Vec<TermStart>, stamps: Vec<Stamp>) -> Self {
+        Self { starts, stamps }
+    }
+
+    pub(crate) fn stamps(&self) -> &[Stamp] {
+        &self.stamps
+    }
+
+    /// Records the epoch of a batch that was appended in `term`.
+    pub(super) fn note_batch(&mut self, term: Term, stamp: Stamp) {
+        if self.stamps.last().map_or(term.leader_epoch(), |last| last.epoch) != stamp.epoch {
+            self.stamps.push(stamp);
+        }
+    }
+
+    /// The epochs in the batches' headers, by their first offsets. Of several with one offset, the last has batches.
+    pub(super) fn stored(&self) -> impl Iterator<Item = (KafkaOffset, LeaderEpoch)> {
+        let first_stamp = self.stamps.first().map_or(KafkaOffset(i64::MAX), |stamp| stamp.offset);
+        let own = self.starts.iter().take_while(move |start| start.offset < first_stamp);
+        let own = own.map(|start| (start.offset, start.term.leader_epoch()));
+        own.chain(self.stamps.iter().map(|stamp| (stamp.offset, stamp.epoch)))
+    }
+
+    /// Forgets the records from `offset` on. Their entries keep their terms.
+    pub(super) fn rewind(&mut self, offset: KafkaOffset) {
+        self.starts.iter_mut().for_each(|start| start.offset = start.offset.min(offset));
+        self.stamps.retain(|stamp| stamp.offset < offset);
+    }
+
+    /// Drops the stamps before the one that covers `offset`.
+    pub(super) fn forget_stamps_before(&mut self, offset: KafkaOffset) {
+        let after = self.stamps.partition_point(|stamp| stamp.offset <= offset);
+        self.stamps.drain(..after.saturating_sub(1));
     }
 
     pub(crate) fn starts(&self) -> &[TermStart] {
@@ -55,6 +96,7 @@ impl Terms {
     /// Drops the terms that start at or after `index`.
     pub(super) fn truncate(&mut self, index: RaftIndex) {
         self.starts.retain(|start| start.index < index);
+        self.stamps.truncate(self.stamps.partition_point(|stamp| stamp.index < index));
     }
 
     /// Drops the terms before the one that contains `index`.
@@ -65,13 +107,19 @@ impl Terms {
 
     /// The epochs as in Kafka's `leader-epoch-checkpoint`. An epoch without records is omitted unless it is the latest
     /// (`LeaderEpochFileCache.assign` removes earlier epochs with the same start offset).
-    pub(super) fn epochs(&self, log_start: KafkaOffset) -> Vec<(LeaderEpoch, KafkaOffset)> {
-        let next_offsets = self.starts.iter().skip(1).map(|next| Some(next.offset)).chain([None]);
-        let written = self.starts.iter().zip(next_offsets);
-        written
-            .filter(|(start, next)| next.is_none_or(|next| next > start.offset && next > log_start))
-            .map(|(start, _)| (start.term.leader_epoch(), start.offset.max(log_start)))
-            .collect()
+    ///
+    /// A batch of an old message format has no epoch, and counts as part of the epoch before it.
+    pub(super) fn epochs(&self, log_start: KafkaOffset, log_end: KafkaOffset) -> Vec<(LeaderEpoch, KafkaOffset)> {
+        let (mut epochs, mut highest) = (Vec::new(), LeaderEpoch::NONE);
+        for (offset, epoch) in self.stored().chain(self.last().map(|term| (log_end, term.leader_epoch()))) {
+            if epoch > highest {
+                let offset = offset.max(log_start);
+                epochs.pop_if(|(_, before)| *before == offset);
+                epochs.push((epoch, offset));
+                highest = epoch;
+            }
+        }
+        epochs
     }
 
     /// Returns the largest epoch not above `epoch`, and the start offset of the next epoch
@@ -83,7 +131,7 @@ impl Terms {
         log_end: KafkaOffset,
     ) -> (LeaderEpoch, KafkaOffset) {
         const UNDEFINED: (LeaderEpoch, KafkaOffset) = (LeaderEpoch::NONE, KafkaOffset(-1));
-        let epochs = self.epochs(log_start);
+        let epochs = self.epochs(log_start, log_end);
         let Some((latest, _)) = epochs.last() else { return UNDEFINED };
         if epoch == LeaderEpoch::NONE || epoch > *latest {
             return UNDEFINED;
@@ -134,10 +182,31 @@ mod tests {
 
     #[test]
     fn epochs_without_records_are_left_out() {
-        let epochs = terms().epochs(KafkaOffset(0));
+        let epochs = terms().epochs(KafkaOffset(0), KafkaOffset(40));
         let expected = [(0, 0), (3, 10), (4, 30)].map(|(epoch, offset)| (LeaderEpoch(epoch), KafkaOffset(offset)));
         assert_eq!(epochs, expected);
-        assert_eq!(terms().epochs(KafkaOffset(15)).first(), Some(&(LeaderEpoch(3), KafkaOffset(15))));
+        assert_eq!(terms().epochs(KafkaOffset(15), KafkaOffset(40)).first(), Some(&(LeaderEpoch(3), KafkaOffset(15))));
+    }
+
+    #[test]
+    fn a_mirror_answers_with_the_epochs_of_its_source_and_then_with_its_own() {
+        let (mut terms, term) = (Terms::default(), Term(1001));
+        terms.note(term, RaftIndex(1), KafkaOffset(0));
+        let mut append = |epoch, index, offset| {
+            let stamp = Stamp { epoch: LeaderEpoch(epoch), index: RaftIndex(index), offset: KafkaOffset(offset) };
+            terms.note_batch(term, stamp);
+        };
+        for (epoch, index, offset) in [(-1, 2, 0), (3, 3, 10), (3, 4, 20), (-1, 5, 25), (7, 6, 30), (1000, 7, 50)] {
+            append(epoch, index, offset);
+        }
+        let ends = |terms: &Terms, log_end| {
+            [0, 3, 5, 7, 1000].map(|epoch| terms.end_offset_for(LeaderEpoch(epoch), KafkaOffset(0), log_end).1.0)
+        };
+        assert_eq!(ends(&terms, KafkaOffset(60)), [10, 30, 30, 50, 60]);
+        terms.truncate(RaftIndex(7));
+        assert_eq!(ends(&terms, KafkaOffset(50)), [10, 30, 30, 50, 50]);
+        terms.rewind(KafkaOffset(20));
+        assert_eq!(ends(&terms, KafkaOffset(20)), [10, 20, 20, 20, 20]);
     }
 
     #[test]

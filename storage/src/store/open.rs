@@ -323,7 +323,7 @@ impl Replay {
         }
         match log.try_append(entry) {
             // The offsets do not continue the log, so this entry was replaced together with its predecessor.
-            Err(AppendError::WrongOffset { .. }) if may_be_replaced => {
+            Err(AppendError::WrongOffset { .. } | AppendError::AwaitsRewind { .. }) if may_be_replaced => {
                 self.replaced.insert(group);
                 Ok(())
             }

@@ -12,6 +12,7 @@ pub(crate) mod drive;
 pub(crate) mod elect;
 pub(crate) mod group;
 pub(crate) mod host;
+pub(crate) mod link;
 pub(crate) mod log;
 pub(crate) mod manual;
 pub(crate) mod node;
@@ -40,6 +41,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Group(command) => group::run(&global, command),
         Command::Txn(command) => txn::run(&global, command),
         Command::Cluster(command) => cluster::run(&global, &command),
+        Command::Link(command) => link::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
         Command::Reassign(command) => reassign::run(&global, command),
         Command::Drive(command) => drive::run(&global, &command),

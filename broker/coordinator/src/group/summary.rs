@@ -1,5 +1,6 @@
-//! A group's figures for metrics.
+//! Groups' figures for metrics, and their offsets for links.
 
+use thalweg_protocol::link::{GroupOffset, GroupOffsets};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, StrBytes};
 
 use super::shard::GroupShard;
@@ -19,6 +20,25 @@ pub struct GroupSummary {
 }
 
 impl GroupShard {
+    /// The durable offsets of the wanted groups in the wanted topics, for a link's cut.
+    pub fn committed_offsets(
+        &self,
+        is_group: impl Fn(&str) -> bool,
+        is_topic: impl Fn(&str) -> bool,
+    ) -> Option<GroupOffsets> {
+        self.check_serving().ok()?;
+        let mut all = GroupOffsets::new();
+        for (id, group) in self.groups.iter().filter(|(id, _)| is_group(id)) {
+            for (topic, partitions) in group.offsets.iter().filter(|(topic, _)| is_topic(topic)) {
+                let offsets = partitions.iter().map(|(index, at)| {
+                    (*index, GroupOffset { offset: at.offset, metadata: at.metadata.to_string(), has_epoch: false })
+                });
+                all.entry(id.to_string()).or_default().insert(topic.to_string(), offsets.collect());
+            }
+        }
+        Some(all)
+    }
+
     /// The group at `position`, below [`Self::groups_count`]. Deleting a group moves the last one to its position.
     #[must_use]
     pub fn summary(&self, position: usize) -> Option<GroupSummary> {

@@ -16,6 +16,7 @@ impl TransactionShard {
         let Some(commit) = transaction.current.state.decision() else { return };
         // Completion is the only transition left.
         transaction.pending = Some(State::completed(commit));
+        self.hold.iter_mut().for_each(|hold| _ = hold.waiting.insert(id.clone()));
         self.proceed(id);
     }
 
@@ -24,7 +25,8 @@ impl TransactionShard {
         let coordinator_epoch = self.coordinator_epoch;
         let Some(transaction) = self.transactions.get_mut(id) else { return };
         let Some(commit) = transaction.current.state.decision() else { return };
-        if transaction.abandoned || transaction.completing {
+        let is_held = self.hold.as_ref().is_some_and(|hold| hold.waiting.contains(id));
+        if transaction.abandoned || transaction.completing || is_held {
             return;
         }
         if transaction.current.partitions.is_empty() {

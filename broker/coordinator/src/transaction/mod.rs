@@ -29,6 +29,7 @@ mod effect;
 mod end;
 mod expiry;
 mod fence;
+mod hold;
 mod init;
 mod limits;
 mod load;

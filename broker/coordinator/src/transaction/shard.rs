@@ -57,6 +57,7 @@ pub struct TransactionShard {
     pub(super) ongoing: BTreeSet<(TimestampMs, StrBytes)>,
     /// Decided transactions with a failed marker or completion record, ordered by retry time.
     pub(super) retries: BTreeSet<(TimestampMs, StrBytes)>,
+    pub(super) hold: Option<super::hold::Hold>,
     pub(super) appends: Appends,
     /// Unused producer ids.
     pub(super) producer_ids: Vec<ProducerId>,
@@ -84,6 +85,7 @@ impl TransactionShard {
             transactions: IndexMap::new(),
             ongoing: BTreeSet::new(),
             retries: BTreeSet::new(),
+            hold: None,
             appends: Appends::default(),
             producer_ids: Vec::new(),
             abort_at: None,
@@ -143,12 +145,15 @@ impl TransactionShard {
     #[must_use]
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         let retry = self.retries.first().map(|(at, _)| *at);
-        [retry, self.abort_at, self.expiry_at].into_iter().flatten().min()
+        [retry, self.abort_at, self.expiry_at, self.hold.as_ref().map(|hold| hold.until)].into_iter().flatten().min()
     }
 
     /// Runs the timers that are due. Early calls do nothing.
     pub fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
         self.begin(now);
+        if self.hold.as_ref().is_some_and(|hold| hold.until <= now) {
+            self.end_hold();
+        }
         self.retry_markers();
         if self.abort_at.is_some_and(|at| at <= now) {
             self.abort_timed_out();

@@ -153,6 +153,7 @@ impl ClusterImage {
                 Ok(Outcome::Done)
             }
             Command::ChangeSecurity { change } => self.security.apply(change),
+            Command::ChangeLink { change } => self.change_link(change).map(|()| Outcome::Done),
             Command::AllocateProducerIds { count, .. } => {
                 let first = self.next_producer_id;
                 self.next_producer_id = first.saturating_add(count);
@@ -232,7 +233,7 @@ impl ClusterImage {
         Ok(())
     }
 
-    fn create_topic(
+    pub(super) fn create_topic(
         &mut self,
         name: String,
         id: Uuid,
@@ -249,7 +250,10 @@ impl ClusterImage {
         let partitions = self.place_all(&name, 0, assignments);
         self.names.insert(id, Arc::clone(&name));
         self.topics_version = self.version;
-        self.topics.insert(Arc::clone(&name), Arc::new(Topic { id, name, internal, partitions, configs }));
+        self.topics.insert(
+            Arc::clone(&name),
+            Arc::new(Topic { id, name, internal, partitions, configs, mirror: None, fence: None }),
+        );
         Ok(Outcome::Done)
     }
 
@@ -369,7 +373,7 @@ impl ClusterImage {
         })
     }
 
-    fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
+    pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
         let name = self.names.remove(&id).ok_or(Rejection::UnknownTopic)?;
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
@@ -378,7 +382,12 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    fn add_partitions(&mut self, id: Uuid, existing: usize, assignments: Vec<Vec<i32>>) -> Result<Outcome, Rejection> {
+    pub(super) fn add_partitions(
+        &mut self,
+        id: Uuid,
+        existing: usize,
+        assignments: Vec<Vec<i32>>,
+    ) -> Result<Outcome, Rejection> {
         let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
         let (name, count) = (Arc::clone(&topic.name), topic.partitions.len());
         if count != existing {
@@ -390,7 +399,7 @@ impl ClusterImage {
         self.change_topic(id, |topic| topic.partitions.extend(added))
     }
 
-    fn change_topic(&mut self, id: Uuid, change: impl FnOnce(&mut Topic)) -> Result<Outcome, Rejection> {
+    pub(super) fn change_topic(&mut self, id: Uuid, change: impl FnOnce(&mut Topic)) -> Result<Outcome, Rejection> {
         let mut topic = Topic::clone(self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?);
         change(&mut topic);
         self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_protocol::admin::NodeState;
 use uuid::Uuid;
 
-use crate::metadata::{ClusterLevel, Generation, SecurityChange};
+use crate::metadata::{ClusterLevel, Generation, LinkChange, SecurityChange};
 
 impl Command {
     /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
@@ -194,6 +194,10 @@ pub enum Command {
     ChangeSecurity {
         change: SecurityChange,
     },
+    /// Requires cluster level 5.
+    ChangeLink {
+        change: LinkChange,
+    },
     /// Allocates the next block of producer ids.
     AllocateProducerIds {
         node_id: i32,
@@ -236,6 +240,8 @@ pub enum Rejection {
     UnknownBroker(i32),
     #[error("Topic currently has {0} partitions, which changed while the request was in flight.")]
     PartitionsChanged(usize),
+    #[error("{0}")]
+    Link(String),
 }
 
 #[cfg(test)]

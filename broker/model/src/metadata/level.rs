@@ -34,8 +34,8 @@ impl ClusterLevel {
     /// - the repair of damaged ranges, and the flag by which a follower reports damage;
     /// - version 4 of the checkpoint, and version 2 of a shipment's contents.
     ///
-    /// It also adds receipts for write caching (ADR 0034), unconfirmed references (ADR 0025), and the connections of
-    /// services (ADR 0037).
+    /// It also adds receipts for write caching (ADR 0034), unconfirmed references (ADR 0025), the connections of
+    /// services (ADR 0037), and links (ADR 0041).
     pub const INCARNATIONS: Self = Self(5);
 }
 

@@ -10,6 +10,7 @@ pub mod features;
 mod generation;
 mod leadership;
 mod level;
+mod links;
 mod partition;
 mod records;
 mod security;
@@ -22,6 +23,7 @@ pub use generation::{Fork, Generation};
 use imbl::{HashMap, OrdMap};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
+pub use links::{Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SealedLogin};
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
@@ -55,6 +57,8 @@ pub struct ClusterImage {
     /// Group overrides (KIP-848), by group id.
     pub group_configs: OrdMap<Arc<str>, Arc<BTreeMap<String, String>>>,
     pub security: SecurityImage,
+    /// By name.
+    pub links: OrdMap<Arc<str>, Arc<Link>>,
     /// The topic and the index of each partition's group.
     pub groups: HashMap<GroupId, (Arc<str>, PartitionIndex)>,
     /// The version at which a topic was last created, extended or deleted.
@@ -72,6 +76,9 @@ pub struct Topic {
     pub partitions: Vec<PartitionInfo>,
     /// The topic's overrides. Other settings follow the broker's defaults.
     pub configs: BTreeMap<String, String>,
+    /// Present if a link copies this topic, or has promoted it.
+    pub mirror: Option<Arc<Mirror>>,
+    pub fence: Option<Arc<Fence>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -134,6 +141,7 @@ impl ClusterImage {
     pub fn absences(&self, commands: &[Command], is_up: impl Fn(NodeId) -> bool) -> Vec<Command> {
         let assignments = commands.iter().filter_map(|command| match command {
             Command::CreateTopic { assignments, .. } | Command::AddPartitions { assignments, .. } => Some(assignments),
+            Command::ChangeLink { change } => change.assignments(),
             _ => None,
         });
         let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);
@@ -144,6 +152,13 @@ impl ClusterImage {
     /// Whether a node may receive leadership: it is not in maintenance, decommissioning or full.
     pub fn may_lead(&self, node: NodeId) -> bool {
         self.brokers.get(&node.0).is_none_or(|broker| broker.state == NodeState::Active && !broker.is_full)
+    }
+
+    /// The replicas that should lead, best first: those in the topic's `thalweg.leader.racks`, or else the first one.
+    pub fn preferred_leaders(&self, replicas: &[i32], racks: &[String]) -> Vec<NodeId> {
+        let is_in = |node: &i32, rack: &String| self.brokers.get(node).is_some_and(|it| it.rack.as_ref() == Some(rack));
+        let in_racks = racks.iter().flat_map(|rack| replicas.iter().filter(move |node| is_in(node, rack)));
+        in_racks.chain(replicas.first()).copied().map(NodeId).collect()
     }
 
     pub fn partition_count(&self) -> usize {

@@ -12,8 +12,8 @@ use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fork, Generation, PartitionInfo, Recovery, Seat, SecurityChange,
-    Topic,
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Mirror, PartitionInfo, Recovery, Seat,
+    SecurityChange, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -59,6 +59,13 @@ pub enum ImageRecord {
         internal: bool,
         configs: Configs,
         partitions: Vec<PartitionRecord>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        mirror: Option<Mirror>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fence: Option<Fence>,
+    },
+    Link {
+        link: Link,
     },
     /// `node_id` is null for the default of all brokers.
     BrokerConfigs {
@@ -137,6 +144,7 @@ impl ClusterImage {
             client_metrics,
             group_configs,
             security,
+            links,
             groups: _,
             topics_version,
             next_group,
@@ -171,10 +179,11 @@ impl ClusterImage {
             }
         });
         let topics = topics.values().map(|topic| {
-            let Topic { id, name, internal, partitions, configs } = topic.as_ref();
+            let Topic { id, name, internal, partitions, configs, mirror, fence } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
-            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions }
+            let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
+            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions, mirror, fence }
         });
         let broker_configs = broker_configs
             .iter()
@@ -193,6 +202,7 @@ impl ClusterImage {
             .chain(group_configs)
             .chain(client_metrics)
             .chain(security.records())
+            .chain(links.values().map(|link| ImageRecord::Link { link: Link::clone(link) }))
     }
 
     /// Adds one snapshot record to an image being restored.
@@ -229,15 +239,19 @@ impl ClusterImage {
                     Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after };
                 self.brokers.insert(node_id, Arc::new(broker));
             }
-            ImageRecord::Topic { name, id, internal, configs, partitions } => {
+            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence } => {
                 let name: Arc<str> = name.into();
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
                 }
                 self.names.insert(id, Arc::clone(&name));
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
-                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs };
+                let (mirror, fence) = (mirror.map(Arc::new), fence.map(Arc::new));
+                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs, mirror, fence };
                 self.topics.insert(name, Arc::new(topic));
+            }
+            ImageRecord::Link { link } => {
+                self.links.insert(link.spec.name.as_str().into(), Arc::new(link));
             }
             ImageRecord::BrokerConfigs { node_id, configs } => {
                 self.broker_configs.insert(node_id, Arc::new(configs));

@@ -4,6 +4,7 @@ use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::admin::AdminRequest;
 use thalweg_protocol::diagnostics::DiagnosticsRequest;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::link::{LinkRequest, LinkSpec, RemoteRequest};
 use thalweg_protocol::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
@@ -27,6 +28,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         }
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
+        AdminRequest::Link(request) => return link_entry(request),
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
@@ -36,6 +38,36 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Metadata
         | AdminRequest::Metrics { .. }
         | AdminRequest::Audit(_) => return None,
+    })
+}
+
+/// A login never enters the log.
+fn link_entry(request: &LinkRequest) -> Option<Entry> {
+    let link = |action, name: &str| Entry::new(action, "link", name);
+    let defined =
+        |action, spec: &LinkSpec| link(action, &spec.name).with("from", &spec.from).with("topics", &spec.topics);
+    Some(match request {
+        LinkRequest::Create { spec, is_dry: false, .. } => defined("link.create", spec),
+        LinkRequest::Remote(RemoteRequest::Return { spec, is_dry: false, .. }) => defined("link.failback", spec),
+        LinkRequest::Alter { name, alteration } => {
+            let changes = [("from", &alteration.from), ("topics", &alteration.topics), ("groups", &alteration.groups)];
+            let changes = changes.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
+            changes.fold(link("link.alter", name), |entry, (key, value)| entry.with(key, value))
+        }
+        LinkRequest::Delete { name, with_mirrors } => link("link.delete", name).with("with_mirrors", with_mirrors),
+        LinkRequest::Promote { name, topics, .. } => {
+            link("link.promote", name).with("topics", topics.as_deref().unwrap_or(".*"))
+        }
+        LinkRequest::Cancel { name } => link("link.cancel", name),
+        LinkRequest::Failover { name, is_forced } => link("link.failover", name).with("forced", is_forced),
+        LinkRequest::Failback { name, is_dry: false, .. } => link("link.failback", name),
+        LinkRequest::Resume { name, topics } => link("link.resume", name).with("topics", topics),
+        LinkRequest::Drill { name } => link("link.drill", name),
+        LinkRequest::Unfence { topics } => Entry::topic("link.unfence", topics),
+        LinkRequest::Remote(RemoteRequest::Fence { link: name, topics, is_on }) => {
+            link(if *is_on { "link.fence" } else { "link.unfence" }, name).with("count", topics.len())
+        }
+        _ => return None,
     })
 }
 

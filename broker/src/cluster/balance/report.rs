@@ -66,6 +66,7 @@ impl Core {
             | AdminRequest::Keep { .. }
             | AdminRequest::Metadata
             | AdminRequest::Audit(_)
+            | AdminRequest::Link(_)
             | AdminRequest::Metrics { .. }
             | AdminRequest::KeepMetadata { .. } => None,
         }

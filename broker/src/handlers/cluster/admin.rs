@@ -21,6 +21,7 @@ use crate::handlers::changes::await_level;
 use crate::metrics::{Query, scrape};
 use crate::refused::Refused;
 use crate::replication::recovery::{Refusal, recover};
+use crate::services::links;
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -80,6 +81,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::Keep { .. }
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
+        AdminRequest::Link(ref request) => links::operation(request),
     })?;
     match request {
         AdminRequest::Nodes => {
@@ -124,6 +126,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
+        AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
         AdminRequest::Keep { topic, partition, node } => {

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
-use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -186,7 +186,7 @@ fn step(core: &Core, image: &ClusterImage, kind: Kind, topic: &str, index: i32) 
         Step::Done(Err(Refused::new(ErrorCode::ElectionNotNeeded, "Leader election not needed for topic partition.")))
     };
     let not_available = || Step::Done(Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable)));
-    match (kind, preferred(info), seen.leader.node) {
+    match (kind, preferred(core, image, found, info), seen.leader.node) {
         (Kind::Unclean, _, Some(_)) => not_needed(),
         (Kind::Unclean, _, None) => Step::Force(info.group),
         (Kind::Preferred, Some(preferred), Some(leader)) if preferred == leader => not_needed(),
@@ -200,8 +200,8 @@ fn step(core: &Core, image: &ClusterImage, kind: Kind, topic: &str, index: i32) 
     }
 }
 
-fn preferred(info: &PartitionInfo) -> Option<NodeId> {
-    info.replicas.first().copied().map(NodeId)
+fn preferred(core: &Core, image: &ClusterImage, topic: &Topic, info: &PartitionInfo) -> Option<NodeId> {
+    image.preferred_leaders(&info.replicas, &core.config().topic_config(&topic.configs).leader_racks).first().copied()
 }
 
 /// Sends the transfer requests to all current leaders concurrently.
@@ -225,8 +225,8 @@ async fn move_all(
 async fn await_known(core: &Core, moved: Vec<&(TopicName, i32)>, until: Instant) {
     let is_known = |(topic, index): &(TopicName, i32)| {
         let image = core.image();
-        let info = image.topic(&topic.0).and_then(|topic| topic.partition(PartitionIndex(*index)));
-        info.is_none_or(|info| info.leadership.leader().node == preferred(info))
+        let found = image.topic(&topic.0).and_then(|topic| Some((topic, topic.partition(PartitionIndex(*index))?)));
+        found.is_none_or(|(topic, info)| info.leadership.leader().node == preferred(core, &image, topic, info))
     };
     while !moved.iter().all(|moved| is_known(moved)) && Instant::now() < until && !core.shared.is_stopping() {
         thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;

@@ -9,7 +9,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::{BatchHeader, batches};
+use thalweg_protocol::records::{BatchHeader, batches, without_fillers};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
@@ -236,14 +236,14 @@ fn deliver(core: &Core, source: &Source, allotment: Allotment, result: ReadResul
     }
     let (group, held_bytes) = (source.item.group, result.held_bytes);
     core.with_partition(group, |partition| partition.note_traffic(size_bytes));
-    Outcome::Records(Records {
-        group,
-        chunks: result.batches,
-        size_bytes,
-        held_bytes,
-        end: source.end,
-        aborted: Vec::new(),
-    })
+    let (chunks, size_bytes) = if source.log.borrow().has_mirrored() {
+        let chunks = without_fillers(result.batches);
+        let size_bytes = chunks.iter().map(Bytes::len).sum();
+        (chunks, size_bytes)
+    } else {
+        (result.batches, size_bytes)
+    };
+    Outcome::Records(Records { group, chunks, size_bytes, held_bytes, end: source.end, aborted: Vec::new() })
 }
 
 fn error_code(core: &Core, group: GroupId, error: &StorageError) -> ErrorCode {

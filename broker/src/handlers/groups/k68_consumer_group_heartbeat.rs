@@ -22,7 +22,7 @@ pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequ
     if let Err(code) = groups::check_modern(&context.core) {
         return failed(code);
     }
-    let group = request.group_id.0.clone();
+    let (group, epoch) = (request.group_id.0.clone(), request.member_epoch);
     let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
     let checked = context.check_group(Operation::Read, &group);
     if let Err(code) = checked.and_then(|()| groups::check_seen(&context, topics)) {
@@ -31,7 +31,10 @@ pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequ
     let asked =
         groups::tell(&context, &group, move |shard, caller, now| shard.consumer_heartbeat(&request, caller, now));
     match asked.await {
-        Ok(Response::ConsumerHeartbeat(response)) => response,
+        Ok(Response::ConsumerHeartbeat(mut response)) => {
+            response.error_code = groups::heartbeat_code(&context.core, epoch, response.error_code);
+            response
+        }
         Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }

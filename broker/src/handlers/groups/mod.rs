@@ -148,6 +148,13 @@ pub fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Resu
     topic.partition(PartitionIndex(index)).map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
+/// A member that has moved here over a link finds no group of its kind, which clients take as fatal. It is told to join
+/// again instead.
+pub(crate) fn heartbeat_code(core: &Core, member_epoch: i32, code: i16) -> i16 {
+    let has_moved = member_epoch > 0 && code == ErrorCode::GroupIdNotFound.code() && core.image().has_had_links();
+    if has_moved { ErrorCode::UnknownMemberId.code() } else { code }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -161,7 +161,10 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
     for (topic_slot, data) in request.topics.into_iter().enumerate() {
         let topic =
             topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
-                .and_then(|topic| if topic.internal { Err(ErrorCode::InvalidTopicException) } else { Ok(topic) });
+                .and_then(|topic| match topic.internal && !context.client.is_service_itself() {
+                    true => Err(ErrorCode::InvalidTopicException),
+                    false => Ok(topic),
+                });
         let rules =
             topic.ok().filter(|_| Recompression::pays_for(size_bytes)).and_then(|it| rules_of(&context.core, it));
         let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));

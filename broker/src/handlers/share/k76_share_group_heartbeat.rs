@@ -23,7 +23,7 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
     if let Err(code) = share::check_enabled(&context.core) {
         return failed(code);
     }
-    let group = request.group_id.0.clone();
+    let (group, epoch) = (request.group_id.0.clone(), request.member_epoch);
     if let Err(code) = context.check_group(Operation::Read, &group) {
         return failed(code);
     }
@@ -35,7 +35,8 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
         return failed(code);
     }
     match groups::tell(&context, &group, move |shard, caller, now| shard.share_heartbeat(&request, caller, now)).await {
-        Ok(Response::ShareHeartbeat(beat)) => {
+        Ok(Response::ShareHeartbeat(mut beat)) => {
+            beat.response.error_code = groups::heartbeat_code(&context.core, epoch, beat.response.error_code);
             let pending = share::begin(&context, &group, beat.begins, beat.added).await;
             // The member retries with its previous epoch, and receives the assignment then.
             if assigns_any(&beat.response, &pending) {

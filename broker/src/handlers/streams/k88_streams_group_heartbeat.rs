@@ -27,7 +27,7 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatReque
     if let Err(code) = streams::check_enabled(&context.core) {
         return failed(code);
     }
-    let group = request.group_id.0.clone();
+    let (group, epoch) = (request.group_id.0.clone(), request.member_epoch);
     if let Err(code) = context.check_group(Operation::Read, &group) {
         return failed(code);
     }
@@ -41,7 +41,10 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatReque
     let asked =
         groups::tell(&context, &group, move |shard, caller, now| shard.streams_heartbeat(&request, caller, now));
     match asked.await {
-        Ok(Response::StreamsHeartbeat(beat)) => with_topics(&context, *beat).await,
+        Ok(Response::StreamsHeartbeat(mut beat)) => {
+            beat.response.error_code = groups::heartbeat_code(&context.core, epoch, beat.response.error_code);
+            with_topics(&context, *beat).await
+        }
         Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }

@@ -55,6 +55,10 @@ async fn add(
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;
     crate::audit::topic::protect(topic)?;
+    if let Some(mirror) = topic.active_mirror() {
+        let message = format!("The topic is a mirror of link `{}`; add partitions at its source.", mirror.link);
+        return Err(Refused::new(ErrorCode::PolicyViolation, message));
+    }
     let existing = topic.partitions.len();
     let count = usize::try_from(wanted.count).unwrap_or(0);
     if count <= existing {

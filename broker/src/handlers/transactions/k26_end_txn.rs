@@ -17,6 +17,9 @@ use crate::handlers::transactions;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
+/// The default of Java's `transaction.timeout.ms`, for a producer that began in another cluster.
+const MOVED_TIMEOUT_MS: i32 = 60_000;
+
 pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> EndTxnResponse {
     match end(&context, &request).await {
         Ok(producer) => EndTxnResponse::default()
@@ -41,7 +44,17 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let asked = transactions::ask(&context.core, id, move |shard, token, now| {
         shard.end(&of, producer, commit, version, token, now)
     });
+    let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
     match asked.await? {
+        // A promotion has aborted its transaction. The coordinator fences it if another producer has taken its name.
+        Response::Ended(Err(ErrorCode::InvalidProducerIdMapping)) if may_have_moved => {
+            let (of, timeout_ms) =
+                (id.to_owned(), MOVED_TIMEOUT_MS.min(context.core.shared.config.transactions.timeout_ms_max));
+            let asked = transactions::ask_with_ids(&context.core, id, move |shard, token, now| {
+                shard.init_producer_id(&of, timeout_ms, Some(producer), token, now)
+            });
+            if let Response::Init(result) = asked.await? { result } else { Err(ErrorCode::UnknownServerError) }
+        }
         Response::Ended(result) => result,
         _ => Err(ErrorCode::UnknownServerError),
     }

@@ -62,7 +62,7 @@ async fn describe(core: Rc<Core>, group: GroupId, (): ()) -> Result<Vec<Producer
             .with_producer_epoch(i32::from(entry.epoch.0))
             .with_last_sequence(entry.batches.back().map_or(-1, |batch| batch.last_sequence))
             .with_last_timestamp(entry.last_timestamp().0)
-            .with_coordinator_epoch(entry.coordinator_epoch)
+            .with_coordinator_epoch(entry.coordinator_epoch.max(-1))
             .with_current_txn_start_offset(entry.transaction_first_offset.map_or(NONE, |offset| offset.0))
     });
     Ok(producers.collect())

@@ -104,7 +104,27 @@ pub async fn verify_partitions(
 
 /// Verifies that partitions are in a transaction, or adds them with transactions V2. Runs before the transaction's
 /// first write to a partition. Returns the coordinator's code for each partition.
+///
+/// A producer that has moved here over a link is unknown. Java's client takes Kafka's error for that as fatal, so it is
+/// told to abort, and EndTxn then gives it another id.
 pub async fn verify_or_add(
+    context: &Context,
+    transactional_id: &str,
+    producer_id: i64,
+    producer_epoch: i16,
+    partitions: &[(TopicName, i32)],
+    add: bool,
+) -> Vec<ErrorCode> {
+    let mut codes = ask_coordinator(context, transactional_id, producer_id, producer_epoch, partitions, add).await;
+    for code in codes.iter_mut().filter(|code| **code == ErrorCode::InvalidProducerIdMapping) {
+        if add && context.core.image().has_had_links() {
+            *code = ErrorCode::TransactionAbortable;
+        }
+    }
+    codes
+}
+
+async fn ask_coordinator(
     context: &Context,
     transactional_id: &str,
     producer_id: i64,

@@ -61,6 +61,12 @@ impl Session {
         }
     }
 
+    /// A session for other topics, whose first request closes this one.
+    #[must_use]
+    pub fn replaced(&self, topics: Arc<[FetchedTopic]>) -> Self {
+        Self { id: self.id, ..Self::new(topics) }
+    }
+
     /// Partitions that are being fetched.
     pub const fn len(&self) -> usize {
         self.live

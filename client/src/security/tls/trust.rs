@@ -26,7 +26,7 @@ pub(super) fn roots(properties: &Properties) -> Result<RootCertStore> {
         None | Some("probe") => {
             roots.add_parsable_certificates(load_native_certs().certs);
         }
-        Some(path) if Path::new(path).is_dir() => {
+        Some(path) if !properties.is_imported() && Path::new(path).is_dir() => {
             roots.add_parsable_certificates(hashed_certificates(Path::new(path)));
         }
         Some(_) => add_pem(&mut roots, properties, &LOCATIONS)?,

@@ -23,14 +23,15 @@ impl PartitionLog {
     /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver
     /// needs the Raft entries after the shipment.
     pub(crate) fn cleanable(&self, now: TimestampMs) -> Option<Cleanable> {
-        if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() {
+        if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() || self.is_rewinding() {
             return None;
         }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
         // The newest segment is never compacted, even if it is sealed, so the log's end is preserved.
         let last = self.segments.len().checked_sub(1)?;
         let dirty = self.segments.iter().take(last).skip(cleaned);
-        let segments = cleaned + dirty.take_while(|segment| !self.is_too_young(segment, now)).count();
+        let is_held = |segment: &Segment| segment.content.next_offset.0 > self.config.compact_before;
+        let segments = cleaned + dirty.take_while(|it| !self.is_too_young(it, now) && !is_held(it)).count();
         let dirty = || self.segments.iter().take(segments).skip(cleaned);
         let base = dirty().next()?.base_offset;
         let (clean_bytes, dirty_bytes) = (bytes_of(self.segments.iter().take(cleaned)), bytes_of(dirty()));
@@ -52,7 +53,7 @@ impl PartitionLog {
     }
 
     /// The end of the last rewritten segment.
-    pub(in crate::log) fn rewritten_up_to(&self) -> Option<KafkaOffset> {
+    pub fn rewritten_up_to(&self) -> Option<KafkaOffset> {
         let last = self.segments.iter().rev().find(|segment| segment.rewritten.generation > 0)?;
         Some(last.content.next_offset)
     }

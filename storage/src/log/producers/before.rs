@@ -18,7 +18,7 @@ impl ProducerState {
                 transaction_first_offset: entry.transaction_first_offset.filter(|first| *first < offset),
                 ..entry.as_ref().clone()
             };
-            let had_marker = before.coordinator_epoch >= 0 || entry.batches.is_empty();
+            let had_marker = before.coordinator_epoch != -1 || entry.batches.is_empty();
             let is_needed = had_marker || !before.batches.is_empty() || before.transaction_first_offset.is_some();
             is_needed.then(|| (*id, Rc::new(before)))
         });

@@ -1,7 +1,7 @@
 //! The leader's validation of client batches, transactional offset commits and transaction markers against all earlier
 //! appends (`UnifiedLog.analyzeAndValidateProducerState`, `ProducerAppendInfo`).
 
-use thalweg_protocol::records::{BatchHeader, increment_sequence};
+use thalweg_protocol::records::{BatchHeader, TimestampType, increment_sequence};
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ErrorCode, KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
@@ -53,6 +53,7 @@ impl ProducerState {
         if let Some(batch) = entry.and_then(|entry| entry.duplicate_of(header)) {
             return SequenceCheck::Duplicate { base_offset: batch.base_offset(), timestamp: batch.timestamp };
         }
+        let entry = entry.filter(|entry| !entry.is_mirrored() || header.base_sequence != 0);
         match self.judge(entry, header, claim) {
             Ok(()) => SequenceCheck::Accept,
             Err(code) => SequenceCheck::Reject(code),
@@ -98,7 +99,7 @@ impl ProducerState {
     /// # Errors
     /// The error code for the coordinator.
     pub fn check_end(&self, end: &EndRequest) -> Result<(), ErrorCode> {
-        let Some(entry) = self.get(end.producer) else { return Ok(()) };
+        let Some(entry) = self.get(end.producer).filter(|entry| !entry.is_mirrored()) else { return Ok(()) };
         let is_again = entry.transaction_first_offset.is_none() || end.epoch.0 == i16::MAX;
         let is_late = end.raises_epoch() && end.epoch == entry.epoch && !is_again;
         if end.epoch < entry.epoch || is_late {
@@ -127,8 +128,15 @@ impl ProducerEntry {
         if self.epoch != header.producer_epoch {
             return None;
         }
+        // A producer of this cluster may have the id and the sequences of a mirrored one, but hardly its timestamps.
+        let is_same_producer = |batch: &ProducerBatch| match header.attributes.timestamp_type() {
+            _ if !self.is_mirrored() => true,
+            TimestampType::CreateTime => batch.timestamp == header.max_timestamp,
+            TimestampType::LogAppendTime => header.base_sequence != 0,
+        };
         self.batches.iter().find(|batch| {
-            batch.first_sequence() == header.base_sequence && batch.last_sequence == header.last_sequence()
+            let sequences = (batch.first_sequence(), batch.last_sequence);
+            sequences == (header.base_sequence, header.last_sequence()) && is_same_producer(batch)
         })
     }
 

@@ -21,6 +21,10 @@ pub use self::check::{Claim, SequenceCheck};
 /// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const BATCHES_RETAINED: usize = 5;
 
+/// The coordinator epoch of a producer whose last batch was mirrored. Its id is from another cluster, and a producer of
+/// this one may have the same.
+pub const MIRRORED: i32 = -2;
+
 /// A batch that a producer wrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProducerBatch {
@@ -98,6 +102,44 @@ impl ProducerState {
         entry.note(header, control, now);
         self.entries.insert(header.producer_id, Rc::new(entry));
         Some(ProducerUndo { id: header.producer_id, previous })
+    }
+
+    /// Like [`Self::record`], for a batch that a link has copied. Old records leave no producers behind for long.
+    pub(super) fn record_mirrored(
+        &mut self,
+        header: &BatchHeader,
+        control: Option<Control>,
+        now: TimestampMs,
+    ) -> Option<ProducerUndo> {
+        let undo = self.record(header, control, now.min(header.max_timestamp))?;
+        Rc::make_mut(self.entries.get_mut(&header.producer_id)?).coordinator_epoch = MIRRORED;
+        Some(undo)
+    }
+
+    /// Forgets the batches from `offset` on. `open` has the transactions that are open there.
+    pub(super) fn rewind(&mut self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) {
+        let open: HashMap<_, _> = open.iter().copied().collect();
+        self.entries.retain(|id, entry| {
+            let entry = Rc::make_mut(entry);
+            entry.batches.retain(|batch| batch.last_offset < offset);
+            entry.transaction_first_offset = open.get(id).copied();
+            if entry.transaction_first_offset.is_some() {
+                entry.coordinator_epoch = MIRRORED;
+            }
+            !entry.batches.is_empty() || entry.transaction_first_offset.is_some()
+        });
+        for (id, first) in open {
+            // The producer has expired after its transaction's end.
+            self.entries.entry(id).or_insert_with(|| {
+                Rc::new(ProducerEntry {
+                    epoch: ProducerEpoch(0),
+                    batches: VecDeque::new(),
+                    written_at: TimestampMs::NONE,
+                    coordinator_epoch: MIRRORED,
+                    transaction_first_offset: Some(first),
+                })
+            });
+        }
     }
 
     /// Records a batch that is never undone, and keeps only the producer's newest batch.
@@ -180,6 +222,10 @@ impl ProducerEntry {
         self.batches.back().map_or(self.written_at, |batch| batch.timestamp)
     }
 
+    pub fn is_mirrored(&self) -> bool {
+        self.coordinator_epoch == MIRRORED
+    }
+
     /// The state before the producer's first batch.
     fn new(header: &BatchHeader) -> Self {
         Self {
@@ -192,10 +238,12 @@ impl ProducerEntry {
     }
 
     fn note(&mut self, header: &BatchHeader, control: Option<Control>, now: TimestampMs) {
-        if self.epoch != header.producer_epoch {
+        // Another producer with a mirrored one's id begins at sequence 0.
+        if self.epoch != header.producer_epoch || self.is_mirrored() && header.base_sequence == 0 {
             self.epoch = header.producer_epoch;
             self.batches.clear();
         }
+        self.coordinator_epoch = self.coordinator_epoch.max(-1);
         self.written_at = now;
         if let Some(Control::End { coordinator_epoch, .. }) = control {
             self.coordinator_epoch = coordinator_epoch;

@@ -57,7 +57,7 @@ impl ProducerState {
             out.put_i64(last.map_or(-1, |batch| batch.last_offset.0));
             out.put_i32(last.map_or(0, |batch| batch.offset_delta));
             out.put_i64(entry.last_timestamp().0);
-            out.put_i32(entry.coordinator_epoch);
+            out.put_i32(entry.coordinator_epoch.max(-1));
             out.put_i64(entry.transaction_first_offset.map_or(-1, |offset| offset.0));
         }
         let crc = crc32c::crc32c(out.get(KAFKA_ENTRIES_AT..).unwrap_or_default());

@@ -94,10 +94,14 @@ impl PartitionLog {
 
     /// The epochs in the headers of the batches in `offsets`. Nothing else in the checks relates epochs to terms.
     pub(in crate::log) fn stored_epochs(&self, offsets: Range<KafkaOffset>) -> Epochs {
-        let starts = self.terms.starts();
-        let first = starts.partition_point(|start| start.offset <= offsets.start).saturating_sub(1);
-        let within = starts.iter().skip(first).take_while(|start| start.offset < offsets.end);
-        Epochs(within.map(|start| (start.offset, start.term.leader_epoch())).collect())
+        let mut within = Vec::new();
+        for (first, epoch) in self.terms.stored().take_while(|(first, _)| *first < offsets.end) {
+            if first <= offsets.start {
+                within.clear();
+            }
+            within.push((first, epoch));
+        }
+        Epochs(within)
     }
 }
 

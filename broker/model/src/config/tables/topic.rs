@@ -181,6 +181,12 @@ topic_settings! {
         "Age at which a segment is rolled even if it is not full."
         defaults &[same("log.roll.ms"), hours("log.roll.hours")];
         field segment_ms: i64;
+    "thalweg.leader.racks": List = Is(""), Any, Medium, ClusterWide, Used;
+        "Racks whose replicas should lead, the first one preferably. Others lead only while none of those is in sync."
+        field leader_racks: Vec<String>;
+    "thalweg.mirror.origin": String = Is(""), Any, Low, ClusterWide, Used;
+        "The id of the cluster whose topic this is a copy of, under a prefix. A link sets it, and uses it to avoid loops."
+        field mirror_origin: String;
     "thalweg.write.caching": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a batch is acknowledged as soon as all replicas have it in memory. It is lost if most of them crash \
          before they have written it. Transactions and internal topics stay durable."

@@ -1,0 +1,190 @@
+//! Applies the changes of links to the image. Each may be applied twice.
+
+use std::sync::Arc;
+
+use thalweg_protocol::link::{End, LinkState, Stage};
+use uuid::Uuid;
+
+use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS};
+use crate::metadata::{ClusterImage, Rejection};
+
+type Applied = Result<(), Rejection>;
+
+fn refuse(reason: String) -> Applied {
+    Err(Rejection::Link(reason))
+}
+
+impl ClusterImage {
+    pub(in crate::metadata) fn change_link(&mut self, change: LinkChange) -> Applied {
+        match change {
+            LinkChange::Create { link, producer_ids } => self.create_link(link, producer_ids),
+            LinkChange::Alter { link } => self.alter_link(link),
+            LinkChange::SetState { link, state } => {
+                let changed = Link { state, ..Link::clone(self.link(&link)?) };
+                self.links.insert(link.into(), Arc::new(changed));
+                Ok(())
+            }
+            LinkChange::Delete { link, with_mirrors } => self.delete_link(&link, with_mirrors),
+            LinkChange::AddMirror { link, mirror } => self.add_mirror(&link, mirror),
+            LinkChange::Extend { id, existing, assignments, may_skip_to } => {
+                let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
+                let is_copying = topic.mirror.as_ref().is_some_and(|mirror| mirror.stage.is_copying());
+                if !is_copying || topic.partitions.len() != existing {
+                    return Ok(());
+                }
+                let count = existing + assignments.len();
+                self.add_partitions(id, existing, assignments)?;
+                self.change_mirror(id, |mirror| {
+                    let added =
+                        may_skip_to.into_iter().map(|it| MirrorPartition { may_skip_to: it, ..Default::default() });
+                    mirror.partitions.extend(added);
+                    mirror.partitions.resize(count, MirrorPartition::default());
+                })
+            }
+            LinkChange::Advance { link, topics, from, to, quiet_ms } => {
+                let is_due = |mirror: &Mirror| mirror.link == link && from.contains(&mirror.stage);
+                topics.into_iter().try_for_each(|(id, ends)| {
+                    self.change_mirror(id, |mirror| {
+                        if is_due(mirror) {
+                            mirror.advance(to, quiet_ms, &ends);
+                        }
+                    })
+                })
+            }
+            LinkChange::Stop { id, partition, stop } => self.change_mirror(id, |mirror| {
+                let is_copying = mirror.stage.is_copying();
+                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
+                if let Some(partition) = found.filter(|_| is_copying) {
+                    partition.stop = Some(stop);
+                }
+            }),
+            LinkChange::Resume { id, source_ends } => self.change_mirror(id, |mirror| {
+                for (partition, end) in mirror.partitions.iter_mut().zip(source_ends) {
+                    if partition.stop.take().is_some() {
+                        partition.may_skip_to = end;
+                    }
+                }
+            }),
+            LinkChange::Settle { id, offsets } => self.change_mirror(id, |mirror| {
+                let is_copying = mirror.stage.is_copying();
+                for (partition, offsets) in mirror.partitions.iter_mut().zip(offsets).filter(|_| is_copying) {
+                    (partition.settled_start, partition.settled_end) = offsets;
+                }
+            }),
+            LinkChange::Fence { topics, fence } => {
+                let fence = fence.map(Arc::new);
+                for id in topics {
+                    // A deleted topic needs no fence.
+                    let _ = self.change_topic(id, |topic| topic.fence.clone_from(&fence));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn link(&self, name: &str) -> Result<&Arc<Link>, Rejection> {
+        self.links.get(name).ok_or_else(|| Rejection::Link(format!("there is no link `{name}`")))
+    }
+
+    fn create_link(&mut self, link: Link, producer_ids: i64) -> Applied {
+        let name = link.spec.name.clone();
+        match self.links.get(name.as_str()) {
+            Some(there) if there.id == link.id => return Ok(()),
+            Some(there) if there.state != LinkState::Turned => return refuse(format!("link `{name}` already exists")),
+            Some(_) => self.delete_link(&name, false)?,
+            None => {}
+        }
+        if !self.has_had_links() {
+            self.next_producer_id = producer_ids.clamp(OWN_PRODUCER_IDS.start, OWN_PRODUCER_IDS.end);
+        }
+        self.links.insert(name.into(), Arc::new(link));
+        Ok(())
+    }
+
+    fn alter_link(&mut self, link: Link) -> Applied {
+        let name = link.spec.name.clone();
+        let there = self.link(&name)?;
+        if there.id != link.id {
+            return refuse(format!("link `{name}` was deleted and created again"));
+        }
+        let link = Link { state: there.state, ..link };
+        let rules = (link.spec.follows.log_start, link.has_cuts);
+        let is_outdated = |mirror: &Mirror| (mirror.follows_start, mirror.has_cuts) != rules;
+        for id in self.mirror_ids(&name, is_outdated) {
+            self.change_mirror(id, |mirror| (mirror.follows_start, mirror.has_cuts) = rules)?;
+        }
+        self.links.insert(name.into(), Arc::new(link));
+        Ok(())
+    }
+
+    fn delete_link(&mut self, name: &str, with_mirrors: bool) -> Applied {
+        let active = self.mirror_ids(name, |mirror| mirror.stage != Stage::Promoted);
+        if !with_mirrors && !active.is_empty() {
+            return refuse(format!("link `{name}` still has mirrors"));
+        }
+        active.into_iter().try_for_each(|id| self.delete_topic(id).map(drop))?;
+        for id in self.mirror_ids(name, |_| true) {
+            self.change_topic(id, |topic| topic.mirror = None)?;
+        }
+        self.links.remove(name);
+        Ok(())
+    }
+
+    fn add_mirror(&mut self, link: &str, new: NewMirror) -> Applied {
+        let NewMirror { name, id, source_id, assignments, configs, mut partitions, is_returning } = new;
+        let link = Arc::clone(self.link(link)?);
+        let there = self.topic_by_id(id);
+        match there.and_then(|topic| topic.mirror.as_ref()) {
+            // A retry must not undo a promotion.
+            Some(mirror) if mirror.link == link.spec.name => return Ok(()),
+            Some(mirror) if mirror.stage != Stage::Promoted => {
+                return refuse(format!("topic `{name}` is a mirror of link `{}`", mirror.link));
+            }
+            _ if link.state != LinkState::Active => return refuse("the link takes no further topics".to_owned()),
+            _ if there.is_some_and(|topic| *topic.name != name) => {
+                return refuse(format!("another topic has the id of `{name}`"));
+            }
+            _ if assignments.is_empty() => {}
+            _ if there.is_some() => return Err(Rejection::TopicExists(name)),
+            _ => _ = self.create_topic(name, id, false, assignments, configs.clone())?,
+        }
+        self.change_topic(id, |topic| {
+            partitions.resize(topic.partitions.len(), MirrorPartition::default());
+            topic.configs.extend(configs);
+            topic.fence = None;
+            topic.mirror = Some(Arc::new(Mirror {
+                link: link.spec.name.clone(),
+                source_id,
+                stage: if is_returning { Stage::Returning } else { Stage::Following },
+                quiet_ms: 0,
+                has_returned: is_returning,
+                follows_start: link.spec.follows.log_start,
+                has_cuts: link.has_cuts,
+                partitions,
+            }));
+        })
+        .map(drop)
+    }
+
+    fn mirror_ids(&self, link: &str, is_wanted: impl Fn(&Mirror) -> bool) -> Vec<Uuid> {
+        self.mirrors(link).filter(|(_, mirror)| is_wanted(mirror)).map(|(topic, _)| topic.id).collect()
+    }
+
+    /// Does nothing for a topic that is deleted or no mirror.
+    fn change_mirror(&mut self, id: Uuid, change: impl FnOnce(&mut Mirror)) -> Applied {
+        let Some(before) = self.topic_by_id(id).and_then(|topic| topic.mirror.clone()) else { return Ok(()) };
+        let mut mirror = Mirror::clone(&before);
+        change(&mut mirror);
+        if mirror != *before {
+            self.change_topic(id, |topic| topic.mirror = Some(Arc::new(mirror)))?;
+        }
+        Ok(())
+    }
+}
+
+impl Mirror {
+    fn advance(&mut self, to: Stage, quiet_ms: u64, ends: &[End]) {
+        (self.stage, self.quiet_ms) = (to, quiet_ms);
+        self.partitions.iter_mut().zip(ends).for_each(|(partition, end)| partition.end = *end);
+    }
+}

@@ -1,0 +1,41 @@
+//! The metrics of links.
+
+use thalweg_link::service::Figures;
+use thalweg_protocol::link::{PartitionStatus, Stage};
+
+use super::Metric;
+use super::series::Series;
+use crate::cores::{Shared, wall_clock_ms};
+
+pub(super) fn report(series: &mut Series, shared: &Shared) {
+    let image = shared.services.image.load();
+    for figures in shared.services.links.get().map(|links| links.figures()).unwrap_or_default() {
+        let Figures { link, is_copying, is_leading, received_bytes, progress } = &figures;
+        let own = &[link.as_str().into()];
+        series.add(Metric::link_received_bytes_total, own, *received_bytes);
+        for (topic, partitions) in &progress.partitions {
+            if image.topic(topic).is_some_and(|topic| topic.active_mirror().is_some()) {
+                let labels = &[link.as_str().into(), topic.as_str().into()];
+                let lag_ms = partitions.iter().map(|it| it.lag_ms).max().unwrap_or(0);
+                series.add(
+                    Metric::link_lag_records,
+                    labels,
+                    partitions.iter().filter_map(PartitionStatus::lag).sum::<i64>(),
+                );
+                series.add(Metric::link_lag_bytes, labels, partitions.iter().map(|it| it.lag_bytes).sum::<u64>());
+                series.add(Metric::link_lag_seconds, labels, std::time::Duration::from_millis(lag_ms));
+            }
+        }
+        if *is_leading {
+            let mirrors = image.mirrors(link).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
+            let stopped = mirrors.flat_map(|(_, mirror)| &mirror.partitions).filter(|it| it.stop.is_some());
+            series.add(Metric::link_stopped_partitions, own, stopped.count());
+            series.add(Metric::link_problems, own, progress.problems.len());
+            series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
+            if let Some(cut_ms) = progress.cut_ms.filter(|_| *is_copying) {
+                let age_ms = wall_clock_ms().0.saturating_sub(cut_ms).max(0).unsigned_abs();
+                series.add(Metric::link_cut_age_seconds, own, std::time::Duration::from_millis(age_ms));
+            }
+        }
+    }
+}

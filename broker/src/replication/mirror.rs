@@ -1,0 +1,224 @@
+//! Carries out a link's orders on a mirror's leader.
+
+use std::time::Duration;
+
+use thalweg_link::{Append, Done, Error, Order, Position, Result};
+use thalweg_protocol::link::{End, Stage, Stop};
+use thalweg_protocol::records::{BatchHeader, batches};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, Rewind, Term};
+use thalweg_storage::log::{LogRef, read};
+use thalweg_storage::wal::RECORD_LEN_MAX;
+
+use super::{ReplicaHost, log_start};
+use crate::partition::{Partition, PartitionRef};
+
+/// A mirror's leader epoch stays at least this far above its source's, and jumps twice as far. Clients that have seen
+/// elections at the source which the link has missed can then still follow.
+const EPOCH_MARGIN: i32 = 500;
+const EPOCH_MAX: i32 = 1 << 30;
+const COMMIT_TIME_MAX: Duration = Duration::from_secs(10);
+const ROOM_INTERVAL: Duration = Duration::from_millis(2);
+/// After this many bytes an append waits for their commit, so that a mirror's writes do not queue before producers'.
+const SLICE_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
+
+/// A replica, for as long as it leads in one epoch.
+struct Leading<'a, H> {
+    host: &'a H,
+    group: GroupId,
+    epoch: LeaderEpoch,
+    partition: PartitionRef,
+}
+
+/// # Errors
+/// [`Error::Moved`] unless the replica leads in this epoch, and its mirror is in the order's stage.
+pub async fn execute(host: &impl ReplicaHost, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
+    let leading = Leading { host, group, epoch, partition: host.replicas().get(group).ok_or(Error::Moved)? };
+    match order {
+        Order::Follow { source_epoch } => leading.follow(LeaderEpoch(source_epoch)).await.map(Done::Position),
+        Order::Rest(stage) => leading.rest(stage).await.map(Done::Position),
+        Order::Append(append) => leading.append(append).await.map(Done::Appended),
+        Order::Read { from } => leading.read(KafkaOffset(from), READ_BYTES).await.map(Done::Batches),
+        Order::Rewind { stage, end, rewind } => leading.rewind(stage, end, &rewind).map(Done::Position),
+    }
+}
+
+impl<H: ReplicaHost> Leading<'_, H> {
+    fn log(&self) -> LogRef {
+        LogRef::clone(&self.partition.borrow().log)
+    }
+
+    /// Runs `act` if the replica still serves, in a wanted stage.
+    fn with<T>(&self, is_wanted: impl Fn(Stage) -> bool, act: impl FnOnce(&mut Partition) -> Result<T>) -> Result<T> {
+        let mut partition = self.partition.borrow_mut();
+        let serves = partition.serves() && partition.leader_epoch() == self.epoch && !self.host.is_stopping();
+        if !serves || !partition.stage().is_some_and(is_wanted) || partition.log.borrow().is_rewinding() {
+            return Err(Error::Moved);
+        }
+        act(&mut partition)
+    }
+
+    /// Waits for the commit of all entries so far.
+    async fn commit(&self) -> Result<()> {
+        let (log, replicas) = (self.log(), self.host.replicas());
+        let last = log.borrow().last_index();
+        if log.borrow().commit_index() >= last {
+            return Ok(());
+        }
+        replicas.turn.raise();
+        let batches = self.with(|_| true, |partition| Ok(partition.await_all()))?;
+        let committed = async {
+            batches.await.map_err(|_| Error::Moved)?.map_err(|_| Error::Moved)?;
+            while log.borrow().commit_index() < last {
+                self.with(|_| true, |_| Ok(()))?;
+                replicas.progress.wait(replicas.progress.count()).await;
+            }
+            Ok(())
+        };
+        let late = || Err(Error::Unavailable("the mirror's followers do not acknowledge".to_owned()));
+        self.host.within(COMMIT_TIME_MAX, committed).await.unwrap_or_else(late)
+    }
+
+    fn position(partition: &Partition) -> Position {
+        let log = partition.log.borrow();
+        let end = log.committed_offset();
+        Position {
+            log_start: log.log_start_offset().0,
+            end: End { offset: end.0, stable: log.last_stable_offset().min(end).0 },
+            last: None,
+            compacted_end: partition.config.cleanup_policy.compact.then(|| log.rewritten_up_to().map_or(0, |it| it.0)),
+        }
+    }
+
+    /// Starts an election, unless this leader's epoch is far enough above the source's.
+    async fn outdo(&self, source: LeaderEpoch) -> Result<()> {
+        if source.0 > EPOCH_MAX {
+            let offset = self.log().borrow().next_offset().0;
+            return Err(Stop::Invalid { offset, problem: format!("its leader epoch is {source}") }.into());
+        }
+        if source == LeaderEpoch::NONE || self.epoch.0 >= source.0 + EPOCH_MARGIN {
+            return Ok(());
+        }
+        self.commit().await?;
+        self.with(Stage::is_copying, |_| Ok(()))?;
+        let term = Term::from(LeaderEpoch(source.0 + 2 * EPOCH_MARGIN - 1));
+        self.host.replicas().raft.borrow_mut().campaign_above(self.group, term);
+        // The partition must learn of its term before its next proposal.
+        self.host.take_turn_now();
+        Err(Error::Moved)
+    }
+
+    async fn follow(&self, source_epoch: LeaderEpoch) -> Result<Position> {
+        self.outdo(source_epoch).await?;
+        self.commit().await?;
+        let position = self.with(Stage::is_copying, |partition| Ok(Self::position(partition)))?;
+        if position.log_start == position.end.offset {
+            return Ok(position);
+        }
+        let last = self.read(KafkaOffset(position.end.offset - 1), 0).await?;
+        Ok(Position { last: last.first().and_then(|chunk| Some(batches(chunk).next()?.ok()?.header)), ..position })
+    }
+
+    async fn rest(&self, stage: Stage) -> Result<Position> {
+        let is_wanted = |own| own == stage;
+        let start = self.with(is_wanted, |partition| {
+            if stage == Stage::Promoted {
+                partition.abort_mirrored(self.host, self.host.timestamp())?;
+            }
+            Ok(partition.log_start_offset())
+        })?;
+        // A deposed leader cannot commit it, and so reports no end that its successor has passed.
+        if stage != Stage::Promoted {
+            log_start::propose(self.host, self.group, start).map_err(|_| Error::Moved)?;
+        }
+        self.commit().await?;
+        self.with(is_wanted, |partition| Ok(Self::position(partition)))
+    }
+
+    async fn append(&self, Append { at, batches, fill_to, log_start }: Append) -> Result<End> {
+        let size_max_bytes = self.host.settings().socket_request_max_bytes.min(RECORD_LEN_MAX / 2);
+        let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter().peekable());
+        loop {
+            self.await_room().await?;
+            let mut epoch = LeaderEpoch::NONE;
+            self.with(Stage::is_copying, |partition| {
+                if partition.log.borrow().next_offset() != end {
+                    return Err(Error::Moved);
+                }
+                partition.check_appendable(self.host)?;
+                let mut slice_bytes = 0;
+                while let Some(batch) = batches.peek().filter(|_| slice_bytes < SLICE_BYTES).cloned() {
+                    let header = BatchHeader::parse(&batch).map_err(|_| Error::Moved)?;
+                    if batch.len() > size_max_bytes {
+                        let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());
+                        return Err(Stop::Invalid { offset: header.base_offset.0, problem }.into());
+                    }
+                    if header.leader_epoch >= self.epoch {
+                        epoch = header.leader_epoch;
+                        return Ok(());
+                    }
+                    slice_bytes += batch.len();
+                    partition.append_mirrored(self.host, batch)?;
+                    batches.next();
+                }
+                if batches.peek().is_none() {
+                    partition.fill_to(self.host, KafkaOffset(fill_to))?;
+                }
+                end = partition.log.borrow().next_offset();
+                Ok(())
+            })?;
+            self.host.store().wal().flush();
+            self.outdo(epoch).await?;
+            if batches.peek().is_none() {
+                break;
+            }
+            self.commit().await?;
+        }
+        let start = KafkaOffset(log_start).min(end);
+        if start > self.log().borrow().log_start_offset() {
+            log_start::propose(self.host, self.group, start).map_err(|_| Error::Moved)?;
+        }
+        self.commit().await?;
+        self.with(|_| true, |partition| Ok(Self::position(partition).end))
+    }
+
+    /// Producers wait for the same memory.
+    async fn await_room(&self) -> Result<()> {
+        while !self.host.store().has_room_for_producers() {
+            self.with(Stage::is_copying, |_| Ok(()))?;
+            self.host.sleep(ROOM_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn read(&self, from: KafkaOffset, size_max_bytes: usize) -> Result<Vec<bytes::Bytes>> {
+        let end = self.with(|_| true, |partition| Ok(partition.committed_offset()))?;
+        match read(&self.log(), from, end, size_max_bytes).await {
+            Ok(found) if found.out_of_range => Err(Error::Moved),
+            Ok(found) => Ok(found.batches),
+            Err(error) => Err(Error::Unavailable(error.to_string())),
+        }
+    }
+
+    fn rewind(&self, stage: Stage, end: i64, rewind: &Rewind) -> Result<Position> {
+        let is_wanted = |own: Stage| own == stage || own.is_copying() && stage.is_copying();
+        self.with(is_wanted, |partition| {
+            partition.check_appendable(self.host)?;
+            let log = partition.log.borrow();
+            let is_replaced = rewind.may_be_compacted && log.is_compacted_beyond(rewind.stable_offset());
+            if log.next_offset().0 != end || log.committed_offset().0 != end || is_replaced {
+                return Err(Error::Moved);
+            }
+            drop(log);
+            let replicas = self.host.replicas();
+            let (index, term) =
+                replicas.raft.borrow_mut().propose_rewind(self.group, rewind).map_err(|_| Error::Moved)?;
+            self.host
+                .store()
+                .persist_entry(self.group, LogEntry { index, term, kind: EntryKind::Rewind, data: rewind.encode() });
+            replicas.turn.raise();
+            Ok(Self::position(partition))
+        })
+    }
+}

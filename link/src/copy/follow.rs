@@ -1,0 +1,213 @@
+//! Copies one partition: a lane fills its queue, and this task appends it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use thalweg_client::fetch::FetchedTopic;
+use thalweg_client::offsets::Moment;
+use thalweg_client::{error_name, topic_name};
+use thalweg_protocol::link::Stage;
+use thalweg_protocol::{ErrorCode, KafkaOffset};
+use thalweg_raft_types::Rewind;
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+use super::cursor::Cursor;
+use super::{Copier, Replica};
+use crate::{Append, Done, Error, Fetched, Order, Result, Site, Source as _, Wanted};
+
+/// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Route {
+    pub(super) broker: i32,
+    pub(super) epoch: Option<i32>,
+    pub(super) topic_id: Uuid,
+    pub(super) may_skip_to: i64,
+}
+
+/// The state that a partition's task shares with its lane.
+pub(super) struct Stream {
+    replica: Rc<Replica>,
+    topic: FetchedTopic,
+    epoch: Option<i32>,
+    cursor: RefCell<Cursor>,
+    queue: RefCell<Vec<Bytes>>,
+    source_start: Cell<i64>,
+    state: RefCell<State>,
+    /// Raised when the queue was emptied, or the stream has ended.
+    drained: Notify,
+}
+
+enum State {
+    Fetching,
+    OutOfRange,
+    Failed(Error),
+    Ended,
+}
+
+/// Ends the stream when the task ends.
+struct Open(Rc<Stream>);
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.0.state.replace(State::Ended);
+        self.0.drained.notify_one();
+    }
+}
+
+impl Stream {
+    pub(super) fn group(&self) -> u64 {
+        self.replica.group.0
+    }
+
+    pub(super) fn is_fetching(&self) -> bool {
+        matches!(*self.state.borrow(), State::Fetching)
+    }
+
+    pub(super) fn wanted(&self) -> Wanted<'_> {
+        let offset = self.cursor.borrow().position();
+        Wanted { topic: &self.topic, partition: self.replica.index, offset, leader_epoch: self.epoch }
+    }
+
+    pub(super) async fn await_drained(&self) {
+        while self.is_fetching() && !self.queue.borrow().is_empty() {
+            self.drained.notified().await;
+        }
+    }
+
+    /// Takes the partition's part of the response to a fetch at `asked`. `None` is a response without news.
+    pub(super) fn deliver(&self, asked: i64, fetched: Option<&Fetched>, now: Instant) {
+        if !self.is_fetching() {
+            return;
+        }
+        let Some(fetched) = fetched else { return self.replica.lag.borrow_mut().note_source(None, now) };
+        let state = match ErrorCode::from_code(fetched.error_code) {
+            Some(ErrorCode::None) => self.take(asked, fetched, now).map_or_else(State::Failed, |()| State::Fetching),
+            Some(ErrorCode::OffsetOutOfRange) => State::OutOfRange,
+            Some(ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::NotLeaderOrFollower) => {
+                State::Failed(Error::Moved)
+            }
+            _ => {
+                let name = error_name(fetched.error_code).unwrap_or_default();
+                State::Failed(Error::Unavailable(format!("the source answers a fetch with {name}")))
+            }
+        };
+        self.state.replace(state);
+        self.replica.news.notify_one();
+    }
+
+    fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<()> {
+        let (mut cursor, mut lag) = (self.cursor.borrow_mut(), self.replica.lag.borrow_mut());
+        let before = cursor.position();
+        let batches = cursor.take(asked, &fetched.records)?;
+        if !batches.is_empty() {
+            lag.note_size(batches.iter().map(Bytes::len).sum(), cursor.end() - before);
+        }
+        lag.note_source(Some(fetched.high_watermark), now);
+        self.source_start.set(self.source_start.get().max(fetched.log_start));
+        self.queue.borrow_mut().extend(batches);
+        self.replica.status.borrow_mut().problem = None;
+        Ok(())
+    }
+
+    pub(super) fn fail(&self, reason: &str) {
+        if self.is_fetching() {
+            self.state.replace(State::Failed(Error::Unavailable(reason.to_owned())));
+            self.replica.news.notify_one();
+        }
+    }
+}
+
+/// Ends only with an error.
+pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica>, route: &Route) -> Result<()> {
+    let (site, link) = (&copier.run.site, &copier.run.link);
+    let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
+    let open = Open(Rc::new(Stream {
+        replica: Rc::clone(replica),
+        topic: FetchedTopic { name: topic_name(link.source_name(&replica.topic)), id: route.topic_id },
+        epoch: route.epoch,
+        cursor: RefCell::new(Cursor::new(position.end.offset, position.last)),
+        queue: RefCell::default(),
+        source_start: Cell::default(),
+        state: RefCell::new(State::Fetching),
+        drained: Notify::new(),
+    }));
+    let stream = &open.0;
+    copier.join_lane(route.broker, stream);
+    let (mut end, mut log_start, mut first_start) = (position.end, position.log_start, 0);
+    loop {
+        let batches = stream.queue.take();
+        stream.drained.notify_one();
+        let followed = match (link.spec.follows.log_start, link.has_cuts) {
+            (false, _) => 0,
+            (true, false) => stream.source_start.get(),
+            (true, true) => replica.settled_start.get(),
+        };
+        let (start, fill_to) = (followed.max(first_start), stream.cursor.borrow().end());
+        if fill_to > end.offset || start.min(end.offset) > log_start {
+            let append = Append { at: end.offset, batches, fill_to, log_start: start };
+            let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
+                return Err(Error::unexpected_reply());
+            };
+            (end, log_start) = (after, log_start.max(start.min(after.offset)));
+            replica.note_end(end);
+            continue;
+        }
+        if stream.is_fetching() {
+            replica.news.notified().await;
+            continue;
+        }
+        if let State::Failed(error) = stream.state.replace(State::Ended) {
+            copier.outdated.notify_one();
+            return Err(error);
+        }
+        let (source_start, source_end) = source_bounds(copier, replica, route).await?;
+        if stream.cursor.borrow_mut().relocate(source_start, source_end, route.may_skip_to)? {
+            if end.stable < end.offset {
+                return restart(site, replica, end.offset).await;
+            }
+            if end.offset == 0 {
+                first_start = source_start;
+            } else {
+                let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
+                tracing::warn!(
+                    link,
+                    topic,
+                    partition,
+                    from = end.offset,
+                    to = source_start,
+                    "a link skips deleted records"
+                );
+            }
+            // Otherwise the first batch decides, which may begin before the log start.
+            if source_start == source_end {
+                stream.cursor.borrow_mut().note_filled();
+            }
+        }
+        stream.state.replace(State::Fetching);
+        copier.join_lane(route.broker, stream);
+    }
+}
+
+async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<(i64, i64)> {
+    let sighted = copier.sighted.borrow().get(&replica.topic).and_then(|topic| {
+        let topic = topic.as_ref().filter(|topic| topic.id == route.topic_id)?;
+        let partitions = vec![topic.partitions.get(replica.index as usize)?.clone()];
+        Some(thalweg_client::metadata::Topic { name: topic.name.clone(), id: topic.id, internal: false, partitions })
+    });
+    let topics = [sighted.ok_or(Error::Moved)?];
+    let find = async |moment| {
+        let found = copier.run.source.bounds(&topics, moment).await?;
+        found.concat().pop().flatten().ok_or(Error::Moved)
+    };
+    Ok((find(Moment::Earliest).await?, find(Moment::Latest { read_committed: false }).await?))
+}
+
+/// Empties a mirror whose open transactions would never end, because the source has deleted their markers.
+async fn restart(site: &impl Site, replica: &Replica, end: i64) -> Result<()> {
+    let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
+    replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
+    Err(Error::Moved)
+}

@@ -1,0 +1,80 @@
+//! How far a copy is behind its source. Sans-IO.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// A copy that had everything this recently counts as current. A fetch waits at the source for less.
+const CURRENT_WITHIN: Duration = Duration::from_secs(2);
+const SIGHTINGS_MAX: usize = 32;
+
+pub(super) struct Lag {
+    source_end: Option<i64>,
+    end: i64,
+    /// The source's ends beyond the copy, each with the last time at which it was seen.
+    ahead: VecDeque<(i64, Instant)>,
+    /// The last time at which the source had nothing that the copy lacks now.
+    complete_at: Instant,
+    bytes_per_offset: u64,
+}
+
+impl Lag {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { source_end: None, end: 0, ahead: VecDeque::new(), complete_at: now, bytes_per_offset: 0 }
+    }
+
+    pub(super) const fn source_end(&self) -> Option<i64> {
+        self.source_end
+    }
+
+    /// `None` if the source has answered without news.
+    pub(super) fn note_source(&mut self, end: Option<i64>, now: Instant) {
+        self.source_end = end.or(self.source_end);
+        let Some(end) = self.source_end else { return };
+        self.ahead.truncate(self.ahead.partition_point(|(earlier, _)| *earlier < end));
+        if self.ahead.len() == SIGHTINGS_MAX {
+            self.ahead = self.ahead.iter().copied().step_by(2).collect();
+        }
+        self.ahead.push_back((end, now));
+        self.note_copy(self.end);
+    }
+
+    pub(super) fn note_copy(&mut self, end: i64) {
+        self.end = end;
+        while let Some((_, at)) = self.ahead.front().copied().filter(|(ahead, _)| *ahead <= end) {
+            self.complete_at = at;
+            self.ahead.pop_front();
+        }
+    }
+
+    pub(super) fn note_size(&mut self, bytes: usize, offsets: i64) {
+        self.bytes_per_offset = (bytes as u64).checked_div(offsets.unsigned_abs()).unwrap_or(self.bytes_per_offset);
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        let offsets = self.source_end.map_or(0, |source_end| source_end.saturating_sub(self.end).max(0));
+        offsets.unsigned_abs().saturating_mul(self.bytes_per_offset)
+    }
+
+    pub(super) fn time(&self, now: Instant) -> Duration {
+        let time = now.saturating_duration_since(self.complete_at);
+        if self.ahead.is_empty() && time < CURRENT_WITHIN { Duration::ZERO } else { time }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_grows_with_missing_records_and_with_silence() {
+        let start = Instant::now();
+        let (mut lag, at) = (Lag::new(start), |seconds| start + Duration::from_secs(seconds));
+        (1..=5).for_each(|second| lag.note_source(Some(second * 10), at(second.unsigned_abs())));
+        lag.note_size(1000, 10);
+        lag.note_copy(25);
+        assert_eq!((lag.time(at(6)).as_secs(), lag.bytes()), (4, 2500));
+        lag.note_copy(50);
+        lag.note_source(None, at(7));
+        assert_eq!([8, 60].map(|second| lag.time(at(second)).as_secs()), [0, 53]);
+    }
+}

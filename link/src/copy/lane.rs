@@ -1,0 +1,171 @@
+//! Lanes: each fetches some partitions from one broker of the source, with one request in flight.
+//!
+//! Over a long distance a record could wait a whole round trip for the next request. A lane that keeps up therefore
+//! sends an echo half-way: a second fetch on another connection, for the partitions that have just had records.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use futures::future::join;
+use tokio::sync::Notify;
+
+use super::Copier;
+use super::follow::Stream;
+use crate::limits::{
+    ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LANES_PER_BROKER, LARGE_FETCH_BYTES,
+    LARGE_FETCHES_MAX,
+};
+use crate::site::Task;
+use crate::{Lane, Site, Source as _};
+
+/// By the source's broker, and a number.
+pub(super) type Lanes = RefCell<BTreeMap<(i32, u64), (Rc<Riders>, Task)>>;
+
+/// The partitions of a lane.
+#[derive(Default)]
+pub(super) struct Riders {
+    /// By Raft group.
+    streams: RefCell<BTreeMap<u64, Rc<Stream>>>,
+    joined: Notify,
+    /// The time for the next echo, and its partitions.
+    echo: RefCell<Option<(Instant, Vec<Rc<Stream>>)>>,
+    echo_due: Notify,
+}
+
+/// A node's limits on a link's fetches.
+pub(super) struct Budget {
+    large_fetches: Rc<Cell<usize>>,
+    bytes_per_second: Cell<Option<u64>>,
+    /// The time by which the bytes so far are within the rate.
+    paid_at: Cell<Instant>,
+}
+
+/// The right to large fetches.
+struct Large(Rc<Cell<usize>>);
+
+impl Drop for Large {
+    fn drop(&mut self) {
+        self.0.set(self.0.get() - 1);
+    }
+}
+
+impl Budget {
+    pub(super) fn new(large_fetches: Rc<Cell<usize>>, now: Instant) -> Self {
+        Self { large_fetches, bytes_per_second: Cell::new(None), paid_at: Cell::new(now) }
+    }
+
+    /// A node gets the part of the link's bandwidth that it has of its partitions.
+    pub(super) fn set_share(&self, bandwidth: Option<u64>, led: usize, partitions: usize) {
+        let share = |rate: u64| (u128::from(rate) * led as u128 / partitions.max(1) as u128).max(1) as u64;
+        self.bytes_per_second.set(bandwidth.map(share));
+    }
+
+    fn large(&self) -> Option<Large> {
+        let used = self.large_fetches.get();
+        (used < LARGE_FETCHES_MAX).then(|| {
+            self.large_fetches.set(used + 1);
+            Large(Rc::clone(&self.large_fetches))
+        })
+    }
+
+    fn fetch_bytes(&self, is_large: bool) -> usize {
+        let most = if is_large { LARGE_FETCH_BYTES } else { FETCH_BYTES };
+        self.bytes_per_second.get().map_or(most, |rate| most.min((rate / 16) as usize + 1))
+    }
+
+    /// Returns the time to wait before the next fetch.
+    fn spend(&self, bytes: usize, now: Instant) -> Duration {
+        let Some(rate) = self.bytes_per_second.get().filter(|_| bytes > 0) else { return Duration::ZERO };
+        let unused_since = now.checked_sub(FETCH_WAIT).unwrap_or(now);
+        self.paid_at.set(self.paid_at.get().max(unused_since) + Duration::from_secs_f64(bytes as f64 / rate as f64));
+        self.paid_at.get().saturating_duration_since(now)
+    }
+}
+
+impl<S: Site> Copier<S> {
+    pub(super) fn join_lane(self: &Rc<Self>, broker: i32, stream: &Rc<Stream>) {
+        let mut lanes = self.lanes.borrow_mut();
+        let (riders, _) = lanes.entry((broker, stream.group() % LANES_PER_BROKER)).or_insert_with(|| {
+            let (riders, copier) = (Rc::<Riders>::default(), Rc::clone(self));
+            let own = Rc::clone(&riders);
+            let run = async move { _ = join(copier.run_lane(broker, &own), copier.run_echo(broker, &own)).await };
+            (riders, Task::spawn(&self.run.site, run))
+        });
+        riders.streams.borrow_mut().insert(stream.group(), Rc::clone(stream));
+        riders.joined.notify_one();
+    }
+
+    async fn run_lane(&self, broker: i32, riders: &Riders) {
+        let (site, mut lane) = (&self.run.site, self.run.source.lane(broker));
+        let (mut large, mut active) = (None, Vec::new());
+        loop {
+            riders.streams.borrow_mut().retain(|_, stream| stream.is_fetching());
+            let streams: Vec<_> = riders.streams.borrow().values().cloned().collect();
+            if streams.is_empty() {
+                (lane, large) = (self.run.source.lane(broker), None);
+                riders.joined.notified().await;
+                continue;
+            }
+            for stream in &streams {
+                stream.await_drained().await;
+            }
+            if !active.is_empty() && lane.round_trip() >= ECHO_ROUND_TRIP_MIN {
+                riders.echo.replace(Some((site.now() + lane.round_trip() / 2, active)));
+                riders.echo_due.notify_one();
+            }
+            let max_bytes = self.budget.fetch_bytes(large.is_some());
+            let (bytes, with_records) = self.fetch(&mut lane, &streams, max_bytes, FETCH_WAIT).await;
+            large = (bytes > FETCH_BYTES / 2).then(|| large.or_else(|| self.budget.large())).flatten();
+            let keeps_up = bytes < ECHO_BYTES_MAX && self.run.link.spec.bandwidth.is_none();
+            active = if keeps_up { with_records } else { Vec::new() };
+            let wait = self.budget.spend(bytes, site.now());
+            if !wait.is_zero() {
+                site.sleep(wait).await;
+            }
+        }
+    }
+
+    async fn run_echo(&self, broker: i32, riders: &Riders) {
+        let (site, mut lane) = (&self.run.site, self.run.source.lane(broker));
+        loop {
+            riders.echo_due.notified().await;
+            let Some((due, streams)) = riders.echo.take() else { continue };
+            site.sleep(due.saturating_duration_since(site.now())).await;
+            self.fetch(&mut lane, &streams, FETCH_BYTES, Duration::ZERO).await;
+        }
+    }
+
+    /// Returns the size of the response, and the streams that it had records for.
+    async fn fetch(
+        &self,
+        lane: &mut impl Lane,
+        streams: &[Rc<Stream>],
+        max_bytes: usize,
+        wait: Duration,
+    ) -> (usize, Vec<Rc<Stream>>) {
+        let wanted: Vec<_> = streams.iter().map(|stream| stream.wanted()).collect();
+        let fetched = match lane.fetch(&wanted, max_bytes, wait).await {
+            Ok(fetched) => fetched,
+            Err(error) => {
+                let reason = error.to_string();
+                streams.iter().for_each(|stream| stream.fail(&reason));
+                return (0, Vec::new());
+            }
+        };
+        self.run.note_heard();
+        let (now, mut parts) = (self.run.site.now(), vec![None; streams.len()]);
+        for part in &fetched {
+            parts.get_mut(part.at).into_iter().for_each(|slot| *slot = Some(part));
+        }
+        let mut with_records = Vec::new();
+        for ((stream, wanted), part) in streams.iter().zip(&wanted).zip(parts) {
+            stream.deliver(wanted.offset, part, now);
+            with_records.extend(part.filter(|part| !part.records.is_empty()).map(|_| Rc::clone(stream)));
+        }
+        let bytes: usize = fetched.iter().map(|part| part.records.len()).sum();
+        self.received_bytes.set(self.received_bytes.get() + bytes as u64);
+        (bytes, with_records)
+    }
+}

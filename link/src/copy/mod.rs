@@ -1,0 +1,292 @@
+//! A link's work on the partitions that this node leads. Each has one task, which is replaced when its job changes.
+
+mod cursor;
+mod follow;
+mod lag;
+mod lane;
+mod scan;
+mod trim;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::future::join;
+use thalweg_client::metadata;
+use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
+use thalweg_protocol::link::{End, PartitionStatus, Stage, Stop};
+use thalweg_protocol::{LeaderEpoch, NodeId};
+use thalweg_raft_types::GroupId;
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+use self::lag::Lag;
+use self::lane::{Budget, Lanes};
+pub(crate) use self::scan::marker_of;
+use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
+use crate::node::Running;
+use crate::site::{Task, unless};
+use crate::{Done, Error, Order, Position, Result, Site, Source as _};
+
+pub(crate) struct Copier<S: Site> {
+    run: Rc<Running<S>>,
+    led: RefCell<BTreeMap<GroupId, Led>>,
+    /// The source's topics, by the names of their mirrors. A missing one is `None`.
+    sighted: RefCell<BTreeMap<Arc<str>, Option<metadata::Topic>>>,
+    /// Raised when the source's leaders may have changed.
+    outdated: Notify,
+    lanes: Lanes,
+    budget: Budget,
+    pub(crate) received_bytes: Cell<u64>,
+}
+
+struct Led {
+    replica: Rc<Replica>,
+    job: Option<(Job, Task)>,
+}
+
+/// A mirror's partition in one leader epoch.
+struct Replica {
+    group: GroupId,
+    epoch: LeaderEpoch,
+    topic: Arc<str>,
+    topic_id: Uuid,
+    index: i32,
+    status: RefCell<PartitionStatus>,
+    lag: RefCell<Lag>,
+    /// The log start in the metadata, if cuts decide it.
+    settled_start: Cell<i64>,
+    /// Raised when the task may have something to append.
+    news: Notify,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Job {
+    Follow(follow::Route),
+    /// Nothing can be fetched, perhaps for a reason worth telling.
+    Wait(Option<&'static str>),
+    Stop(Stop),
+    Rest(Stage),
+    Trim(Stage, End),
+}
+
+impl<S: Site> Copier<S> {
+    pub(crate) fn new(run: Rc<Running<S>>, large_fetches: Rc<Cell<usize>>) -> Self {
+        Self {
+            budget: Budget::new(large_fetches, run.site.now()),
+            run,
+            led: RefCell::default(),
+            sighted: RefCell::default(),
+            outdated: Notify::new(),
+            lanes: Lanes::default(),
+            received_bytes: Cell::default(),
+        }
+    }
+
+    pub(crate) async fn run(self: Rc<Self>) {
+        /// The tasks refer to the copier.
+        struct Ending<S: Site>(Rc<Copier<S>>);
+        impl<S: Site> Drop for Ending<S> {
+            fn drop(&mut self) {
+                drop((self.0.led.take(), self.0.lanes.take()));
+            }
+        }
+        let _ending = Ending(Rc::clone(&self));
+        join(self.supervise(), self.sight()).await;
+    }
+
+    pub(crate) fn partitions(&self) -> BTreeMap<String, Vec<PartitionStatus>> {
+        let (mut all, now) = (BTreeMap::<_, Vec<_>>::new(), self.run.site.now());
+        for Led { replica, job } in self.led.borrow().values() {
+            let (mut status, lag) = (replica.status.borrow().clone(), replica.lag.borrow());
+            status.source_end = lag.source_end();
+            if !matches!(job, Some((Job::Rest(_) | Job::Trim(..), _))) {
+                (status.lag_bytes, status.lag_ms) = (lag.bytes(), lag.time(now).as_millis() as u64);
+            }
+            all.entry(replica.topic.to_string()).or_default().push(status);
+        }
+        all
+    }
+
+    async fn supervise(self: &Rc<Self>) {
+        let site = &self.run.site;
+        loop {
+            // A leader acts only on metadata that is newer than its election. It could otherwise copy into a partition
+            // that an earlier leader has sealed, or rewind one that is promoted.
+            let has_elected = self.note_leaders(&site.image());
+            if !has_elected || self.run.note("the metadata", site.submit(vec![Command::nothing()]).await).is_some() {
+                self.assign_jobs(&site.image());
+            }
+            site.pause(SUPERVISION_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether a replica has no job yet.
+    fn note_leaders(&self, image: &ClusterImage) -> bool {
+        let (me, now) = (Some(NodeId(self.run.site.node())), self.run.site.now());
+        let (mut before, mut led, mut partitions) = (self.led.take(), BTreeMap::new(), 0);
+        for (topic, _) in image.mirrors(self.run.name()) {
+            partitions += topic.partitions.len();
+            for (info, index) in topic.partitions.iter().zip(0..) {
+                let leader = info.leadership.leader();
+                if leader.node == me {
+                    let known = before.remove(&info.group).filter(|known| known.replica.epoch == leader.epoch);
+                    let elected = || Replica::new((info.group, leader.epoch), (&topic.name, topic.id), index, now);
+                    led.insert(info.group, known.unwrap_or_else(|| Led { replica: Rc::new(elected()), job: None }));
+                }
+            }
+        }
+        self.budget.set_share(self.run.link.spec.bandwidth, led.len(), partitions);
+        let has_elected = led.values().any(|led| led.job.is_none());
+        self.led.replace(led);
+        has_elected
+    }
+
+    fn assign_jobs(self: &Rc<Self>, image: &ClusterImage) {
+        for Led { replica, job } in self.led.borrow_mut().values_mut() {
+            let mirror = image.topic_by_id(replica.topic_id).and_then(|topic| topic.mirror.as_ref());
+            let Some((mirror, known)) = mirror.and_then(|it| Some((it, it.partitions.get(replica.index as usize)?)))
+            else {
+                continue;
+            };
+            if replica.settled_start.replace(known.settled_start) != known.settled_start {
+                replica.news.notify_one();
+            }
+            let due = self.job(replica, mirror, known);
+            if job.as_ref().is_none_or(|(job, _)| *job != due) {
+                replica.status.borrow_mut().finished = None;
+                let work = Rc::clone(self).work(Rc::clone(replica), due.clone());
+                *job = Some((due, Task::spawn(&self.run.site, work)));
+            }
+        }
+    }
+
+    fn job(&self, replica: &Replica, mirror: &Mirror, known: &MirrorPartition) -> Job {
+        match mirror.stage {
+            Stage::Returning | Stage::Cutting => return Job::Trim(mirror.stage, known.end),
+            Stage::Sealed | Stage::Abandoned | Stage::Promoted => return Job::Rest(mirror.stage),
+            Stage::Following | Stage::Draining if known.stop.is_some() => return Job::Wait(None),
+            Stage::Following | Stage::Draining => {}
+        }
+        let sighted = self.sighted.borrow();
+        let topic = match sighted.get(&replica.topic) {
+            Some(Some(topic)) => topic,
+            Some(None) => return Job::Wait(Some("the source lacks the topic, or hides it from the link's user")),
+            None => {
+                self.outdated.notify_one();
+                return Job::Wait(None);
+            }
+        };
+        if topic.id != mirror.source_id && !topic.id.is_nil() && !mirror.source_id.is_nil() {
+            return Job::Stop(Stop::Recreated);
+        }
+        match topic.partitions.get(replica.index as usize).map(|it| (it.leader, it.leader_epoch)) {
+            Some((Some(broker), epoch)) => {
+                Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, may_skip_to: known.may_skip_to })
+            }
+            // A partition that only the old site had stays empty after a failback.
+            None if mirror.has_returned && known.may_skip_to < 0 => Job::Wait(None),
+            _ => {
+                self.outdated.notify_one();
+                Job::Wait(Some("the source's partition has no leader"))
+            }
+        }
+    }
+
+    /// Repeats the job until it is done.
+    async fn work(self: Rc<Self>, replica: Rc<Replica>, mut job: Job) {
+        let (site, mut backoff) = (&self.run.site, RETRY_MIN);
+        loop {
+            let began = site.now();
+            let outcome = match &job {
+                Job::Follow(route) => follow::follow(&self, &replica, route).await,
+                Job::Wait(_) => replica.look(site, Order::Follow { source_epoch: -1 }).await.map(drop),
+                Job::Stop(stop) => self.stop(&replica, stop).await,
+                Job::Rest(stage) => replica.look(site, Order::Rest(*stage)).await.map(drop),
+                Job::Trim(stage, end) => trim::trim(site, &replica, *stage, *end).await,
+            };
+            match outcome {
+                Ok(()) => break,
+                Err(Error::Stopped(stop)) => job = Job::Stop(stop),
+                Err(Error::Moved) => {}
+                Err(error) => replica.status.borrow_mut().problem = Some(error.to_string()),
+            }
+            backoff = if site.now() - began > RETRY_MAX { RETRY_MIN } else { RETRY_MAX.min(backoff * 2) };
+            site.sleep(backoff).await;
+        }
+        let mut status = replica.status.borrow_mut();
+        (status.finished, status.problem) = match job {
+            Job::Rest(stage) | Job::Trim(stage, _) => (Some(stage), None),
+            Job::Wait(reason) => (None, reason.map(str::to_owned)),
+            Job::Follow(_) | Job::Stop(_) => (None, None),
+        };
+    }
+
+    async fn stop(&self, replica: &Replica, stop: &Stop) -> Result<()> {
+        let (link, topic, partition) = (self.run.name(), &*replica.topic, replica.index);
+        tracing::error!(link, topic, partition, reason = %stop, "a link stops copying a partition");
+        let change = LinkChange::Stop { id: replica.topic_id, partition, stop: stop.clone() };
+        self.run.site.submit(vec![change.into()]).await?;
+        // The job ends when the metadata has the stop. It goes on here only if an operator has resumed it at once.
+        self.run.site.sleep(RETRY_MAX).await;
+        self.led.borrow_mut().get_mut(&replica.group).into_iter().for_each(|led| led.job = None);
+        Ok(())
+    }
+
+    /// Keeps the source's leaders current.
+    async fn sight(&self) {
+        let Running { site, source, link, .. } = &*self.run;
+        loop {
+            let image = site.image();
+            let copying = image.mirrors(self.run.name()).filter(|(_, mirror)| mirror.stage.is_copying());
+            let mirrors: Vec<_> = copying.map(|(topic, _)| Arc::clone(&topic.name)).collect();
+            let names: Vec<&str> = mirrors.iter().map(|name| link.source_name(name)).collect();
+            let found = if names.is_empty() { Ok(Vec::new()) } else { source.topics(Some(&names)).await };
+            if let Some(found) = self.run.note("the source", found) {
+                let mut found: BTreeMap<_, _> = found.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+                let sighted = mirrors.iter().map(|name| (Arc::clone(name), found.remove(link.source_name(name))));
+                self.sighted.replace(sighted.collect());
+            }
+            site.sleep(2 * SUPERVISION_INTERVAL).await;
+            unless(site.sleep(SOURCE_LEADERS_INTERVAL), self.outdated.notified()).await;
+        }
+    }
+}
+
+impl Replica {
+    fn new(
+        (group, epoch): (GroupId, LeaderEpoch),
+        (topic, topic_id): (&Arc<str>, Uuid),
+        index: i32,
+        now: Instant,
+    ) -> Self {
+        Self {
+            group,
+            epoch,
+            topic: Arc::clone(topic),
+            topic_id,
+            index,
+            status: RefCell::new(PartitionStatus { partition: index, ..PartitionStatus::default() }),
+            lag: RefCell::new(Lag::new(now)),
+            settled_start: Cell::default(),
+            news: Notify::new(),
+        }
+    }
+
+    async fn order(&self, site: &impl Site, order: Order) -> Result<Done> {
+        site.order(self.group, self.epoch, order).await
+    }
+
+    async fn look(&self, site: &impl Site, order: Order) -> Result<Position> {
+        let Done::Position(position) = self.order(site, order).await? else { return Err(Error::unexpected_reply()) };
+        self.note_end(position.end);
+        Ok(position)
+    }
+
+    fn note_end(&self, end: End) {
+        self.status.borrow_mut().end = Some(end);
+        self.lag.borrow_mut().note_copy(end.offset);
+    }
+}

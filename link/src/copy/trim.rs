@@ -1,0 +1,129 @@
+//! Cuts a partition back, for a failover or a failback. The records that this costs go to a topic of their own first.
+
+use bytes::Bytes;
+use thalweg_model::metadata::Command;
+use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::link::{End, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
+use thalweg_raft_types::Rewind;
+
+use super::Replica;
+use super::scan::Scan;
+use crate::{Done, Error, Order, Placing, Result, Site};
+
+const TOPIC_NAME_BYTES_MAX: usize = 249;
+const BATCH_BYTES: usize = 512 << 10;
+
+/// Returns once nothing is left to remove. A rewind ends the leader's epoch, so the next leader gets that far.
+pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end: End) -> Result<()> {
+    let position = replica.look(site, Order::Rest(stage)).await?;
+    if position.end.offset <= end.offset {
+        return Ok(());
+    }
+    let is_returning = stage == Stage::Returning;
+    let offsets = (end.stable.max(position.log_start), position.end.offset);
+    let mut scan = Scan::new(KafkaOffset(end.offset), !is_returning);
+    let mut reader = Reader::new(offsets);
+    while let Some(read) = reader.next(site, replica).await? {
+        each_batch(&read).for_each(|batch| scan.add(&batch));
+    }
+    let (offset, open) = match scan.cut.clone() {
+        Some(cut) => cut,
+        // Only deleted records follow the end.
+        None if is_returning => (KafkaOffset(end.offset), Default::default()),
+        None => return Ok(()),
+    };
+    let mut reader = Reader::new(offsets);
+    while let Some(read) = reader.next(site, replica).await? {
+        let copies = copies(&read, &scan, replica.index).map_err(|error| Error::Unavailable(error.to_string()))?;
+        for copy in copies {
+            site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
+        }
+    }
+    let may_be_compacted = is_returning && position.compacted_end.is_some();
+    let mut rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
+    let is_replaced = may_be_compacted && position.compacted_end > Some(rewind.stable_offset().0);
+    if is_returning && (is_replaced || position.log_start > offset.0) {
+        // The shared records are incomplete here, so all are copied again.
+        rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
+    }
+    let (topic, partition) = (&*replica.topic, replica.index);
+    tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
+    replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;
+    Err(Error::Moved)
+}
+
+/// Reads the batches between two offsets.
+struct Reader(i64, i64);
+
+impl Reader {
+    const fn new((from, to): (i64, i64)) -> Self {
+        Self(from, to)
+    }
+
+    async fn next(&mut self, site: &impl Site, replica: &Replica) -> Result<Option<Vec<Bytes>>> {
+        if self.0 >= self.1 {
+            return Ok(None);
+        }
+        let Done::Batches(read) = replica.order(site, Order::Read { from: self.0 }).await? else {
+            return Err(Error::unexpected_reply());
+        };
+        self.0 = each_batch(&read).last().map_or(self.1, |last| last.header.next_offset().0);
+        Ok(Some(read))
+    }
+}
+
+fn each_batch(chunks: &[Bytes]) -> impl Iterator<Item = BatchView<'_>> {
+    chunks.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok))
+}
+
+/// The lost records among these, each with headers that say where it was.
+fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, RecordError> {
+    let (mut built, mut builder, partition) = (Vec::new(), BatchBuilder::new(), partition.to_string());
+    for (batch, state) in each_batch(read).filter_map(|batch| Some((batch, scan.loss(&batch.header)?))) {
+        for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
+            let record = record?;
+            let offset = record.offset.to_string();
+            let own = [("thalweg.partition", &*partition), ("thalweg.offset", &offset), ("thalweg.state", state)];
+            let headers = record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref()));
+            let headers: Vec<_> = headers.chain(own.map(|(name, it)| (name.as_bytes(), Some(it.as_bytes())))).collect();
+            builder.push(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)?;
+            if builder.size_bytes() > BATCH_BYTES {
+                built.push(std::mem::take(&mut builder).build()?.freeze());
+            }
+        }
+    }
+    if !builder.is_empty() {
+        built.push(builder.build()?.freeze());
+    }
+    Ok(built)
+}
+
+/// Creates the topic if it is missing.
+async fn set_aside_topic(site: &impl Site, mirror: &str) -> Result<String> {
+    let name = format!("{mirror:.*}{SET_ASIDE_SUFFIX}", TOPIC_NAME_BYTES_MAX - SET_ASIDE_SUFFIX.len());
+    let image = site.image();
+    if image.topic(&name).is_some() {
+        return Ok(name);
+    }
+    let factor = image.topic(mirror).and_then(|topic| topic.partitions.first()).map_or(1, |it| it.replication_factor());
+    let placing = Placing { topic: name.clone(), is_new: true, partitions: 1, replication_factor: factor };
+    let assignments = site.place(vec![placing]).await?.pop().ok_or(Error::Moved)?.map_err(Error::Unavailable)?;
+    let never = i64::MAX.to_string();
+    let configs = [
+        ("cleanup.policy", "delete"),
+        ("retention.ms", "-1"),
+        ("retention.bytes", "-1"),
+        ("max.message.bytes", "2147483647"),
+        ("message.timestamp.type", "CreateTime"),
+        ("message.timestamp.after.max.ms", &never),
+        ("message.timestamp.before.max.ms", &never),
+        ("thalweg.write.caching", "false"),
+    ];
+    let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let create =
+        Command::CreateTopic { name: name.clone(), id: site.unique_id(), internal: false, assignments, configs };
+    // The leader of another partition may have created it.
+    site.submit(vec![create]).await.or_else(|error| site.image().topic(&name).map(drop).ok_or(error))?;
+    Ok(name)
+}

@@ -1,0 +1,106 @@
+//! Takes a cut of this cluster, for a link that copies it.
+//!
+//! The transaction coordinators hold their markers back while the leaders report their offsets. No transaction is then
+//! committed in part, and every commit that another one has read from is included.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_protocol::link::{Bounds, Cut, CutStep, CutTopic, Survey};
+
+use crate::lead::plan::is_mirrorable;
+use crate::limits::NODE_ANSWER_TIME_MAX;
+use crate::site::unless;
+use crate::{Error, Result, Selection, Site};
+
+const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// # Errors
+/// When a partition has no leader, or a leader changes meanwhile.
+pub async fn take(site: &impl Site, topics: &str, groups: Option<&str>) -> Result<Cut> {
+    let (selection, image, up) = (Selection::parse(topics)?, site.image(), site.members().await.up);
+    groups.map(Selection::parse).transpose()?;
+    let selected =
+        image.topics.keys().filter(|name| is_mirrorable(name) && selection.has(name) || name.as_ref() == topics);
+    let names: Vec<String> = selected.map(ToString::to_string).collect();
+    let mut read_topics: Vec<&str> = names.iter().map(String::as_str).collect();
+    read_topics.extend(groups.map(|_| OFFSETS_TOPIC));
+    // A hold that cannot succeed would only delay transactions.
+    for name in read_topics.iter().chain([&TRANSACTIONS_TOPIC]) {
+        if partitions(&image, name).any(|info| info.leadership.leader().node.is_none_or(|it| !up.contains(&it.0))) {
+            return Err(Error::Unavailable(format!("a partition of `{name}` has no leader")));
+        }
+    }
+    let ask_all = async |step: CutStep| {
+        let ask = |node: &i32| unless(site.sleep(NODE_ANSWER_TIME_MAX), site.survey_of(*node, step.clone()));
+        let mut all = Survey::default();
+        join_all(up.iter().map(ask)).await.into_iter().flatten().flatten().for_each(|survey| all.add(survey));
+        all
+    };
+    let id = site.unique_id().as_u64_pair().1;
+    let held = ask_all(CutStep::Hold { id }).await;
+    let read = match Findings::of(&held).current(&image, TRANSACTIONS_TOPIC) {
+        Ok(_) => Ok(ask_all(CutStep::Read { topics: names.clone(), groups: groups.map(str::to_owned) }).await),
+        Err(error) => Err(error),
+    };
+    let released = ask_all(CutStep::Release { id }).await;
+    assemble(&image, &names, groups.is_some(), read?, &released)
+}
+
+fn partitions<'a>(image: &'a ClusterImage, topic: &str) -> impl Iterator<Item = &'a PartitionInfo> + use<'a> {
+    image.topic(topic).into_iter().flat_map(|topic| &topic.partitions)
+}
+
+/// Sans-IO.
+fn assemble(image: &ClusterImage, names: &[String], has_groups: bool, read: Survey, released: &Survey) -> Result<Cut> {
+    let versions: BTreeSet<_> = read.topics_versions.iter().chain(&released.topics_versions).copied().collect();
+    if versions != BTreeSet::from([image.topics_version]) {
+        return Err(Error::Unavailable("topics are being created or deleted".to_owned()));
+    }
+    // The coordinators that held are still the leaders after the reading, so no other wrote markers during it.
+    Findings::of(released).current(image, TRANSACTIONS_TOPIC)?;
+    let findings = Findings::of(&read);
+    if has_groups {
+        findings.current(image, OFFSETS_TOPIC)?;
+    }
+    let mut topics = BTreeMap::new();
+    for topic in names.iter().filter_map(|name| image.topic(name)) {
+        topics.insert(
+            topic.name.to_string(),
+            CutTopic { id: topic.id, partitions: findings.current(image, &topic.name)? },
+        );
+    }
+    Ok(Cut { taken_ms: 0, topics, groups: read.groups })
+}
+
+/// A survey by Raft group.
+struct Findings {
+    /// The number of replicas that have answered, and their highest term.
+    replicas: BTreeMap<u64, (usize, u64)>,
+    led: BTreeMap<(u64, u64), Bounds>,
+}
+
+impl Findings {
+    fn of(survey: &Survey) -> Self {
+        let mut replicas = BTreeMap::<u64, (usize, u64)>::new();
+        for (group, term) in &survey.terms {
+            let (count, highest) = replicas.entry(*group).or_default();
+            (*count, *highest) = (*count + 1, (*highest).max(*term));
+        }
+        Self { replicas, led: survey.led.iter().map(|(group, term, bounds)| ((*group, *term), *bounds)).collect() }
+    }
+
+    /// The answers of a topic's leaders. A leader counts if a majority knows no later term, so none was deposed.
+    fn current(&self, image: &ClusterImage, topic: &str) -> Result<Vec<Bounds>> {
+        let of_partition = |(info, index): (&PartitionInfo, usize)| {
+            let voters = info.target().len().min(info.replicas.len() - info.adding.len());
+            let (count, term) = self.replicas.get(&info.group.0).copied().unwrap_or_default();
+            let has_majority = count + voters.saturating_sub(1) / 2 >= info.replicas.len();
+            let bounds = self.led.get(&(info.group.0, term)).filter(|_| has_majority).copied();
+            bounds.ok_or_else(|| Error::Unavailable(format!("the leader of {topic}-{index} is busy or has changed")))
+        };
+        partitions(image, topic).zip(0..).map(of_partition).collect()
+    }
+}

@@ -1,0 +1,45 @@
+//! The limits and intervals of links. docs/links.md lists those that operators meet.
+
+use std::time::Duration;
+
+/// Holds each link's newest cut that has arrived.
+pub const CUTS_TOPIC: &str = "__thalweg_links";
+
+pub(crate) const LINKS_MAX: usize = 32;
+pub(crate) const NAME_BYTES_MAX: usize = 64;
+pub(crate) const EXPRESSION_BYTES_MAX: usize = 64 << 10;
+pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
+
+/// The connections of a node to one broker of a source, each with one fetch in flight.
+pub(crate) const LANES_PER_BROKER: u64 = 4;
+pub(crate) const FETCH_WAIT: Duration = Duration::from_millis(250);
+pub(crate) const FETCH_BYTES: usize = 1 << 20;
+/// For a lane that is behind. A lane holds up to three responses: in flight, queued and uncommitted.
+pub(crate) const LARGE_FETCH_BYTES: usize = 8 << 20;
+pub(crate) const LARGE_FETCHES_MAX: usize = 8;
+/// From this round trip on, a lane that keeps up sends a second fetch half-way through each.
+pub(crate) const ECHO_ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
+pub(crate) const ECHO_BYTES_MAX: usize = 256 << 10;
+
+pub(crate) const RETRY_MIN: Duration = Duration::from_millis(20);
+pub(crate) const RETRY_MAX: Duration = Duration::from_secs(2);
+/// Leaders are not in the metadata's log, so they are polled.
+pub(crate) const SUPERVISION_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const SOURCE_LEADERS_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
+/// The offsets in this cluster are read again, because they may have expired or been changed.
+pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
+pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
+pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
+
+/// A source's coordinators resume their markers after this time, whatever becomes of the cut.
+pub const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
+pub(crate) const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+/// A failed cut has held transactions up, so the next one waits.
+pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);
+pub(crate) const PENDING_CUTS_MAX: usize = 16;
+/// Each settling is a command of the controller, so compaction follows the cuts only this often.
+pub(crate) const SETTLE_INTERVAL: Duration = Duration::from_secs(30);

@@ -1,0 +1,154 @@
+//! The links of one node, and the state that a link's tasks share.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use thalweg_model::metadata::Link;
+use thalweg_protocol::link::Progress;
+
+use crate::copy::Copier;
+use crate::site::Task;
+use crate::{Result, Site, lead};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Without links, only a change of the image matters.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+pub struct Node<S: Site> {
+    site: S,
+    links: RefCell<BTreeMap<Arc<str>, Started<S>>>,
+    /// The large fetches in use, of all links.
+    large_fetches: Rc<Cell<usize>>,
+}
+
+struct Started<S: Site> {
+    run: Rc<Running<S>>,
+    copier: Rc<Copier<S>>,
+    _copying: Task,
+    leading: Option<Task>,
+}
+
+/// One link on this node.
+pub(crate) struct Running<S: Site> {
+    pub(crate) site: S,
+    pub(crate) source: S::Source,
+    /// Its state may be out of date. Any other change restarts the tasks.
+    pub(crate) link: Arc<Link>,
+    pub(crate) heard_ms: Cell<Option<i64>>,
+    pub(crate) notes: RefCell<Notes>,
+}
+
+/// What the link's tasks have to report.
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// By subject.
+    problems: BTreeMap<&'static str, String>,
+    /// The matching topics at the source without a mirror, each with the reason if it is worth telling.
+    pub(crate) skipped: BTreeMap<String, Option<String>>,
+    pub(crate) cut_ms: Option<i64>,
+    pub(crate) stranded: BTreeMap<String, i64>,
+}
+
+impl<S: Site> Node<S> {
+    pub fn new(site: S) -> Self {
+        Self { site, links: RefCell::default(), large_fetches: Rc::default() }
+    }
+
+    pub async fn run(&self) {
+        loop {
+            let is_idle = self.site.image().links.is_empty();
+            let leads = !is_idle && self.site.members().await.controller == Some(self.site.node());
+            self.reconcile(leads);
+            self.site.pause(if self.links.borrow().is_empty() { IDLE_INTERVAL } else { INTERVAL }).await;
+        }
+    }
+
+    fn reconcile(&self, leads: bool) {
+        let (image, mut links) = (self.site.image(), self.links.borrow_mut());
+        links.retain(|name, _| image.links.contains_key(name));
+        for (name, link) in &image.links {
+            let old = links.get(name).map(|started| Rc::clone(&started.run)).filter(|run| run.link.id == link.id);
+            if old.as_ref().is_none_or(|run| Link { state: link.state, ..Link::clone(&run.link) } != **link) {
+                links.insert(Arc::clone(name), self.start(link, old.and_then(|run| run.heard_ms.get())));
+            }
+        }
+        for started in links.values_mut().filter(|started| started.leading.is_some() != leads) {
+            started.run.notes.take();
+            started.leading = leads.then(|| Task::spawn(&self.site, lead::run(Rc::clone(&started.run))));
+        }
+    }
+
+    fn start(&self, link: &Arc<Link>, heard_ms: Option<i64>) -> Started<S> {
+        let (site, source, link) = (self.site.clone(), self.site.source(link), Arc::clone(link));
+        let run = Rc::new(Running { site, source, link, heard_ms: Cell::new(heard_ms), notes: RefCell::default() });
+        let copier = Rc::new(Copier::new(Rc::clone(&run), Rc::clone(&self.large_fetches)));
+        Started { _copying: Task::spawn(&self.site, Rc::clone(&copier).run()), run, copier, leading: None }
+    }
+
+    /// This node's part of a link.
+    pub fn progress(&self, link: &str) -> Progress {
+        let links = self.links.borrow();
+        let Some(Started { run, copier, .. }) = links.get(link) else { return Progress::default() };
+        let notes = run.notes.borrow();
+        let skipped = notes.skipped.iter().filter_map(|(topic, why)| Some((topic, why.as_ref()?)));
+        let skipped = skipped.map(|(topic, why)| format!("topic `{topic}` is not mirrored: {why}"));
+        Progress {
+            partitions: copier.partitions(),
+            problems: notes.problems.iter().map(|(subject, why)| format!("{subject}: {why}")).chain(skipped).collect(),
+            heard_ms: run.heard_ms.get(),
+            cut_ms: notes.cut_ms,
+            stranded: notes.stranded.clone(),
+        }
+    }
+
+    /// Reports the outcome of a periodic task that the host runs for a link.
+    pub fn note(&self, link: &str, subject: &'static str, outcome: Result<()>) {
+        if let Some(started) = self.links.borrow().get(link) {
+            started.run.note(subject, outcome);
+        }
+    }
+
+    /// The bytes that each link has received on this node.
+    pub fn received_bytes(&self, link: &str) -> u64 {
+        self.links.borrow().get(link).map_or(0, |started| started.copier.received_bytes.get())
+    }
+}
+
+impl<S: Site> Running<S> {
+    pub(crate) fn name(&self) -> &str {
+        &self.link.spec.name
+    }
+
+    pub(crate) fn note_heard(&self) {
+        self.heard_ms.set(Some(self.site.date_ms()));
+    }
+
+    /// Keeps a failure for the status until the subject succeeds again, and logs its beginning.
+    pub(crate) fn note<T>(&self, subject: &'static str, outcome: Result<T>) -> Option<T> {
+        let problems = &mut self.notes.borrow_mut().problems;
+        match outcome {
+            Ok(value) => {
+                problems.remove(subject);
+                Some(value)
+            }
+            Err(error) => {
+                if problems.insert(subject, error.to_string()).is_none() {
+                    tracing::warn!(link = self.name(), %error, "a link has a problem with {subject}");
+                }
+                None
+            }
+        }
+    }
+
+    /// Like [`Self::note`], for a wait that is in order.
+    pub(crate) fn tell(&self, subject: &'static str, text: Option<String>) {
+        let problems = &mut self.notes.borrow_mut().problems;
+        match text {
+            Some(text) => problems.insert(subject, text),
+            None => problems.remove(subject),
+        };
+    }
+}

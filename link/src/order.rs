@@ -1,0 +1,50 @@
+//! What a link asks of a mirror's leader on its own node. `broker/src/replication/mirror.rs` carries it out.
+
+use bytes::Bytes;
+use thalweg_protocol::link::{End, Stage};
+use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::Rewind;
+
+/// An order is refused unless the replica leads in the epoch that comes with it.
+#[derive(Debug)]
+pub enum Order {
+    /// Gives the position, once all entries are committed. The leader first raises its epoch above the source's.
+    Follow { source_epoch: i32 },
+    /// Gives the position in this stage, once an entry has shown that the replica still leads. A promoted partition
+    /// first aborts its mirrored transactions.
+    Rest(Stage),
+    /// Gives the end after the commit.
+    Append(Append),
+    /// Gives some batches from this offset on.
+    Read { from: i64 },
+    /// The log must end at `end`, in this stage. The replica closes at the commit.
+    Rewind { stage: Stage, end: i64, rewind: Rewind },
+}
+
+#[derive(Debug)]
+pub struct Append {
+    /// The log must end here.
+    pub at: i64,
+    /// As the source has them. Fillers cover the gaps before them, and after them up to `fill_to`.
+    pub batches: Vec<Bytes>,
+    pub fill_to: i64,
+    /// The log start is raised to this offset, or to the end.
+    pub log_start: i64,
+}
+
+#[derive(Debug)]
+pub enum Done {
+    Position(Position),
+    Appended(End),
+    Batches(Vec<Bytes>),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Position {
+    pub log_start: i64,
+    pub end: End,
+    /// The batch before the end. Only [`Order::Follow`] reads it.
+    pub last: Option<BatchHeader>,
+    /// `None` unless the topic is compacted. Records before this offset may have been replaced by later ones.
+    pub compacted_end: Option<i64>,
+}

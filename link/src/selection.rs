@@ -1,0 +1,61 @@
+//! The expressions that select topics and groups.
+
+use regex::Regex;
+
+use crate::limits::EXPRESSION_BYTES_MAX;
+use crate::{Error, Result};
+
+/// A regular expression for whole names. Commas separate alternatives, except in braces and brackets.
+#[derive(Clone, Debug)]
+pub struct Selection(Regex);
+
+impl Selection {
+    /// # Errors
+    /// When the expression is malformed or too large.
+    pub fn parse(text: &str) -> Result<Self> {
+        if text.len() > EXPRESSION_BYTES_MAX {
+            return Err(Error::Invalid(format!("an expression has at most {EXPRESSION_BYTES_MAX} bytes")));
+        }
+        let (mut alternatives, mut depth, mut is_escaped) = (String::new(), 0_usize, false);
+        for letter in text.chars() {
+            match letter {
+                _ if is_escaped => {}
+                '{' | '[' => depth += 1,
+                '}' | ']' => depth = depth.saturating_sub(1),
+                _ => {}
+            }
+            alternatives.push(if letter == ',' && depth == 0 && !is_escaped { '|' } else { letter });
+            is_escaped = letter == '\\' && !is_escaped;
+        }
+        // Parsed alone first, so that a stray parenthesis cannot close the group around it.
+        let whole = Regex::new(&alternatives).and_then(|_| Regex::new(&format!("^(?:{alternatives})$")));
+        whole.map(Self).map_err(|error| {
+            let reason = error.to_string();
+            let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            Error::Invalid(format!("`{text:.200}` is no regular expression: {reason}; `.*` matches every name"))
+        })
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.0.is_match(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expression_matches_whole_names_and_takes_lists() {
+        let matches = |text| {
+            let names = ["orders", "orders-eu", "pay", "aa", "a,b"].into_iter();
+            Selection::parse(text).map(|it| names.filter(|name| it.has(name)).collect::<Vec<_>>().join(" ")).ok()
+        };
+        for (text, names) in
+            [("orders", "orders"), ("orders.*,pay", "orders orders-eu pay"), ("a{1,2}", "aa"), (r"a\,b", "a,b")]
+        {
+            assert_eq!(matches(text).as_deref(), Some(names));
+        }
+        assert_eq!([matches("*"), matches("a)|(b")], [None, None]);
+    }
+}

@@ -1,0 +1,89 @@
+//! A cut: one moment of a cluster, at which each transaction is committed in all its partitions or in none.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Cut {
+    /// By the clock of the cluster that asked for it.
+    pub taken_ms: i64,
+    /// By name at the source.
+    pub topics: BTreeMap<String, CutTopic>,
+    pub groups: GroupOffsets,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CutTopic {
+    pub id: Uuid,
+    pub partitions: Vec<Bounds>,
+}
+
+/// The offsets of one partition at a cut.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Bounds {
+    pub start: i64,
+    pub end: End,
+}
+
+/// The end of a prefix of a partition.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct End {
+    pub offset: i64,
+    /// No transaction that is open at `offset` began before this offset.
+    pub stable: i64,
+}
+
+/// By group, topic and partition.
+pub type GroupOffsets = BTreeMap<String, BTreeMap<String, BTreeMap<i32, GroupOffset>>>;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct GroupOffset {
+    pub offset: i64,
+    /// Kafka Streams keeps its stream time here.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub metadata: String,
+    /// A consumer has committed it with a leader epoch. A link never does.
+    #[serde(skip)]
+    pub has_epoch: bool,
+}
+
+/// The three rounds of a cut, which go to every node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CutStep {
+    /// The transaction coordinators finish the markers in progress, and begin no others.
+    Hold {
+        id: u64,
+    },
+    /// The leaders report these topics, and the groups that match the expression.
+    Read {
+        topics: Vec<String>,
+        groups: Option<String>,
+    },
+    Release {
+        id: u64,
+    },
+}
+
+/// A node's answer to a [`CutStep`]. Partitions are named by their Raft groups.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Survey {
+    /// The version of the metadata at which topics last changed, on each core.
+    pub topics_versions: Vec<u64>,
+    /// The Raft term of each replica that the step concerns.
+    pub terms: Vec<(u64, u64)>,
+    /// The partitions for which this node has done the step as their leader, with its term.
+    pub led: Vec<(u64, u64, Bounds)>,
+    pub groups: GroupOffsets,
+}
+
+impl Survey {
+    pub fn add(&mut self, other: Self) {
+        self.topics_versions.extend(other.topics_versions);
+        self.terms.extend(other.terms);
+        self.led.extend(other.led);
+        self.groups.extend(other.groups);
+    }
+}

@@ -1,0 +1,217 @@
+//! The admin API's requests for cluster links: from operators, from the cluster at the other end, and between nodes.
+
+mod cut;
+mod status;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use self::cut::{Bounds, Cut, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Survey};
+pub use self::status::{
+    Drill, LinkState, LinkStatus, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress, Stage, Stop,
+};
+
+/// Ends the name of the topic that holds the records which a failover or failback has removed from another.
+pub const SET_ASIDE_SUFFIX: &str = ".set-aside";
+
+/// What an operator has asked of a link.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LinkSpec {
+    pub name: String,
+    /// The source's bootstrap addresses.
+    pub from: String,
+    /// Regular expressions for whole names at the source.
+    pub topics: String,
+    pub groups: String,
+    /// Goes before the name of each mirror.
+    pub prefix: String,
+    pub follows: Follows,
+    /// Bytes per second, for all nodes together.
+    pub bandwidth: Option<u64>,
+    /// The default is the source's, up to the number of nodes.
+    pub replication_factor: Option<u16>,
+}
+
+/// What a link copies beside records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Follows {
+    pub settings: bool,
+    pub partitions: bool,
+    pub topics: bool,
+    pub log_start: bool,
+    pub offsets: bool,
+    pub rules: bool,
+    pub quotas: bool,
+    pub schemas: bool,
+}
+
+impl Default for Follows {
+    fn default() -> Self {
+        Self {
+            settings: true,
+            partitions: true,
+            topics: true,
+            log_start: true,
+            offsets: true,
+            rules: false,
+            quotas: false,
+            schemas: false,
+        }
+    }
+}
+
+/// A client's TLS and SASL properties, with the contents of the files that they name.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Login {
+    pub values: BTreeMap<String, String>,
+    pub files: BTreeMap<String, Vec<u8>>,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Login")
+    }
+}
+
+/// The key that encrypts one [`Login`] in the metadata.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Key(pub [u8; 32]);
+
+impl std::fmt::Debug for Key {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Key")
+    }
+}
+
+/// The changes to a link. Absent fields stay.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Alteration {
+    pub from: Option<String>,
+    pub login: Option<Login>,
+    pub topics: Option<String>,
+    pub groups: Option<String>,
+    pub follows: Option<Follows>,
+    /// 0 removes the limit.
+    pub bandwidth: Option<u64>,
+}
+
+/// A topic whose history the old site shares with the promoted one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SharedTopic {
+    pub name: String,
+    /// At the old site.
+    pub id: Uuid,
+    /// Where the shared part of each partition ends.
+    pub ends: Vec<End>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkRequest {
+    /// Of one link, or of all.
+    Status {
+        name: Option<String>,
+    },
+    Create {
+        spec: LinkSpec,
+        login: Login,
+        is_dry: bool,
+    },
+    Alter {
+        name: String,
+        alteration: Alteration,
+    },
+    Delete {
+        name: String,
+        with_mirrors: bool,
+    },
+    /// Promotes the matching mirrors, or all, once the source has been quiet for this long.
+    Promote {
+        name: String,
+        topics: Option<String>,
+        quiet_ms: u64,
+    },
+    /// Ends a promotion that still waits.
+    Cancel {
+        name: String,
+    },
+    /// With `is_forced`, a link that should have a cut does without one.
+    Failover {
+        name: String,
+        is_forced: bool,
+    },
+    /// `from` and `login` are for the old site, to reach this cluster.
+    Failback {
+        name: String,
+        from: String,
+        login: Login,
+        is_dry: bool,
+    },
+    /// Restarts the stopped partitions of the matching mirrors, after the records that the source has deleted.
+    Resume {
+        name: String,
+        topics: String,
+    },
+    Drill {
+        name: String,
+    },
+    /// Lets producers write to the matching fenced topics.
+    Unfence {
+        topics: String,
+    },
+    /// From a link, to its source.
+    Remote(RemoteRequest),
+    /// From another node's link service.
+    Node(NodeRequest),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RemoteRequest {
+    /// The expressions select topics and groups.
+    Cut {
+        topics: String,
+        groups: Option<String>,
+    },
+    Fence {
+        link: String,
+        topics: Vec<String>,
+        is_on: bool,
+    },
+    /// Makes the receiver a mirror of the sender. `cluster` is the sender's id.
+    Return {
+        spec: LinkSpec,
+        login: Login,
+        cluster: String,
+        topics: Vec<SharedTopic>,
+        is_dry: bool,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeRequest {
+    Progress { link: String },
+    Cut(CutStep),
+    GetKey { id: Uuid },
+    PutKey { id: Uuid, key: Key },
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkReply {
+    Done,
+    Status(Vec<LinkStatus>),
+    Plan(Plan),
+    /// The topics that a request has changed.
+    Topics(Vec<String>),
+    Drill(Drill),
+    Cut(Cut),
+    Progress(Progress),
+    Survey(Survey),
+    Key(Option<Key>),
+}

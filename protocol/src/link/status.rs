@@ -1,0 +1,209 @@
+//! The state of links and their mirrors, as nodes report it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{End, LinkSpec};
+
+/// A mirror's place on its way to a topic of this cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    /// A failback sets the records aside that the source lacks.
+    Returning,
+    Following,
+    /// A promotion waits until the source is quiet and everything has arrived.
+    Draining,
+    /// A promotion has ended the copying.
+    Sealed,
+    /// A failover has ended the copying.
+    Abandoned,
+    /// A failover removes the commits after its cut.
+    Cutting,
+    Promoted,
+}
+
+impl Stage {
+    pub const fn is_copying(self) -> bool {
+        matches!(self, Self::Following | Self::Draining)
+    }
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Returning => "failing back",
+            Self::Following => "mirroring",
+            Self::Draining | Self::Sealed => "promoting",
+            Self::Abandoned | Self::Cutting => "failing over",
+            Self::Promoted => "promoted",
+        }
+    }
+}
+
+/// The reason why a partition is no longer copied.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Stop {
+    #[error("the source was truncated: it ends at offset {source_end}, and the mirror at {end}")]
+    Truncated { end: i64, source_end: i64 },
+    #[error("the source has other records at offset {offset} than the mirror")]
+    Diverged { offset: i64 },
+    #[error("the source's topic was deleted and created again")]
+    Recreated,
+    #[error("the source has deleted the offsets from {end} to before {source_start}, which were not copied")]
+    Overtaken { end: i64, source_start: i64 },
+    #[error("the source's batch at offset {offset} cannot be stored: {problem}")]
+    Invalid { offset: i64, problem: String },
+}
+
+/// One node's part of a link.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// The partitions that it leads, by the mirror's name.
+    pub partitions: BTreeMap<String, Vec<PartitionStatus>>,
+    pub problems: Vec<String>,
+    /// The last answer of the source, by this node's clock.
+    pub heard_ms: Option<i64>,
+    /// The time of the newest cut that has arrived whole. Only the controller's leader reports it, and the next field.
+    pub cut_ms: Option<i64>,
+    /// The offsets that the source has added to each promoted topic.
+    pub stranded: BTreeMap<String, i64>,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PartitionStatus {
+    pub partition: i32,
+    /// The committed end of the copy. `None` without a leader.
+    pub end: Option<End>,
+    pub source_end: Option<i64>,
+    /// An estimate from the size of the latest records.
+    pub lag_bytes: u64,
+    /// The time since the source last ended where the copy ends now.
+    pub lag_ms: u64,
+    /// The leader has done all that this stage asks of it.
+    pub finished: Option<Stage>,
+    pub stop: Option<Stop>,
+    /// The latest failure, while it lasts.
+    pub problem: Option<String>,
+}
+
+impl PartitionStatus {
+    /// In offsets.
+    pub fn lag(&self) -> Option<i64> {
+        Some((self.source_end? - self.end?.offset).max(0))
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MirrorStatus {
+    pub name: String,
+    pub stage: Stage,
+    pub partitions: Vec<PartitionStatus>,
+    /// The offsets that the source has beyond the promoted copy.
+    pub stranded: i64,
+}
+
+impl MirrorStatus {
+    pub fn is_stopped(&self) -> bool {
+        self.stage != Stage::Promoted && self.partitions.iter().any(|partition| partition.stop.is_some())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkState {
+    Active,
+    /// All mirrors are promoted, or about to be. The link takes no further topics.
+    Promoted,
+    FailedOver,
+    /// A failback has made the old source a mirror of this cluster.
+    Turned,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LinkStatus {
+    pub spec: LinkSpec,
+    pub state: LinkState,
+    pub source_cluster: String,
+    /// The source gives consistent cuts.
+    pub has_cuts: bool,
+    /// The ages of the source's last answer, and of the newest cut that has arrived whole.
+    pub silent_ms: Option<u64>,
+    pub cut_age_ms: Option<u64>,
+    pub problems: Vec<String>,
+    pub mirrors: Vec<MirrorStatus>,
+}
+
+impl LinkStatus {
+    pub fn partitions(&self) -> impl Iterator<Item = (&MirrorStatus, &PartitionStatus)> {
+        self.mirrors.iter().flat_map(|mirror| mirror.partitions.iter().map(move |partition| (mirror, partition)))
+    }
+
+    /// The problems of the link, of its promoted topics and of its partitions.
+    pub fn all_problems(&self) -> Vec<String> {
+        let stranded = self.mirrors.iter().filter(|mirror| mirror.stranded > 0).map(|MirrorStatus { name, stranded, .. }| {
+            let offsets = if *stranded == 1 { "offset" } else { "offsets" };
+            format!("the source has {stranded} {offsets} of `{name}` that this cluster lacks; a producer may still write there")
+        });
+        let own = self.partition_problems().into_iter().map(|(place, text)| format!("{place}: {text}"));
+        self.problems.iter().cloned().chain(stranded).chain(own).collect()
+    }
+
+    /// The stops and failures of partitions. Those with the same text are named together.
+    fn partition_problems(&self) -> Vec<(String, String)> {
+        let mut places = BTreeMap::<String, (String, usize)>::new();
+        for (mirror, it) in self.partitions().filter(|(mirror, _)| mirror.stage != Stage::Promoted) {
+            if let Some(text) = it.stop.as_ref().map(|stop| format!("stopped: {stop}")).or_else(|| it.problem.clone()) {
+                places.entry(text).or_insert_with(|| (format!("{}-{}", mirror.name, it.partition), 0)).1 += 1;
+            }
+        }
+        let name = |(first, count)| if count > 1 { format!("{first} and {} more", count - 1) } else { first };
+        places.into_iter().map(|(text, place)| (name(place), text)).collect()
+    }
+
+    /// The state in a word or two.
+    pub fn state_name(&self) -> &'static str {
+        let switching = self.mirrors.iter().find(|it| !matches!(it.stage, Stage::Following | Stage::Promoted));
+        switching.map(|mirror| mirror.stage.name()).unwrap_or(match self.state {
+            LinkState::Active => "mirroring",
+            LinkState::Promoted => "promoted",
+            LinkState::FailedOver => "failed over",
+            LinkState::Turned => "turned around",
+        })
+    }
+}
+
+/// What a link would do.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Plan {
+    pub source_cluster: String,
+    pub topics: Vec<PlannedTopic>,
+    /// The matching topics that get no mirror, each with the reason.
+    pub skipped: BTreeMap<String, String>,
+    pub notes: Vec<String>,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PlannedTopic {
+    pub name: String,
+    pub partitions: usize,
+    pub replication_factor: usize,
+    /// The offsets to copy.
+    pub offsets: i64,
+    pub settings: BTreeMap<String, String>,
+    /// The source's settings that this cluster lacks or refuses.
+    pub dropped_settings: Vec<String>,
+    /// For a failback: each partition with offsets that the source lacks, their first one, and their end.
+    pub beyond: Vec<(i32, i64, i64)>,
+}
+
+/// The result of a failover on a topic of its own.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Drill {
+    /// From the order to fail over until a record is acknowledged here.
+    pub recovery_time_ms: u64,
+    /// The time for which the source had acknowledged records that had not arrived when that order was given.
+    pub recovery_point_ms: u64,
+    pub written: u64,
+    pub lost: u64,
+}
