@@ -14,6 +14,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;
 use super::faults::Fault;
+use super::links;
 use super::model::{History, Model, Verdict, name};
 use super::process::SimCore;
 use super::seen::Count;
@@ -179,6 +180,7 @@ impl Client {
                 Ok(None)
             }
             ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas => Ok(None),
+            code if links::REFUSALS.contains(&code) => Ok(None),
             code => {
                 let log = partition.log.borrow();
                 let (id, sequence, known) = (self.id.0, self.next_sequence, log.producers().get(self.id));

@@ -201,7 +201,9 @@ impl SimCore {
         self.shards.shares.all().iter().for_each(|hosted| drive::tick(self, hosted));
         for hosted in self.shards.transactions.all() {
             if hosted.shard.borrow().wants_producer_id() {
-                hosted.shard.borrow_mut().supply(ProducerId(i64::try_from(self.next_id()).unwrap()));
+                // Two linked clusters have neighbouring seeds, and need different ids.
+                let id = self.next_id() | (self.birth.seed & 1) << 44;
+                hosted.shard.borrow_mut().supply(ProducerId(i64::try_from(id).unwrap()));
             }
             drive::tick(self, &hosted);
         }

@@ -12,7 +12,7 @@ use super::client::Client;
 use super::machine::Room;
 use super::model::{History, Verdict, View};
 use super::process::{SimCore, Tear};
-use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS, current_history, user_groups};
+use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS, current_history, unlinked_groups};
 use super::seen::Count;
 
 /// The rounds in which the clients keep working.
@@ -32,7 +32,7 @@ impl Run {
             }
             self.calm_round()?;
             self.relieve(round)?;
-            if user_groups(&self.model.image()).is_empty() {
+            if unlinked_groups(&self.model.image()).is_empty() {
                 self.operate()?;
             }
             self.disturb_gently()?;
@@ -55,7 +55,7 @@ impl Run {
         })
     }
 
-    fn end_faults(&mut self) {
+    pub(super) fn end_faults(&mut self) {
         self.network.heal();
         self.is_calm = true;
         for machine in &mut self.machines {
@@ -99,7 +99,7 @@ impl Run {
 
     fn write_everywhere(&mut self) -> Verdict {
         let image = self.model.image();
-        let histories = user_groups(&image).into_iter().filter_map(|group| current_history(&image, group));
+        let histories = unlinked_groups(&image).into_iter().filter_map(|group| current_history(&image, group));
         let mut clients: Vec<Client> = histories.map(|history| self.new_client(history)).collect();
         self.until("a partition takes no writes", |run| {
             clients.iter_mut().try_for_each(|client| run.produce(client))?;
@@ -150,7 +150,7 @@ impl Run {
         text
     }
 
-    fn is_healthy(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         let image = self.model.image();
         let is_settled = |core: &SimCore| {
             let is_marking = core.shards.transactions.all().iter().any(|hosted| hosted.shard.borrow().is_marking());

@@ -8,6 +8,7 @@
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing drives, corruption and lost majorities |
 //! | checks | `model` after every step, with `caching` for write caching, `healing` at the end; `faults` has the planted bugs that the checks must find |
+//! | two clusters | `links` joins two runs with the links' own code, and takes them through a failover and back |
 //! | runs | `run` is one run, `seeds` chooses the seeds, `seen` counts the rare events |
 //!
 //! ```text
@@ -28,6 +29,7 @@ mod faults;
 mod healing;
 mod host;
 mod joining;
+mod links;
 mod machine;
 mod mesh;
 mod model;

@@ -10,6 +10,7 @@ use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
 use super::disturbances::Hazards;
+use super::links::is_unlinked;
 
 const TOPICS_MAX: usize = 4;
 /// Of one partition each, and never deleted.
@@ -38,7 +39,7 @@ impl Cleanup {
         }
     }
 
-    fn configs(self, segment_bytes: u64) -> BTreeMap<String, String> {
+    pub(super) fn configs(self, segment_bytes: u64) -> BTreeMap<String, String> {
         let own = match self {
             Self::Never => None,
             Self::OnRequest => Some((LIMIT, "-1")),
@@ -80,7 +81,7 @@ impl Operator {
         if let Some(missing) = INTERNAL.into_iter().find(|name| image.topic(name).is_none()) {
             return Some(self.create_internal(missing, replicas(&nodes, 3, random)));
         }
-        let count = image.topics.values().filter(|topic| !topic.internal).count();
+        let count = image.topics.values().filter(|topic| is_unlinked(topic)).count();
         if count < 2 || count < TOPICS_MAX && random.one_in(6) {
             return Some(self.create(image, replicas(&nodes, replicas_min, random), hazards, random));
         }
@@ -93,8 +94,8 @@ impl Operator {
         let (id, partitions) = (topic.id, topic.partitions.len());
         let partition = i32::try_from(random.below(partitions as u64)).unwrap();
         Some(match random.below(12) {
-            0 if !topic.internal => Command::DeleteTopic { id },
-            1 if partitions < 2 && !topic.internal => Command::AddPartitions {
+            0 if is_unlinked(topic) => Command::DeleteTopic { id },
+            1 if partitions < 2 && is_unlinked(topic) => Command::AddPartitions {
                 id,
                 existing: partitions,
                 assignments: vec![replicas(&nodes, replicas_min, random)],

@@ -17,7 +17,7 @@ use thalweg_broker::controller::recovery::{Generations, Lineage};
 use thalweg_broker::controller::{self, Controller, GROUP};
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
-use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair};
+use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, rewind};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{NodeId, TimestampMs};
@@ -355,6 +355,7 @@ impl Process {
         core.spawn(async move { _ = writer.survive(writer.store.run_appends().await) });
         core.spawn(core.clone().run_reconciliation(self.cores.clone()));
         core.spawn(members::run(core.clone()));
+        core.spawn(rewind::run(core.clone()));
         if core.birth.fault != Fault::UnrestoredReplicas {
             core.spawn(recovery::run(core.clone()));
         }

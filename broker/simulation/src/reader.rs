@@ -37,6 +37,7 @@ impl SimCore {
     ) -> Result<Option<KafkaOffset>, StorageError> {
         let (history, end) = (History::of(&log.borrow()), log.borrow().high_watermark());
         let last_stable = log.borrow().last_stable_offset().max(from);
+        let commit = log.borrow().commit_index();
         let was_open = self.partition(history.group).is_some();
         let mut batches = Vec::new();
         for mut slice in read(log, from, end, size_max_bytes).await?.batches {
@@ -50,7 +51,7 @@ impl SimCore {
         let is_current =
             self.partition(history.group).is_some_and(|partition| Rc::ptr_eq(&partition.borrow().log, log));
         if was_open && is_current && History::of(&log.borrow()) == history && from >= log.borrow().log_start_offset() {
-            let read = Read { from: from.0, batches, aborted, last_stable_offset: last_stable.0 };
+            let read = Read { from: from.0, batches, aborted, last_stable_offset: last_stable.0, commit };
             self.observe(Observation::Read(history, read));
         }
         Ok(next)

@@ -17,6 +17,7 @@ use super::committer::Committer;
 use super::disturbances::{Corruption, Hazards};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
+use super::links::is_unlinked;
 use super::machine::Machine;
 use super::model::{History, Model, Verdict};
 use super::network::{Envelope, Network, Payload, Question};
@@ -39,7 +40,7 @@ pub(super) struct Run {
     /// Each host's pending admission to the controller's group.
     asked: [Option<Asked>; HOSTS.len()],
     clients: Vec<Client>,
-    next_producer: i64,
+    pub(super) next_producer: i64,
     committer: Committer,
     transactors: Vec<Transactor>,
     sharer: Sharer,
@@ -71,7 +72,7 @@ impl Run {
             clients: Vec::new(),
             next_producer: 1,
             committer: Committer::default(),
-            transactors: (0..TRANSACTORS).map(Transactor::new).collect(),
+            transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), false)).collect(),
             sharer: Sharer::default(),
             operator: Operator::default(),
             network: Network::default(),
@@ -94,7 +95,7 @@ impl Run {
         (!choices.is_empty()).then(|| choices[self.below(choices.len())].clone())
     }
 
-    fn step(&mut self) -> Verdict {
+    pub(super) fn step(&mut self) -> Verdict {
         self.steps += 1;
         let at = self.below(HOSTS.len());
         self.crash_while_cached(at)?;
@@ -301,7 +302,7 @@ impl Run {
     }
 
     fn delete_records(&mut self) -> Verdict {
-        let mut groups = user_groups(&self.model.image());
+        let mut groups = unlinked_groups(&self.model.image());
         groups.retain(|group| matches!(self.model.cleanup(*group), Cleanup::OnRequest | Cleanup::Retention));
         let percent = self.random.below(101).cast_signed();
         if let Some(group) = self.any(&groups)
@@ -396,7 +397,7 @@ impl Run {
         let retires = self.random.one_in(60);
         let is_gone = |client: &Client| current_history(&image, client.history.group) != Some(client.history);
         if self.clients.get(at).is_none_or(|client| is_gone(client) || retires && client.may_retire()) {
-            let group = self.any(&user_groups(&image))?;
+            let group = self.any(&unlinked_groups(&image))?;
             let client = self.new_client(current_history(&image, group)?);
             match self.clients.get_mut(at) {
                 Some(gone) => *gone = client,
@@ -451,6 +452,12 @@ pub(super) fn user_groups(image: &ClusterImage) -> Vec<GroupId> {
         .flat_map(|topic| &topic.partitions)
         .map(|info| info.group)
         .collect()
+}
+
+/// Those of them that the usual workloads use.
+pub(super) fn unlinked_groups(image: &ClusterImage) -> Vec<GroupId> {
+    let topics = image.topics.values().filter(|topic| is_unlinked(topic));
+    topics.flat_map(|topic| &topic.partitions).map(|info| info.group).collect()
 }
 
 pub(super) fn current_history(image: &ClusterImage, group: GroupId) -> Option<History> {

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::num::NonZero;
 use std::ops::Range;
+use std::panic::RefUnwindSafe;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -41,13 +42,25 @@ pub(super) fn text_of(panic: Box<dyn Any + Send>) -> String {
     panic.downcast::<String>().map_or(literal, |text| *text)
 }
 
-/// Runs the requested seeds, or those from 0 on until the time is up.
 #[test]
 fn many_runs_keep_every_promise() {
-    let (seeds, fault) = (asked_for(), Fault::asked_for());
+    let fault = Fault::asked_for();
+    let (runs, all) = search(SECONDS, |seed| run(seed, fault), |seed| again(seed, fault));
+    if asked_for().is_none() || runs >= 100 {
+        all.assert_coverage(runs);
+    }
+}
+
+/// Runs the requested seeds, or those from 0 on until the time is up. Returns the number of runs, and their counts.
+pub(super) fn search(
+    seconds: u64,
+    run: impl Fn(u64) -> Result<Seen, String> + Sync + RefUnwindSafe,
+    again: impl Fn(u64) -> String + Sync,
+) -> (usize, Seen) {
+    let seeds = asked_for();
     let time = match &seeds {
         Some(_) => Duration::MAX,
-        None => Duration::from_secs(number("SIMULATION_SECONDS").unwrap_or(SECONDS)),
+        None => Duration::from_secs(number("SIMULATION_SECONDS").unwrap_or(seconds)),
     };
     if std::env::var_os("SIMULATION_TRACE").is_some() {
         tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).without_time().with_ansi(false).init();
@@ -63,11 +76,11 @@ fn many_runs_keep_every_promise() {
             if seed >= end || seed >= RUNS_MIN && began.elapsed() > time {
                 break;
             }
-            match std::panic::catch_unwind(|| run(seed, fault)).unwrap_or_else(|panic| Err(text_of(panic))) {
+            match std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|panic| Err(text_of(panic))) {
                 Ok(seen) => (runs, all) = (runs + 1, all.and(&seen)),
                 Err(what) => {
                     eprintln!("seed {seed} failed: {what}");
-                    failures.lock().unwrap().push(again(seed, fault));
+                    failures.lock().unwrap().push(again(seed));
                 }
             }
         }
@@ -82,9 +95,7 @@ fn many_runs_keep_every_promise() {
     println!("{runs} runs in {:?}: {all:?}", began.elapsed());
     let failures = failures.into_inner().unwrap();
     assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
-    if seeds.is_none() || runs >= 100 {
-        all.assert_coverage(runs);
-    }
+    (runs, all)
 }
 
 #[test]

@@ -46,6 +46,11 @@ pub(super) enum Count {
     OffsetFetches,
     StagedOffsetFetches,
     ShareReads,
+    Failovers,
+    /// Of a failover or a failback, in one partition.
+    Rewinds,
+    /// Records that a failback has set aside.
+    SetAside,
 }
 
 /// The least number of each event in 100 runs.

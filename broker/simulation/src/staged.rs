@@ -21,7 +21,7 @@ use super::seen::Count;
 pub(super) struct StagedOffsets {
     group_id: StrBytes,
     /// The offset of the current transaction.
-    offset: i64,
+    pub(super) offset: i64,
     is_staged: bool,
     staging: Option<Receiver<Response>>,
     /// The offsets of the transactions for which a commit was requested.

@@ -14,6 +14,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;
+use super::links::{self, is_unlinked};
 use super::model::{Model, Transaction, Verdict};
 use super::process::SimCore;
 use super::staged::StagedOffsets;
@@ -23,6 +24,8 @@ const VERSION: TransactionVersion = TransactionVersion::V2;
 
 pub(super) struct Transactor {
     id: String,
+    /// It writes to every linked topic, instead of some of the others. Its records hold the offset that it commits.
+    is_linked: bool,
     /// The producer id and epoch, once the coordinator has assigned them.
     producer: Option<Producer>,
     stage: Stage,
@@ -48,9 +51,9 @@ struct Part {
 }
 
 impl Transactor {
-    pub(super) fn new(number: usize) -> Self {
-        let id = format!("transactor-{number}");
+    pub(super) fn new(id: String, is_linked: bool) -> Self {
         Self {
+            is_linked,
             offsets: StagedOffsets::new(&id),
             id,
             producer: None,
@@ -58,6 +61,11 @@ impl Transactor {
             waits: None,
             parts: Vec::new(),
         }
+    }
+
+    /// Whether it is between two transactions.
+    pub(super) fn is_idle(&self) -> bool {
+        self.stage == Stage::Begin && self.parts.is_empty()
     }
 
     pub(super) fn step(
@@ -90,9 +98,11 @@ impl Transactor {
     }
 
     fn choose(&mut self, image: &ClusterImage, random: &mut SimRandom) {
-        let all = image.topics.values().filter(|topic| !topic.internal);
+        let is_linked = self.is_linked;
+        let all =
+            image.topics.values().filter(|topic| if is_linked { links::is_linked(topic) } else { is_unlinked(topic) });
         let all = all.flat_map(|topic| topic.partitions.iter().zip(0..).map(move |(info, index)| (topic, info, index)));
-        for (topic, info, index) in all.filter(|_| random.one_in(2)) {
+        for (topic, info, index) in all.filter(|_| is_linked || random.one_in(2)) {
             let topic = StrBytes::from_string(topic.name.to_string());
             let partition = TopicPartition { topic, index };
             self.parts.push(Part { group: info.group, partition, waits: None, written: None });
@@ -153,7 +163,8 @@ impl Transactor {
     /// One batch into each partition; then it ends the transaction.
     fn write(&mut self, cores: &[SimCore], image: &ClusterImage, random: &mut SimRandom) -> Verdict {
         let Some(producer) = self.producer else { return Ok(()) };
-        let mut commit = true;
+        let (mut commit, text) =
+            (true, if self.is_linked { format!("{} {}", self.id, self.offsets.offset) } else { "part".to_owned() });
         for part in self.parts.iter_mut().filter(|part| part.written.is_none()) {
             if image.partition_of_group(part.group).is_none() {
                 // Its topic was deleted.
@@ -169,7 +180,7 @@ impl Transactor {
                 None => {
                     let Some(core) = cores.iter().find(|core| core.serves(part.group)) else { continue };
                     let Some(partition) = core.partition(part.group) else { continue };
-                    let (records, now) = (batch(producer), core.clock.get().wall);
+                    let (records, now) = (batch(producer, &text), core.clock.get().wall);
                     let sent = Sent::new(&records);
                     match partition.borrow_mut().produce(core, sent, now) {
                         Produced::Pending(appended, answer) => part.waits = Some((appended.base_offset.0, answer)),
@@ -178,7 +189,7 @@ impl Transactor {
                             self.begin(None);
                             return Ok(());
                         }
-                        Produced::Rejected(_) => {}
+                        Produced::Rejected(refused) => commit &= !links::REFUSALS.contains(&refused.code),
                     }
                 }
             }
@@ -195,8 +206,8 @@ impl Transactor {
     }
 }
 
-fn batch(producer: Producer) -> Bytes {
+fn batch(producer: Producer, text: &str) -> Bytes {
     let mut builder = BatchBuilder::new().with_producer(producer.id, producer.epoch, 0).transactional();
-    builder.push(BEGIN, Some(b"part"), Some(b"part"), &[]).unwrap();
+    builder.push(BEGIN, Some(text.as_bytes()), Some(text.as_bytes()), &[]).unwrap();
     builder.build().unwrap().freeze()
 }

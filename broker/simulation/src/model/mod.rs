@@ -6,7 +6,7 @@ mod records;
 mod tests;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::rc::Rc;
 
@@ -14,11 +14,10 @@ use bytes::Bytes;
 use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId, TimestampMs};
-use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Rewind, Term};
 use thalweg_storage::log::PartitionLog;
 
-use self::records::Records;
-pub(super) use self::records::{BatchName, Read, name};
+pub(super) use self::records::{BatchName, Read, Records, name};
 pub(super) use self::view::View;
 use super::operator::Cleanup;
 use super::seen::{Count, Seen};
@@ -77,6 +76,8 @@ pub(super) struct Transaction {
 struct Facts {
     entries: BTreeMap<RaftIndex, LogEntry>,
     records: Records,
+    /// The index of each rewind, and the records before it. A replica that lags still serves those.
+    rewound: Vec<(RaftIndex, Records)>,
     cached: cached::Cached,
     /// The first view at each commit index.
     views: BTreeMap<RaftIndex, View>,
@@ -87,6 +88,15 @@ struct Facts {
     answered_start: i64,
     /// The highest term that each host ever had in its log.
     terms: BTreeMap<NodeId, Term>,
+}
+
+impl Facts {
+    fn rewind(&mut self, index: RaftIndex, end: i64) {
+        let kept = self.records.before(end);
+        self.rewound.push((index, std::mem::replace(&mut self.records, kept)));
+        self.acknowledged.retain(|_, offset| *offset < end);
+        (self.acknowledged_end, self.answered_start) = (self.acknowledged_end.min(end), self.answered_start.min(end));
+    }
 }
 
 #[derive(Default)]
@@ -101,6 +111,8 @@ pub(super) struct Model {
     /// The controller's images, by version.
     images: BTreeMap<u64, Rc<ClusterImage>>,
     cleanups: BTreeMap<GroupId, Cleanup>,
+    /// The partitions that a link has copied into. Their log starts follow their source's.
+    mirrored: BTreeSet<GroupId>,
     pub(super) seen: Seen,
 }
 
@@ -179,8 +191,11 @@ impl Model {
                 facts.acknowledged.insert(batch, offsets.start);
                 raise(&mut facts.acknowledged_end, offsets.end);
             }
-            if entry.kind == EntryKind::Batch {
-                facts.records.insert(entry.data);
+            match entry.kind {
+                _ if facts.rewound.last().is_some_and(|(index, _)| entry.index <= *index) => {}
+                EntryKind::Batch => facts.records.insert(entry.data),
+                EntryKind::Rewind => facts.rewind(entry.index, Rewind::decode(&entry.data).unwrap().offset.0),
+                _ => {}
             }
         }
         Ok(())
@@ -216,7 +231,8 @@ impl Model {
         let is_exposed = |batch: &&Bytes| facts.cached.uncommitted().any(|exposed| exposed == *batch);
         let committed = read.batches.len() - read.batches.iter().rev().take_while(is_exposed).count();
         let read = Read { batches: read.batches[..committed].to_vec(), aborted: read.aborted.clone(), ..*read };
-        let checked = facts.records.check(&read, is_compacted);
+        let earlier = facts.rewound.iter().filter(|(index, _)| read.commit < *index).map(|(_, records)| records).next();
+        let checked = earlier.unwrap_or(&facts.records).check(&read, is_compacted);
         let has_skipped = checked.map_err(|what| format!("host {host} serves {what}, in {history:?}"))?;
         self.seen.note(Count::Reads);
         self.seen.add(Count::CompactedReads, has_skipped);
@@ -234,14 +250,14 @@ impl Model {
         if is_recreated && view.votes_from == RaftIndex::ZERO {
             return Err(format!("host {host} has removed its replica of {history:?}, and votes as a founder again"));
         }
-        let cleanup = self.cleanup(history.group);
+        let may_delete = self.cleanup(history.group) == Cleanup::Retention || self.mirrored.contains(&history.group);
         let facts = self.advance(host, history, view.high_watermark);
         if facts.views.is_empty() {
             // Requests to an earlier incarnation cannot reach beyond the survivor's log.
             facts.requested_start = facts.requested_start.min(view.end);
         }
         raise(facts.terms.entry(host).or_default(), view.last_term);
-        if view.log_start > facts.requested_start && cleanup != Cleanup::Retention {
+        if view.log_start > facts.requested_start && !may_delete {
             return Err(format!(
                 "host {host} has deleted {history:?} up to {}, which nobody asked for",
                 view.log_start
@@ -267,6 +283,7 @@ impl Model {
             tracing::debug!(%host, version = image.version, groups = ?image.groups, "the metadata changes");
             for topic in image.topics.values() {
                 self.cleanups.extend(topic.partitions.iter().map(|info| (info.group, Cleanup::of(topic))));
+                self.mirrored.extend(topic.mirror.iter().flat_map(|_| &topic.partitions).map(|info| info.group));
             }
             Rc::new(image.clone())
         });
@@ -344,6 +361,21 @@ impl Model {
         self.histories.get(&history).and_then(|facts| facts.entries.get(&index)).is_some_and(|entry| entry.term == term)
     }
 
+    /// The committed batches of each of the group's histories, the latest last.
+    pub(super) fn records(&self, group: GroupId) -> impl DoubleEndedIterator<Item = &Records> {
+        self.histories.iter().filter(move |(history, _)| history.group == group).map(|(_, facts)| &facts.records)
+    }
+
+    /// The highest offset that DeleteRecords was asked for.
+    pub(super) fn requested_start(&self, group: GroupId) -> i64 {
+        let of_group = self.histories.iter().filter(|(history, _)| history.group == group);
+        of_group.map(|(_, facts)| facts.requested_start).max().unwrap_or(0)
+    }
+
+    pub(super) fn rewinds(&self) -> usize {
+        self.histories.values().map(|facts| facts.rewound.len()).sum()
+    }
+
     /// Whether this host has opened a replica of the group.
     pub(super) fn has_replica(&self, host: NodeId, group: GroupId) -> bool {
         self.replicas.contains_key(&(host, group))
@@ -369,7 +401,8 @@ impl Model {
             facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
         }
         // A recovery may lose batches and markers, and a deleted partition gets no markers.
-        let is_whole = history.incarnation == Incarnation::ZERO && !self.was_deleted(history.group);
+        let is_whole =
+            history.incarnation == Incarnation::ZERO && !self.was_deleted(history.group) && facts.rewound.is_empty();
         for transaction in self.ended.iter().filter(|_| is_whole) {
             let told = if transaction.commit { Marker::Commit } else { Marker::Abort };
             for (_, offset) in transaction.written.iter().filter(|(group, _)| *group == history.group) {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use thalweg_protocol::records::{BatchHeader, BatchView, ControlRecord, Marker};
+use thalweg_protocol::records::{BatchHeader, BatchView, ControlRecord, Marker, is_filler};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
+use thalweg_raft_types::RaftIndex;
 use thalweg_storage::log::AbortedTransaction;
 
 /// A producer with its epoch, and the first sequence of its batch.
@@ -28,6 +29,8 @@ pub(crate) struct Read {
     /// The aborted transactions before `last_stable_offset`.
     pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) last_stable_offset: i64,
+    /// The replica's commit index when the read began.
+    pub(crate) commit: RaftIndex,
 }
 
 /// A record's offset, key and value.
@@ -36,12 +39,36 @@ type Record = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
 const RECORDS_SIZE_MAX: usize = 1 << 20;
 
 /// Batches by base offset.
-#[derive(Default)]
-pub(super) struct Records(BTreeMap<i64, Bytes>);
+#[derive(Clone, Default)]
+pub(crate) struct Records(BTreeMap<i64, Bytes>);
 
 impl Records {
     pub(super) fn insert(&mut self, batch: Bytes) {
         self.0.insert(offsets(&batch).start, batch);
+    }
+
+    pub(crate) fn end(&self) -> i64 {
+        self.0.last_key_value().map_or(0, |(_, batch)| offsets(batch).end)
+    }
+
+    /// Checks that the batches from `from` on are the source's, but for fillers and for what compaction has removed.
+    pub(crate) fn mirrors(&self, source: &Self, from: i64, is_compacted: bool) -> Result<(), String> {
+        let batches: Vec<_> =
+            self.0.range(from..).map(|it| it.1.clone()).filter(|it| !is_filler(&header(it))).collect();
+        source.check(&Read { from, batches, ..Read::default() }, is_compacted).map(drop)
+    }
+
+    /// The offset and the value of each record that a `read_committed` consumer gets, and whether it is transactional.
+    pub(crate) fn committed(&self) -> Vec<(i64, String, bool)> {
+        let mut all = Vec::new();
+        for (offset, batch) in self.0.iter().filter(|(_, batch)| !header(batch).attributes.is_control()) {
+            let (is_transactional, producer) = (header(batch).attributes.is_transactional(), header(batch).producer_id);
+            if !is_transactional || self.marker_after(producer, *offset) == Some(Marker::Commit) {
+                let text = |value: Option<Vec<u8>>| String::from_utf8(value.unwrap_or_default()).unwrap();
+                all.extend(records(batch).into_iter().map(|(at, _, value)| (at, text(value), is_transactional)));
+            }
+        }
+        all
     }
 
     pub(super) fn before(&self, end: i64) -> Self {

@@ -140,7 +140,8 @@ fn a_transaction_ends_as_its_producer_and_its_readers_are_told() {
     let data = batch(0, 0, b"a", true);
     let (first_offset, last_offset) = (KafkaOffset(0), KafkaOffset(1));
     let listed = AbortedTransaction { producer: PRODUCER, first_offset, last_offset, last_stable_offset: last_offset };
-    let read = |aborted| Read { batches: vec![data.clone()], aborted, last_stable_offset: 2, from: 0 };
+    let read =
+        |aborted| Read { batches: vec![data.clone()], aborted, last_stable_offset: 2, from: 0, ..Read::default() };
     with(std::slice::from_ref(&data)).reads(A, FIRST, &read(Vec::new())).unwrap_err();
     let mut model = with(&[data.clone(), marker(1, Marker::Abort)]);
     model.reads(A, FIRST, &read(vec![listed])).unwrap();

@@ -11,8 +11,8 @@ pub(crate) struct View {
     pub(super) last_term: Term,
     pub(super) created: TimestampMs,
     pub(super) votes_from: RaftIndex,
-    /// The offset of the snapshot that this replica started from, or zero.
-    pub(super) began: i64,
+    /// The offset of the snapshot that this replica started from.
+    pub(super) began: Option<i64>,
     pub(super) log_start: i64,
     pub(super) last_stable_offset: i64,
     /// Without the batches that write caching exposes.
@@ -32,7 +32,7 @@ impl View {
             last_term: log.last_term(),
             created: log.descriptor().created,
             votes_from: log.descriptor().votes_from,
-            began: log.descriptor().start.next_offset.0,
+            began: Some(log.descriptor().start).filter(|it| it.index > RaftIndex::ZERO).map(|it| it.next_offset.0),
             log_start: log.log_start_offset().0,
             last_stable_offset: log.last_stable_offset().min(log.committed_offset()).0,
             high_watermark: log.committed_offset().0,
@@ -44,10 +44,7 @@ impl View {
     /// Whether two replicas with the same commit index may look like this. A snapshot omits the producer state that
     /// the leader's later entries replace, so its receiver lacks that state until it has caught up.
     pub(super) fn agrees(&self, other: &Self) -> bool {
-        let began = self.began.max(other.began);
-        if began == 0 {
-            return self.equals(other);
-        }
+        let Some(began) = self.began.max(other.began) else { return self.equals(other) };
         let producers = self.producers.as_ref().zip(other.producers.as_ref());
         self.high_watermark == other.high_watermark
             && producers.is_none_or(|(one, two)| written_from(began, one) == written_from(began, two))

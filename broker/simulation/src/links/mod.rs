@@ -1,0 +1,286 @@
+//! Two clusters with a link. A run copies, fails over, fails back and promotes, with all faults at both sites between
+//! its steps. The links' own code runs on every process.
+
+mod site;
+mod sites;
+mod source;
+mod wire;
+
+use std::collections::BTreeSet;
+
+use thalweg_broker::controller::GROUP;
+use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_link::{Site as _, operate};
+use thalweg_model::metadata::{Command, Link, Topic};
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
+use uuid::Uuid;
+
+use self::site::{leader_of, offsets_on};
+use self::sites::Sites;
+use crate::model::{Records, Verdict};
+use crate::operator::{Cleanup, INTERNAL};
+use crate::seeds::search;
+use crate::seen::{Count, Seen};
+
+const LINK: &str = "link";
+/// Groups commit offsets of the first. The second is compacted.
+const TOPICS: [&str; 2] = ["read", "table"];
+const EAST: usize = 0;
+const WEST: usize = 1;
+const STORM_STEPS_MAX: usize = 1500;
+/// The codes of a mirror and of a fenced topic.
+pub(super) const REFUSALS: [ErrorCode; 2] = [ErrorCode::LeaderNotAvailable, ErrorCode::PolicyViolation];
+
+/// A planted bug, which the checks must find.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum LinkFault {
+    None,
+    /// Fetches begin after the mirror's end.
+    SkippedOffsets,
+    /// A failover keeps whatever has arrived.
+    NoCut,
+    NothingSetAside,
+}
+
+pub(super) fn is_linked(topic: &Topic) -> bool {
+    TOPICS.contains(&&*topic.name)
+}
+
+/// Whether the usual workloads and the operator may use the topic.
+pub(super) fn is_unlinked(topic: &Topic) -> bool {
+    !topic.internal && !is_linked(topic) && !topic.name.ends_with(SET_ASIDE_SUFFIX)
+}
+
+/// The link at this site.
+fn link(site: usize, fault: LinkFault) -> Link {
+    let spec = LinkSpec {
+        name: LINK.to_owned(),
+        from: String::new(),
+        topics: TOPICS.join(","),
+        groups: "linked-.*".to_owned(),
+        prefix: String::new(),
+        follows: Follows::default(),
+        bandwidth: None,
+        replication_factor: Some(3),
+    };
+    let (id, source_cluster, has_cuts) =
+        (Uuid::from_u128(site as u128), (1 - site).to_string(), fault != LinkFault::NoCut);
+    Link { id, spec, login: None, source_cluster, is_thalweg: true, has_cuts, state: LinkState::Active }
+}
+
+impl Sites {
+    fn records(&self, site: usize, topic: &str) -> Records {
+        let model = &self.runs[site].model;
+        let group = model.image().topic(topic).map(|topic| topic.partitions[0].group);
+        group.and_then(|group| model.records(group).next_back().cloned()).unwrap_or_default()
+    }
+
+    fn is_in(&self, site: usize, stage: Stage) -> bool {
+        self.runs[site].model.image().mirrors(LINK).filter(|(_, mirror)| mirror.stage == stage).count() == TOPICS.len()
+    }
+
+    fn set_up(&mut self) -> Verdict {
+        self.until("the sites do not start", |sites| {
+            let mut is_done = true;
+            for run in &mut sites.runs {
+                let image = run.model.image();
+                is_done &= image.brokers.len() == 4 && INTERNAL.iter().all(|name| image.topic(name).is_some());
+                run.operate().unwrap();
+            }
+            is_done
+        })?;
+        self.until("the topics are not created", |sites| {
+            let (run, image) = (&sites.runs[EAST], sites.runs[EAST].model.image());
+            let mut wanted = TOPICS.into_iter().zip([Cleanup::OnRequest, Cleanup::Compaction]).zip(0..);
+            let Some(((name, cleanup), at)) = wanted.find(|((name, _), _)| image.topic(name).is_none()) else {
+                return true;
+            };
+            let (id, assignments) = (Uuid::from_u64_pair(1, at as u64), vec![vec![at, at + 1, at + 2]]);
+            let (name, configs) = (name.to_owned(), cleanup.configs(1000));
+            let create = Command::CreateTopic { name, id, internal: false, assignments, configs };
+            run.leader(GROUP).into_iter().for_each(|core| core.tell_controller(vec![create.clone()]));
+            false
+        })?;
+        self.start_workload(EAST);
+        // The link may begin with a compacted log.
+        self.calm(100)?;
+        self.storm(STORM_STEPS_MAX)?;
+        let link = link(WEST, self.wire.fault);
+        self.operate(WEST, move |site| {
+            let link = link.clone();
+            async move { operate::put(&site, &site.source(&link), &link, false).await.map(drop) }
+        })
+    }
+
+    /// Deletes records at the source that the mirror has.
+    fn delete_records(&mut self) {
+        let arrived = self.records(WEST, TOPICS[0]).end() as usize;
+        let (offset, run) = (self.runs[EAST].below(arrived + 1) as i64, &self.runs[EAST]);
+        if let Some((core, topic)) = leader_of(run, TOPICS[0]).zip(run.model.image().topic(TOPICS[0])) {
+            core.delete_records(topic.partitions[0].group, thalweg_protocol::KafkaOffset(offset));
+        }
+    }
+
+    /// A mirror has the batches of one of its source's histories, at their offsets.
+    fn check_offsets(&self, site: usize) -> Verdict {
+        let (source, image) = (&self.runs[1 - site].model, self.runs[1 - site].model.image());
+        for (topic, is_compacted) in TOPICS.into_iter().zip([false, true]) {
+            let (mirror, Some(original)) = (self.records(site, topic), image.topic(topic)) else { continue };
+            // The old site keeps its own batches up to the end of the copy that was promoted.
+            let from = original.mirror.as_ref().filter(|_| site == EAST).map_or(0, |it| it.partitions[0].end.offset);
+            let outcomes =
+                source.records(original.partitions[0].group).map(|it| mirror.mirrors(it, from, is_compacted));
+            outcomes
+                .reduce(Result::or)
+                .unwrap_or(Ok(()))
+                .map_err(|what| format!("the mirror of {topic} has {what}"))?;
+        }
+        Ok(())
+    }
+
+    /// The first site's transactions that are committed at `site`. Each must be in both topics, and the group's offset
+    /// must be that of the last one.
+    fn check_cut(&mut self, site: usize) -> Verdict {
+        let [read, table] = TOPICS.map(|topic| {
+            let transactional = self.records(site, topic).committed().into_iter().filter(|it| it.2);
+            transactional.filter_map(|it| it.1.strip_prefix("linked-0 ")?.parse().ok()).collect::<Vec<i64>>()
+        });
+        if read != table {
+            return Err(format!("the cut has the transactions {read:?} in one topic, and {table:?} in the other"));
+        }
+        let mut offsets = None;
+        self.until("no coordinator serves", |sites| {
+            offsets =
+                leader_of(&sites.runs[site], OFFSETS_TOPIC).and_then(|core| offsets_on(&core, |id| id == "linked-0"));
+            offsets.is_some()
+        })?;
+        let found = offsets.unwrap().get("linked-0").map(|topics| topics[TOPICS[0]][&0].offset);
+        // Aborted transactions raise the number, and may leave no records.
+        let end = self.records(site, TOPICS[0]).end();
+        match read.last() {
+            last if found.as_ref() == last || last.is_some_and(|last| found <= Some(*last) && *last >= end - 1) => {
+                Ok(())
+            }
+            last => Err(format!("the cut ends with transaction {last:?}, and its group's offset is {found:?}")),
+        }
+    }
+
+    /// Every record that `before` had committed is still in its place, or set aside, or was deleted on request.
+    fn check_set_aside(&mut self, before: &[Records; 2], deleted_end: i64) -> Verdict {
+        for (topic, before) in TOPICS.into_iter().zip(before) {
+            let kept: BTreeSet<_> = self.records(EAST, topic).committed().into_iter().collect();
+            let aside = self.records(EAST, &format!("{topic}{SET_ASIDE_SUFFIX}")).committed();
+            self.runs[EAST].model.seen.add(Count::SetAside, aside.len());
+            // Compaction removes records without transactions, whose keys repeat.
+            let must_stay = |it: &(i64, String, bool)| if topic == TOPICS[0] { it.0 >= deleted_end } else { it.2 };
+            let is_lost = |it: &(i64, String, bool)| !kept.contains(it) && aside.iter().all(|other| other.1 != it.1);
+            if let Some((offset, ..)) = before.committed().into_iter().filter(must_stay).find(is_lost) {
+                return Err(format!("the failback has dropped offset {offset} of {topic}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn await_promoted(&mut self, site: usize) -> Verdict {
+        self.storm(STORM_STEPS_MAX)?;
+        self.until("the mirrors are not promoted", |sites| sites.is_in(site, Stage::Promoted))
+    }
+
+    fn fail_over(&mut self) -> Verdict {
+        let needs_cut = self.wire.fault != LinkFault::NoCut;
+        self.until("no cut arrives", |sites| {
+            sites.is_in(WEST, Stage::Following) && sites.wire.cuts.borrow().is_empty() != needs_cut
+        })?;
+        self.calm(60)?;
+        self.delete_records();
+        self.storm(STORM_STEPS_MAX / 3)?;
+        self.check_offsets(WEST)?;
+        self.wire.is_cut.set(true);
+        self.operate(WEST, |site| async move { operate::fail_over(&site, LINK, false).await.map(drop) })?;
+        self.await_promoted(WEST)?;
+        self.runs[WEST].model.seen.note(Count::Failovers);
+        self.check_cut(WEST)
+    }
+
+    fn fail_back(&mut self) -> Verdict {
+        self.workloads[EAST] = None;
+        self.wire.is_cut.set(false);
+        let (before, image) = (TOPICS.map(|topic| self.records(EAST, topic)), self.runs[WEST].model.image());
+        let deleted_end = self.runs[EAST]
+            .model
+            .requested_start(self.runs[EAST].model.image().topic(TOPICS[0]).unwrap().partitions[0].group);
+        let shared = operate::shared_topics(&image, &image.links[LINK]).map_err(|error| error.to_string())?;
+        let link = link(EAST, self.wire.fault);
+        self.operate(EAST, move |site| {
+            let (link, shared) = (link.clone(), shared.clone());
+            async move {
+                operate::turn_around(&site, &site.source(&link), &link, &shared, (false, async |_| Vec::new()))
+                    .await
+                    .map(drop)
+            }
+        })?;
+        self.storm(STORM_STEPS_MAX)?;
+        self.until("the failback does not finish", |sites| sites.is_in(EAST, Stage::Following))?;
+        self.storm(STORM_STEPS_MAX)?;
+        self.workloads[WEST].iter_mut().for_each(|workload| workload.is_ending = true);
+        self.operate(EAST, |site| async move { operate::promote(&site, LINK, None, 0).await.map(drop) })?;
+        self.await_promoted(EAST)?;
+        self.check_offsets(EAST)?;
+        for topic in TOPICS {
+            let [east, west] = [EAST, WEST].map(|site| self.records(site, topic).committed().last().cloned());
+            if east != west {
+                return Err(format!("the promoted {topic} ends with {east:?}, and its source with {west:?}"));
+            }
+        }
+        self.check_set_aside(&before, deleted_end)
+    }
+}
+
+/// Each fourth run recovers partitions and the metadata from minorities. That loses records, so it only copies.
+fn run(seed: u64, fault: LinkFault) -> Result<Seen, String> {
+    let may_lose_records = seed % 4 == 3;
+    let mut sites = Sites::new(seed, fault, may_lose_records);
+    sites.set_up()?;
+    for _ in 0..if may_lose_records { 4 } else { 1 } {
+        sites.calm(60)?;
+        sites.storm(STORM_STEPS_MAX)?;
+        sites.check_offsets(WEST)?;
+    }
+    if !may_lose_records {
+        sites.fail_over()?;
+        sites.start_workload(WEST);
+        sites.calm(60)?;
+        sites.storm(STORM_STEPS_MAX)?;
+        sites.fail_back()?;
+    }
+    sites.wire.is_cut.set(true);
+    let mut seen = Seen::default();
+    for run in &mut sites.runs {
+        run.heal()?;
+        seen.add(Count::Rewinds, run.model.rewinds());
+        seen = seen.and(&run.model.seen);
+    }
+    Ok(seen)
+}
+
+#[test]
+fn two_sites_keep_offsets_the_cut_and_what_is_set_aside() {
+    let again =
+        |seed| format!("SIMULATION_SEEDS={seed}..{} cargo test --profile ci -p thalweg-simulation two_sites", seed + 1);
+    let (runs, seen) = search(15, |seed| run(seed, LinkFault::None), again);
+    for count in [Count::Failovers, Count::Rewinds, Count::SetAside] {
+        assert!(runs < 10 || seen.get(count) >= runs / 2, "too few {count:?} in {runs} runs");
+    }
+}
+
+#[test]
+fn the_checks_find_planted_bugs_of_links() {
+    for (fault, text) in [
+        (LinkFault::SkippedOffsets, "the mirror of"),
+        (LinkFault::NoCut, "the cut"),
+        (LinkFault::NothingSetAside, "the failback has dropped"),
+    ] {
+        assert!((0..40).any(|seed| run(seed, fault).is_err_and(|what| what.starts_with(text))), "{fault:?}");
+    }
+}

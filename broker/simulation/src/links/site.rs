@@ -1,0 +1,243 @@
+//! A simulated process as the site of its links.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use thalweg_broker::partition::{Produced, Sent};
+use thalweg_broker::replication::cut::{CutHost, survey};
+use thalweg_broker::replication::{ReplicaHost as _, mirror};
+use thalweg_broker::shards::Hosted;
+use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
+use thalweg_coordinator::transaction::TransactionShard;
+use thalweg_link::{Done, Error, Members, Order, Placing, Result, Site, TopicOffsets};
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{ClusterImage, Command, Link};
+use thalweg_protocol::link::{Cut, CutStep, GroupOffsets, Progress, Survey};
+use thalweg_protocol::messages::OffsetCommitRequest;
+use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use thalweg_protocol::{LeaderEpoch, NodeId, StrBytes};
+use thalweg_raft_types::GroupId;
+use uuid::Uuid;
+
+use super::LinkFault;
+use super::source::SimSource;
+use super::wire::{Wire, unanswered};
+use crate::committer::caller;
+use crate::process::SimCore;
+use crate::run::Run;
+
+const CALL_TIME_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Clone)]
+pub(super) struct SimSite {
+    pub(super) site: usize,
+    pub(super) cores: Vec<SimCore>,
+    pub(super) wire: Rc<Wire>,
+}
+
+impl CutHost for SimCore {
+    fn transactions(&self, group: GroupId) -> Option<Rc<Hosted<TransactionShard>>> {
+        self.shards.transactions.get(group)
+    }
+
+    async fn groups(&self, group: GroupId) -> Option<Rc<Hosted<GroupShard>>> {
+        self.shards.groups.get(group)
+    }
+}
+
+pub(super) fn first_core(run: &Run, node: i32) -> Option<SimCore> {
+    run.cores().find(|core| core.birth.node.0 == node).cloned()
+}
+
+/// The leader of a topic's only partition.
+pub(super) fn leader_of(run: &Run, topic: &str) -> Option<SimCore> {
+    run.leader(run.model.image().topic(topic)?.partitions[0].group)
+}
+
+/// The committed offsets on a core that leads their partition.
+pub(super) fn offsets_on(core: &SimCore, is_group: impl Fn(&str) -> bool) -> Option<GroupOffsets> {
+    core.shards.groups.get(core.internal(OFFSETS_TOPIC)?)?.shard.borrow().committed_offsets(is_group, |_| true)
+}
+
+impl SimSite {
+    fn core(&self) -> &SimCore {
+        &self.cores[0]
+    }
+
+    pub(super) async fn call<T: 'static, F: Future<Output = Result<T>> + 'static>(
+        &self,
+        to: usize,
+        find: impl FnOnce(&mut Run) -> Option<SimCore> + 'static,
+        work: impl FnOnce(SimCore, Vec<SimCore>) -> F + 'static,
+    ) -> Result<T> {
+        let answer = self.wire.call((self.site, to), find, work);
+        self.core().within(CALL_TIME_MAX, answer).await.unwrap_or_else(|| Err(unanswered()))
+    }
+
+    /// A request that needs no particular node.
+    async fn with_wire<T: 'static>(&self, work: impl FnOnce(&Wire) -> T + 'static) -> Result<T> {
+        let wire = Rc::clone(&self.wire);
+        let find = |run: &mut Run| run.cores().next().cloned();
+        self.call(self.site, find, move |_, _| std::future::ready(Ok(work(&wire)))).await
+    }
+}
+
+impl Site for SimSite {
+    type Source = SimSource;
+
+    fn node(&self) -> i32 {
+        self.core().birth.node.0
+    }
+
+    fn cluster_id(&self) -> String {
+        self.site.to_string()
+    }
+
+    fn image(&self) -> Arc<ClusterImage> {
+        self.core().metadata()
+    }
+
+    fn settings(&self) -> Arc<Config> {
+        self.core().settings()
+    }
+
+    fn now(&self) -> Instant {
+        self.core().instant()
+    }
+
+    fn date_ms(&self) -> i64 {
+        self.core().timestamp().0
+    }
+
+    fn unique_id(&self) -> Uuid {
+        Uuid::from_u64_pair(self.site as u64 + 2, self.core().next_id())
+    }
+
+    async fn sleep(&self, time: Duration) {
+        self.core().sleep(time).await;
+    }
+
+    async fn pause(&self, time: Duration) {
+        let version = self.image().version;
+        let until = self.now() + time;
+        while self.now() < until && self.image().version == version {
+            self.sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.core().spawn_task(task);
+    }
+
+    fn source(&self, _: &Link) -> SimSource {
+        SimSource(self.clone())
+    }
+
+    async fn members(&self) -> Members {
+        let up = self.image().brokers.keys().copied().filter(|node| self.core().is_node_up(NodeId(*node))).collect();
+        Members { controller: self.core().controller_leader.get().map(|node| node.0), up }
+    }
+
+    async fn submit(&self, commands: Vec<Command>) -> Result<()> {
+        self.core().submit(commands).await.map_err(Error::Unavailable)
+    }
+
+    async fn place(&self, wanted: Vec<Placing>) -> Result<Vec<Result<Vec<Vec<i32>>, String>>> {
+        let nodes: Vec<i32> = self.image().brokers.keys().copied().collect();
+        let replicas =
+            |count| nodes.iter().copied().cycle().skip(self.core().next_id() as usize % 4).take(count).collect();
+        Ok(wanted.iter().map(|it| Ok((0..it.partitions).map(|_| replicas(it.replication_factor)).collect())).collect())
+    }
+
+    async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
+        let owner = self.cores[self.core().owners.borrow().of(group, self.cores.len())].clone();
+        let (sender, done) = oneshot::channel();
+        self.spawn(async move {
+            drop(sender.send(mirror::execute(&owner, group, epoch, order).await));
+            owner.touch(group);
+        });
+        done.await.map_err(|_| Error::Moved)?
+    }
+
+    async fn progress_of(&self, node: i32, link: &str) -> Result<Progress> {
+        let (key, link) = ((self.site, NodeId(node)), link.to_owned());
+        let progress = move |wire: &Wire| Some(wire.nodes.borrow().get(&key)?.upgrade()?.progress(&link));
+        self.with_wire(progress).await?.ok_or_else(unanswered)
+    }
+
+    async fn survey_of(&self, node: i32, step: CutStep) -> Result<Survey> {
+        let work = move |_, cores: Vec<SimCore>| async move {
+            let mut all = Survey::default();
+            futures::future::join_all(cores.iter().map(|core| survey(core, &step)))
+                .await
+                .into_iter()
+                .for_each(|it| all.add(it));
+            Ok(all)
+        };
+        self.call(self.site, move |run| first_core(run, node), work).await
+    }
+
+    async fn is_empty(&self, _: &str) -> Result<bool> {
+        unreachable!("no site has schemas");
+    }
+
+    async fn append(&self, topic: &str, batch: Bytes) -> Result<()> {
+        if self.wire.fault == LinkFault::NothingSetAside {
+            return Ok(());
+        }
+        let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
+        let work = move |core: SimCore, _| async move {
+            let produced = core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.timestamp()));
+            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
+            committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
+        };
+        self.call(self.site, move |run| run.leader(group), work).await
+    }
+
+    async fn offsets(&self, group: &str) -> Result<TopicOffsets> {
+        let group = group.to_owned();
+        let work = move |core: SimCore, _| async move {
+            Ok(offsets_on(&core, |id| id == group).ok_or_else(unanswered)?.remove(&group).unwrap_or_default())
+        };
+        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+    }
+
+    async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+        let topics = offsets.iter().map(|(topic, offsets)| {
+            let partitions = offsets.iter().map(|(index, at)| {
+                OffsetCommitRequestPartition::default().with_partition_index(*index).with_committed_offset(at.offset)
+            });
+            let topic = OffsetCommitRequestTopic::default().with_name(StrBytes::from_string(topic.clone()).into());
+            topic.with_partitions(partitions.collect())
+        });
+        let request = OffsetCommitRequest::default()
+            .with_group_id(StrBytes::from_string(group.to_owned()).into())
+            .with_generation_id_or_member_epoch(-1)
+            .with_retention_time_ms(-1)
+            .with_topics(topics.collect());
+        let work = move |core: SimCore, _| async move {
+            let group = core.internal(OFFSETS_TOPIC).ok_or_else(unanswered)?;
+            let asked =
+                core.ask(&core.shards.groups, group, move |it, token, now| it.commit(&request, &caller(token, 8), now));
+            let Ok(Response::OffsetCommit(response)) = asked.ok_or_else(unanswered)?.await else {
+                return Err(unanswered());
+            };
+            let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
+            is_done.then_some(true).ok_or_else(unanswered)
+        };
+        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+    }
+
+    async fn store_cut(&self, link: &Link, cut: &Cut) -> Result<()> {
+        let (id, cut) = (link.id, cut.clone());
+        self.with_wire(move |wire| drop(wire.cuts.borrow_mut().insert(id, cut))).await
+    }
+
+    async fn stored_cut(&self, link: &Link) -> Result<Option<Cut>> {
+        let id = link.id;
+        self.with_wire(move |wire| wire.cuts.borrow().get(&id).cloned()).await
+    }
+}

@@ -1,0 +1,178 @@
+//! Two runs side by side, with the workloads of the linked topics.
+
+use std::rc::Rc;
+
+use futures::FutureExt as _;
+use thalweg_link::{Node, Result, operate};
+use thalweg_model::metadata::ClusterLevel;
+
+use super::site::SimSite;
+use super::source::any_core;
+use super::wire::Wire;
+use super::{LinkFault, TOPICS};
+use crate::client::Client;
+use crate::disturbances::Hazards;
+use crate::faults::Fault;
+use crate::machine::Room;
+use crate::model::Verdict;
+use crate::run::{HOSTS, Run, current_history};
+use crate::transactor::Transactor;
+
+/// The limit for a wait without faults.
+const ROUNDS_MAX: usize = 3000;
+const SCRUB_ROUNDS: usize = 100;
+/// The clients of the second site have their ids from here on.
+const SECOND_PRODUCERS: i64 = 1 << 20;
+
+pub(super) struct Sites {
+    pub(super) runs: [Run; 2],
+    pub(super) wire: Rc<Wire>,
+    pub(super) workloads: [Option<Workload>; 2],
+}
+
+pub(super) struct Workload {
+    clients: Vec<Client>,
+    transactor: Transactor,
+    /// It begins no further transaction.
+    pub(super) is_ending: bool,
+}
+
+impl Sites {
+    /// Without `may_lose_records`, no partition is recovered from a minority.
+    pub(super) fn new(seed: u64, fault: LinkFault, may_lose_records: bool) -> Self {
+        let mut runs = [0, 1].map(|site| Run::new(2 * seed + site, Fault::None));
+        for run in &mut runs {
+            while run.hazards.loses_majorities && !may_lose_records {
+                run.hazards = Hazards::choose(&mut run.random);
+            }
+            run.hazards.first_level = ClusterLevel::INCARNATIONS;
+        }
+        runs[1].next_producer = SECOND_PRODUCERS;
+        Self { runs, wire: Wire::new(fault), workloads: [None, None] }
+    }
+
+    /// The transactor's group is `linked-SITE`.
+    pub(super) fn start_workload(&mut self, site: usize) {
+        let (run, mut clients) = (&mut self.runs[site], Vec::new());
+        let image = run.model.image();
+        for topic in TOPICS {
+            // Clients with odd ids write no transactions.
+            run.next_producer += run.next_producer % 2;
+            clients.push(
+                run.new_client(current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap()),
+            );
+        }
+        let transactor = Transactor::new(format!("linked-{site}"), true);
+        self.workloads[site] = Some(Workload { clients, transactor, is_ending: false });
+    }
+
+    fn work(&mut self, site: usize) -> Verdict {
+        let (run, Some(workload)) = (&mut self.runs[site], &mut self.workloads[site]) else { return Ok(()) };
+        if run.random.one_in(4) {
+            let at = run.below(workload.clients.len());
+            return run.produce(&mut workload.clients[at]);
+        }
+        if workload.is_ending && workload.transactor.is_idle() {
+            return Ok(());
+        }
+        let (cores, image): (Vec<_>, _) = (run.cores().cloned().collect(), run.model.image());
+        workload.transactor.step(&cores, &image, &mut run.random, &mut run.model)?;
+        (0..HOSTS.len()).try_for_each(|at| run.turn(at))
+    }
+
+    /// Starts the links of processes that lack them, and delivers requests.
+    fn connect(&mut self, site: usize) {
+        for process in self.runs[site].machines.iter().filter_map(|machine| machine.live.as_ref()) {
+            let mut nodes = self.wire.nodes.borrow_mut();
+            let known = nodes.entry((site, process.first().birth.node)).or_default();
+            if known.strong_count() == 0 {
+                let node = Rc::new(Node::new(SimSite { site, cores: process.cores.clone(), wire: self.wire.clone() }));
+                *known = Rc::downgrade(&node);
+                process.first().spawn_task(async move { node.run().await });
+            }
+        }
+        self.wire.deliver(site, &mut self.runs[site]);
+    }
+
+    /// Up to so many steps with all faults, at each site.
+    pub(super) fn storm(&mut self, steps_max: usize) -> Verdict {
+        self.runs.iter_mut().for_each(|run| run.is_calm = false);
+        for _ in 0..self.runs[0].below(steps_max) {
+            for site in 0..2 {
+                self.runs[site].step().map_err(|what| format!("at site {site}, {what}"))?;
+                self.connect(site);
+                if self.runs[site].random.one_in(6) {
+                    self.work(site)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs rounds without faults until `is_done`.
+    pub(super) fn until(&mut self, failure: &str, mut is_done: impl FnMut(&mut Self) -> bool) -> Verdict {
+        for run in &mut self.runs {
+            run.machines.iter_mut().for_each(|machine| machine.leave_room(Room::Plenty, &mut run.random));
+            run.end_faults();
+        }
+        for round in 1..=ROUNDS_MAX {
+            if is_done(self) {
+                return Ok(());
+            }
+            for site in 0..2 {
+                self.runs[site].calm_round().map_err(|what| format!("at site {site}, {what}"))?;
+                self.connect(site);
+                (0..2).try_for_each(|_| self.work(site))?;
+                if round.is_multiple_of(SCRUB_ROUNDS) {
+                    (0..HOSTS.len()).try_for_each(|at| self.runs[site].scrub(at))?;
+                }
+            }
+        }
+        Err(format!("{failure}{}", self.standing()))
+    }
+
+    pub(super) fn calm(&mut self, rounds_max: usize) -> Verdict {
+        let mut left = self.runs[0].below(rounds_max) + 1;
+        self.until("", |_| {
+            left -= 1;
+            left == 0
+        })
+    }
+
+    /// Repeats an operator's request on any node of a site until it succeeds.
+    pub(super) fn operate<F: Future<Output = Result<()>> + 'static>(
+        &mut self,
+        site: usize,
+        request: impl Fn(SimSite) -> F + Clone + 'static,
+    ) -> Verdict {
+        let (mut pending, mut last) = (None, String::new());
+        let outcome = self.until("an operator's request fails", |sites| {
+            let answer = pending.get_or_insert_with(|| {
+                let (wire, request) = (sites.wire.clone(), request.clone());
+                sites
+                    .wire
+                    .call((site, site), any_core, move |_, cores| async move {
+                        let site = SimSite { site, cores, wire };
+                        operate::catch_up(&site).await?;
+                        request(site).await
+                    })
+                    .boxed_local()
+            });
+            let Some(outcome) = answer.now_or_never() else { return false };
+            pending = None;
+            outcome.map_err(|error| last = error.to_string()).is_ok()
+        });
+        outcome.map_err(|what| format!("{last}: {what}"))
+    }
+
+    fn standing(&self) -> String {
+        let mut text = String::new();
+        for (key, node) in self.wire.nodes.borrow().iter() {
+            text += &format!("\n links of {key:?}: {:?}", node.upgrade().map(|node| node.progress(super::LINK)));
+        }
+        for run in &self.runs {
+            run.model.image().mirrors(super::LINK).for_each(|(_, mirror)| text += &format!("\n {mirror:?}"));
+        }
+        text + &self.runs[0].standing() + &self.runs[1].standing()
+    }
+}
