@@ -13,6 +13,7 @@ mod durability;
 mod expected;
 mod fetches;
 mod host;
+mod links;
 mod metrics;
 mod placement;
 mod probe;

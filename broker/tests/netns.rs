@@ -23,6 +23,8 @@ mod jvm;
 mod link;
 #[path = "netns/outage.rs"]
 mod outage;
+#[path = "netns/sites.rs"]
+mod sites;
 #[path = "netns/streams.rs"]
 mod streams;
 #[path = "clients/suite.rs"]

@@ -1,6 +1,7 @@
 //! Hosts, their links and what goes wrong with them, by `ip` and `nft`.
 
 use std::io::Write as _;
+use std::ops::RangeInclusive;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{PoisonError, RwLock};
@@ -98,18 +99,25 @@ pub(crate) fn on_hosts(count: usize, test: impl FnOnce(Hosts)) {
 /// The same where only the first hosts found the cluster. On the others nothing runs yet.
 pub(crate) fn on_some_hosts(count: usize, founders: usize, test: impl FnOnce(Hosts)) {
     let _beside = BESIDE.read().unwrap_or_else(PoisonError::into_inner);
-    run(count, founders, test);
+    run(count, &[1..=founders], test);
+}
+
+/// The same with two clusters, on hosts 1 to 3 and 4 to 6.
+pub(crate) fn on_two_sites(test: impl FnOnce(Hosts)) {
+    let _beside = BESIDE.read().unwrap_or_else(PoisonError::into_inner);
+    run(6, &[1..=3, 4..=6], test);
 }
 
 /// The same while no other test of this program runs.
 pub(crate) fn alone_on_hosts(count: usize, test: impl FnOnce(Hosts)) {
     let _alone = BESIDE.write().unwrap_or_else(PoisonError::into_inner);
-    run(count, count, test);
+    run(count, &[1..=count], test);
 }
 
-fn run(count: usize, founders: usize, test: impl FnOnce(Hosts)) {
+/// `clusters` has the founders of each. Further hosts belong to the first.
+fn run(count: usize, clusters: &[RangeInclusive<usize>], test: impl FnOnce(Hosts)) {
     if let (Ok(network), Ok(done)) = (std::env::var(INSIDE), std::env::var(DONE)) {
-        test(Hosts::new(network, count, founders));
+        test(Hosts::new(network, count, clusters));
         return std::fs::write(done, "").unwrap();
     }
     if std::env::var("THALWEG_NETNS").is_ok_and(|value| value == "skip") {
@@ -157,9 +165,11 @@ pub(crate) struct Hosts {
 }
 
 impl Hosts {
-    fn new(network: String, count: usize, founders: usize) -> Self {
-        let servers: Vec<String> = (1..=founders).map(|host| format!("{}:9192", address(host))).collect();
+    fn new(network: String, count: usize, clusters: &[RangeInclusive<usize>]) -> Self {
+        let founders = *clusters.last().unwrap().end();
         let node = |host: usize| {
+            let cluster = clusters.iter().find(|cluster| cluster.contains(&host)).unwrap_or(&clusters[0]);
+            let servers: Vec<String> = cluster.clone().map(|host| format!("{}:9192", address(host))).collect();
             let options = Options {
                 wrapper: ["ip", "netns", "exec", &namespace(&network, host)].map(str::to_owned).into(),
                 address: Some(address(host)),
@@ -184,7 +194,7 @@ impl Hosts {
         for node in &mut hosts.nodes[..founders] {
             node.await_ready().unwrap_or_else(|error| panic!("{error}"));
         }
-        hosts.nodes[..founders].iter().for_each(|node| node.await_brokers(founders));
+        hosts.nodes[..founders].iter().for_each(|node| node.await_brokers(founders / clusters.len()));
         hosts
     }
 

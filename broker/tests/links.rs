@@ -1,0 +1,67 @@
+//! Links between real clusters. Numbers such as "situation 3" refer to docs/adr/0041-links.md.
+
+mod access;
+mod failover;
+mod follow;
+mod kafka;
+mod promote;
+mod site;
+mod stops;
+
+use std::time::{Duration, Instant};
+
+use thalweg_testkit::{Broker, Cluster, Options};
+
+use self::site::Site;
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+fn options() -> Options {
+    Options::default().settings(&[
+        "group.initial.rebalance.delay.ms=0",
+        "offsets.topic.num.partitions=2",
+        "transaction.state.log.num.partitions=2",
+    ])
+}
+
+fn one() -> (Broker, Site) {
+    one_with(options())
+}
+
+fn one_with(options: Options) -> (Broker, Site) {
+    let broker = Broker::start(options);
+    let site = Site::at(broker.bootstrap());
+    (broker, site)
+}
+
+fn three() -> (Cluster, Site) {
+    let options = options().cores(1).property("default.replication.factor", 3);
+    let cluster = Cluster::start_with::<3>(options, |node| vec![format!("broker.rack=rack-{node}")]);
+    (1..=3).for_each(|node| cluster.get(node).await_brokers(3));
+    let site = Site::at(&cluster.bootstrap());
+    (cluster, site)
+}
+
+/// Repeats `attempt` until it succeeds, and fails with its last error.
+#[track_caller]
+fn soon<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt() {
+            Ok(found) => return found,
+            Err(last) => assert!(Instant::now() < deadline, "{last:.3000}"),
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[track_caller]
+fn becomes<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
+    soon(|| {
+        Some(look()).filter(|found| *found != expected).map_or(Ok(()), |it| Err(format!("{it:?} != {expected:?}")))
+    });
+}
+
+fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
+    range.map(|number| number.to_string()).collect()
+}

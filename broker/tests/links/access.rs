@@ -1,0 +1,78 @@
+//! The source's login, and what a link copies on request.
+
+use std::path::Path;
+
+use thalweg_testkit::Secured;
+
+use super::{becomes, numbers, one, one_with, options, soon, three};
+
+/// The files below `dir` that hold this text.
+fn holders(dir: &Path, text: &str) -> String {
+    let found = std::process::Command::new("grep").args(["-rlaF", text]).arg(dir).output().unwrap();
+    String::from_utf8(found.stdout).unwrap()
+}
+
+#[test]
+fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
+    let secured = Secured::new();
+    let (_source, east) = one_with(options().protocol("SASL_SSL").settings(&secured.settings));
+    let login = secured.scram_login(&east.bootstrap);
+    east.run(&format!("topic create orders -p 3 --command-config {login}"));
+    let (mut cluster, west) = three();
+    let create = format!("link create east --from {} --topics orders", east.bootstrap);
+    west.refuses(&create, "--from-config");
+    // This node learns the key from the others.
+    cluster.node(3).kill9();
+    soon(|| west.try_run(&format!("{create} --from-config {login} -r 2")));
+    cluster.node(3).restart();
+    soon(|| west.try_run("reassign start --topic orders --replicas 3"));
+    let records = cluster.get(1).dir().join("records");
+    std::fs::write(&records, numbers(0..5).join("\n")).unwrap();
+    east.run(&format!("produce orders -p 0 --file {} --command-config {login}", records.display()));
+    becomes(numbers(0..5), || west.read("orders", 0));
+
+    let said = west.run("link status --json") + &west.says("audit", "link.create");
+    assert!(!said.contains("secret") && !said.contains("alice"), "{said}");
+    for node in 1..=3 {
+        cluster.node(node).stop();
+        assert_ne!(holders(cluster.get(node).dir(), &east.bootstrap), "", "the search finds the link itself");
+        ["secret\"", "alice", "CERTIFICATE"].iter().for_each(|it| assert_eq!(holders(cluster.get(node).dir(), it), ""));
+    }
+}
+
+#[test]
+fn rules_quotas_and_schemas_are_followed_on_request() {
+    let guarded = || {
+        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        options()
+            .with_registry()
+            .property("authorizer.class.name", authorizer)
+            .property("super.users", "User:ANONYMOUS")
+    };
+    let ((source, east), (node, west)) = (one_with(guarded()), one_with(guarded()));
+    let file = source.dir().join("schema.avsc");
+    std::fs::write(&file, r#"{"type":"record","name":"Order","fields":[]}"#).unwrap();
+    soon(|| {
+        east.try_run(&format!("schema create orders-value {} --registry http://{}", file.display(), source.registry()))
+    });
+    east.run("acl grant alice --topic orders --produce");
+    east.run("quota set --user alice --produce 123kB");
+    west.run("acl grant bob --topic orders --produce");
+    west.run(&format!("link create east --from {} --topics .* --follow rules,quotas,schemas", east.bootstrap));
+    west.says("acl list", "alice");
+    west.says("quota list", "alice");
+    west.says(&format!("schema list --registry http://{}", node.registry()), "orders-value");
+    east.run("acl revoke alice --topic orders --produce");
+    becomes((false, true), || ["alice", "bob"].map(|user| west.run("acl list").contains(user)).into());
+}
+
+#[test]
+fn links_need_rights() {
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let ((_east, east), (_west, west)) = (one(), one_with(options().property("authorizer.class.name", authorizer)));
+    for line in
+        ["status".to_owned(), "failover east".to_owned(), format!("create e --from {} --topics x", east.bootstrap)]
+    {
+        west.refuses(&format!("link {line}"), "AUTHORIZATION");
+    }
+}
