@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
-use crate::pages::{access, groups, nodes, overview, schemas, topics};
+use crate::pages::{access, groups, links, nodes, overview, schemas, topics};
 use crate::problem::Result;
 use crate::visit::Visit;
 use crate::{login, params, records};
@@ -73,6 +73,8 @@ const ROUTES: &[Route] = routes! {
     "groups/*/reset" Change groups::reset,
     "groups/*/delete" Change groups::delete,
 
+    "links" Page links::list,
+    "links/*" Page links::show,
     "schemas" Page schemas::list,
     "schemas/*" Page schemas::show,
     "register-schema" Change schemas::register,

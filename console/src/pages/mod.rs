@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod groups;
+pub(crate) mod links;
 pub(crate) mod nodes;
 pub(crate) mod overview;
 mod runbooks;

@@ -12,12 +12,13 @@ use crate::problem::{Problem, Result};
 use crate::visit::{On, Visit};
 
 /// The first segment of their paths, their labels, and whether they describe the cluster itself.
-const SECTIONS: [(&str, &str, bool); 6] = [
+const SECTIONS: [(&str, &str, bool); 7] = [
     ("", "Overview", true),
     ("nodes", "Nodes", true),
     ("topics", "Topics", false),
     ("groups", "Groups", false),
     ("schemas", "Schemas", false),
+    ("links", "Links", true),
     ("access", "Access", true),
 ];
 
