@@ -96,4 +96,34 @@ DASHBOARD = board(
             empty=NEEDS_PARTITIONS,
         ),
     ],
+    "Links",
+    [
+        graph(
+            "Link lag in time",
+            "The time since a mirror had all of its source, and the age of the cut at which a failover would end.",
+            Unit.SECONDS,
+            {
+                "{{topic}}": f"topk(10, {TOPICS.max('link_lag_seconds', 'topic')})",
+                "cut of {{link}}": CLUSTER.max("link_cut_age_seconds", "link"),
+            },
+        ),
+        graph(
+            "Link lag in records",
+            "Offsets that the source has beyond the mirrors.",
+            Unit.COUNT,
+            {"{{link}}": TOPICS.sum("link_lag_records", "link")},
+        ),
+        graph(
+            "Link traffic",
+            "Batches fetched from the source.",
+            Unit.BYTES_PER_SECOND,
+            {"{{link}}": CLUSTER.rate("link_received_bytes_total", "link")},
+        ),
+        graph(
+            "Records stranded at the source",
+            "Offsets that the source has added to promoted topics.",
+            Unit.COUNT,
+            {"{{link}}": CLUSTER.max("link_stranded_records", "link")},
+        ),
+    ],
 )

@@ -261,6 +261,40 @@ groups:
           summary: The schemas of cluster {{ $labels.cluster }} are at {{ $value | humanizePercentage }} of their memory limit.
           runbook: monitoring/runbooks.md#thalwegregistrymemorylow
 
+  - name: thalweg-links
+    rules:
+      - alert: ThalwegLinkLagging
+        expr: max by (cluster, link) (thalweg_link_lag_seconds or thalweg_link_cut_age_seconds) > 5 * 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind its source.
+          runbook: monitoring/runbooks.md#thalweglinklagging
+
+      - alert: ThalwegLinkStopped
+        expr: max by (cluster, link) (thalweg_link_stopped_partitions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} no longer copies {{ $value }} partitions.
+          runbook: monitoring/runbooks.md#thalweglinkstopped
+
+      - alert: ThalwegLinkIncomplete
+        expr: max by (cluster, link) (thalweg_link_problems) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} cannot copy some topics, settings or offsets.
+          runbook: monitoring/runbooks.md#thalweglinkincomplete
+
+      - alert: ThalwegLinkForgottenWriter
+        expr: max by (cluster, link) (thalweg_link_stranded_records) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} is promoted, and its source has {{ $value }} further offsets.
+          runbook: monitoring/runbooks.md#thalweglinkforgottenwriter
+
   - name: thalweg-security
     rules:
       - alert: ThalwegCertificateExpiring

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from . import checks
 from .cluster import await_health
-from .scenarios import clients, drives, exposition, groups, nodes, registry, security
+from .scenarios import clients, drives, exposition, groups, links, nodes, registry, security
 from .site import Site, running_site
 
 Scenario = Callable[[Site], None]
@@ -28,7 +28,7 @@ ROUNDS: list[list[Scenario]] = [
     ],
     [drives.slow_drive],
     [drives.filling_drive, groups.abandoned_groups, security.full_audit_drive],
-    [exposition.partition_detail, exposition.missing_target, registry.second_registry],
+    [exposition.partition_detail, exposition.missing_target, registry.second_registry, links.troubled_link],
     [nodes.crash_loop],
     [nodes.blocked_peer_port],
     [drives.rotten_byte],
