@@ -168,6 +168,19 @@ on 1 test ! -e /var/lib/thalweg/standalone || fail 'the package started a broker
 on 1 test -s /var/lib/thalweg/thalweg-probe.json || fail 'the drive of host 1 was not measured'
 pass
 
+step 'a drill of a link'
+# The source is a second broker on host 2.
+source=$(address 2):9492
+on 2 systemd-run --quiet --unit=source /usr/bin/thalwegd --override "listeners=PLAINTEXT://$source" \
+  --override log.dirs=/var/tmp/source --override thalweg.cores=1 --override thalweg.admin.listener=127.0.0.1:9494
+for _ in {1..120}; do on 1 thalweg link create east --from "$source" --topics 'east-.*' > "$work/link.log" 2>&1 && break; sleep 0.5; done
+play drill drill.yml --extra-vars 'link=east recovery_point_ms=60000'
+grep --quiet 'recovery time [0-9]* ms' "$work/drill.log" || fail 'the drill gave no figures'
+[ -n "$SHORT" ] || refused slow-drill 'An objective is missed' drill.yml --extra-vars 'link=east recovery_time_ms=0'
+on 1 thalweg link delete east
+on 2 systemctl stop source
+pass
+
 step 'a schema is registered on one host, and read on another'
 versions=subjects/orders-value/versions
 answer=$(ask_http 3 "http://$(address 1):8081/$versions" '"string"')
