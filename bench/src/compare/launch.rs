@@ -30,7 +30,7 @@ const JVM: [&str; 6] = [
     "-Djava.awt.headless=true",
 ];
 const SERVER_LOG: &str = include_str!("../../kafka/log4j2-server.properties");
-const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
+pub(super) const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
 /// Any 16 bytes in base64 will do.
 const CLUSTER_ID: &str = "dGhhbHdlZy1iZW5jaC0wMA";
 const FORMAT_LIMIT: Duration = Duration::from_secs(120);
@@ -56,6 +56,8 @@ pub(super) struct Setup {
     pub(super) key_store: Option<PathBuf>,
     /// Thalweg serves its `registry` or its `console`. That excludes TLS, whose port it takes.
     pub(super) service: Option<&'static str>,
+    /// Thalweg takes that port for a listener that it advertises at this address, where a proxy delays the traffic.
+    pub(super) far: Option<String>,
 }
 
 impl Setup {
@@ -70,6 +72,7 @@ impl Setup {
             disk: None,
             key_store: None,
             service: None,
+            far: None,
         }
     }
 }
@@ -172,6 +175,12 @@ impl Launch {
         self.setup.service.map(|_| format!("127.0.0.1:{port}"))
     }
 
+    /// The address for the proxy of [`Setup::far`].
+    pub(super) fn far_address(&self) -> String {
+        let [.., port] = self.ports;
+        format!("127.0.0.1:{port}")
+    }
+
     fn client_listeners(&self) -> String {
         let tls = self.tls_bootstrap().map_or_else(String::new, |address| format!(",SSL://{address}"));
         format!("PLAINTEXT://{}{tls}", self.bootstrap())
@@ -204,8 +213,12 @@ impl Launch {
         let mut set = |key: &str, value: String| {
             command.args(["--override", &format!("{key}={value}")]);
         };
-        set("listeners", self.client_listeners());
-        set("advertised.listeners", self.client_listeners());
+        let far = |address: &str| self.setup.far.as_ref().map_or_else(String::new, |_| format!(",FAR://{address}"));
+        set("listeners", self.client_listeners() + &far(&self.far_address()));
+        set("advertised.listeners", self.client_listeners() + &far(self.setup.far.as_deref().unwrap_or_default()));
+        if self.setup.far.is_some() {
+            set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT".to_owned());
+        }
         set("thalweg.admin.listener", format!("127.0.0.1:{admin}"));
         set("thalweg.rpc.listener", format!("127.0.0.1:{rpc}"));
         set("log.dirs", self.dir.join("data").display().to_string());
@@ -282,7 +295,7 @@ share.coordinator.state.topic.min.isr=1
     }
 }
 
-fn java(programs: &Programs, heap: &str, log_config: &Path) -> Command {
+pub(super) fn java(programs: &Programs, heap: &str, log_config: &Path) -> Command {
     let mut java = Command::new("java");
     java.arg(format!("-Xmx{heap}")).args(JVM);
     java.arg(format!("-Dlog4j2.configurationFile={}", log_config.display()));

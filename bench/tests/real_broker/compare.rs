@@ -118,6 +118,19 @@ fn the_registry_is_measured() {
 }
 
 #[test]
+fn a_link_is_measured() {
+    let run = Run::new();
+    let done = wait(run.start(Program::Broker.path(), &["link", "--measure", "1"]));
+    assert!(done.status.success(), "{}", text(&done.stderr));
+    let rows = run.rows("link");
+    assert_eq!(rows.len(), 4, "{}", text(&done.stderr));
+    for (row, figure) in rows.iter().zip(["copy_mb_s", "lag_p99_us", "beside_p99_us", "failover_s"]) {
+        assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
+    }
+    run.assert_clean();
+}
+
+#[test]
 fn the_console_is_measured() {
     let run = Run::new();
     let done = wait(run.start(Program::Broker.path(), &["console", "--measure", "1"]));

@@ -12,6 +12,7 @@ mod java;
 mod java_defaults;
 mod kcat;
 mod latency;
+mod link;
 mod partitions;
 pub(super) mod rates;
 mod recovery;
@@ -85,6 +86,8 @@ pub(crate) enum Phase {
     Registry,
     /// Thalweg's console: searches, their effect on producers, and its pages with 10 000 topics and groups
     Console,
+    /// A link beside MirrorMaker 2: catching up, lag, CPU time and failover
+    Link,
     /// Three brokers, 100 partitions, four producers, four consumers and a backlog
     #[value(name = "openmessaging")]
     OpenMessaging,
@@ -108,6 +111,7 @@ impl Phase {
             Self::Recovery => Stage::Recovery,
             Self::Registry => Stage::Registry,
             Self::Console => Stage::Console,
+            Self::Link => Stage::Link,
             Self::OpenMessaging | Self::Cluster => Stage::Cluster,
             _ => Stage::Shared,
         }
@@ -130,6 +134,7 @@ impl Phase {
                 | Self::Partitions
                 | Self::Retention
                 | Self::Recovery
+                | Self::Link
         );
         match &system.source {
             Source::Address { pid, .. } => !needs_start && (pid.is_some() || self != Self::Sessions),
@@ -138,8 +143,10 @@ impl Phase {
     }
 
     fn run(self, session: &mut Session<'_>) -> Result<()> {
-        if !matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Registry | Self::Console)
-        {
+        if !matches!(
+            self,
+            Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Registry | Self::Console | Self::Link
+        ) {
             session.warm_up()?;
         }
         match self {
@@ -167,6 +174,7 @@ impl Phase {
             Self::Recovery => recovery::run(session),
             Self::Registry => registry::run(session),
             Self::Console => console::run(session),
+            Self::Link => link::run(session),
             Self::OpenMessaging => cluster::open_messaging::run(session),
             Self::Cluster => cluster::run(session),
         }
@@ -185,6 +193,7 @@ pub(super) enum Stage {
     Recovery,
     Registry,
     Console,
+    Link,
     Cluster,
 }
 
@@ -201,6 +210,7 @@ impl Stage {
             Self::Recovery => Ok(Setup::single("one broker, for recovery")),
             Self::Registry => Ok(Setup { service: Some("registry"), ..Setup::single("one broker, for the registry") }),
             Self::Console => Ok(Setup { service: Some("console"), ..Setup::single("one broker, for the console") }),
+            Self::Link => Ok(Setup::single("one broker, as a link's target")),
             Self::Cluster => Ok(cluster::setup()),
         }
     }

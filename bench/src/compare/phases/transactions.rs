@@ -12,17 +12,20 @@ use crate::result::Role;
 const RECORDS: u64 = 100;
 const LENGTH_MS: u64 = 20;
 
-pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.create("transactions", 6, &[])?;
-    let rate = session.bench.sizes.tail_rate;
-    let produce = Produce {
+pub(super) fn produce(rate: u64) -> Produce {
+    Produce {
         idempotent: true,
         transactional: true,
         transaction_records: RECORDS,
         transaction_ms: LENGTH_MS,
         ..plain(1024, Some(rate))
-    };
-    let mut scenario = session.scenario("transactions", "transactions", produce);
+    }
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    session.create("transactions", 6, &[])?;
+    let rate = session.bench.sizes.tail_rate;
+    let mut scenario = session.scenario("transactions", "transactions", produce(rate));
     scenario.tail = Some(Consume { read_committed: true, ..one_consumer() });
     let done = session.load(&scenario)?;
     let mut metrics: Metrics = done.latency(Role::Produce, "commit", "commit_");
