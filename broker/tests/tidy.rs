@@ -126,6 +126,15 @@ fn storage_reaches_the_disk_only_through_io() {
     }
 }
 
+/// Only the type `Html` puts markup into a page.
+#[test]
+fn no_template_of_the_console_turns_escaping_off() {
+    for (name, text) in files("console/templates", "html") {
+        let text = text.replace(' ', "");
+        assert!(["|safe", "filtersafe", "escape("].iter().all(|word| !text.contains(word)), "{name}");
+    }
+}
+
 #[test]
 fn every_invariant_names_a_test() {
     let sources = all_sources();

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of the command line and of the async client, and each command of the load generator, against one node of Apache Kafka. Needs root, Java and Maven.
+# Runs the tests of the command line and of the async client, each command of the load generator and a link, against one node of Apache Kafka. Needs root, Java and Maven.
 #
 #   tools/tests/kafka/run.sh VERSION    such as 2.4.1
 #
@@ -61,6 +61,27 @@ bench latency --topic load --records 100 --warmup 10
 bench run --topic load --rate 1000 --warmup 1 --duration 2 --tail 1
 bench verify --topic verified --partitions 2 --replication 1 --duration 2 --idempotent
 bench groups --groups 3 --members 2 --rounds 1 --commits 100 --duration 1
+
+# A link copies from it. Kafka before 4.0 can store the message formats 0 and 1.
+target/ci/thalwegd --override listeners=PLAINTEXT://127.0.0.1:9192 --override "log.dirs=$dir/mirror" >> "$dir/log" 2>&1 &
+formats=(current)
+[ "${version%%.*}" -ge 4 ] || formats+=(0.9.0 0.10.2)
+for format in "${formats[@]}"; do
+  settings=()
+  [ "$format" = current ] || settings=(--config "message.format.version=$format")
+  target/ci/thalweg topic create "linked-$format" "${settings[@]}"
+  for codec in none gzip; do seq 1000 | target/ci/thalweg produce "linked-$format" -X "compression.type=$codec" -X enable.idempotence=false; done
+  target/ci/thalweg topic trim "linked-$format" --before 1500
+  seq 10 | target/ci/thalweg produce "linked-$format" -X enable.idempotence=false
+  target/ci/thalweg group reset-offsets linked --topic "linked-$format" --to-offset 1700 --execute
+done
+target/ci/thalweg link create kafka --from 127.0.0.1:9092 --topics 'linked-.*' -b 127.0.0.1:9192
+target/ci/thalweg link promote kafka --quiet 0s --wait 2m -b 127.0.0.1:9192
+for port in 9092 9192; do
+  for format in "${formats[@]}"; do target/ci/thalweg consume "linked-$format" --group linked --until-end --json -b "127.0.0.1:$port"; done > "$dir/read-$port"
+done
+[ "$(wc --lines < "$dir/read-9192")" = $((310 * ${#formats[@]})) ]
+cmp "$dir/read-9092" "$dir/read-9192"
 
 # These modules use the shared broker.
 modules=(client:: cluster_and_config:: consume:: files:: groups:: produce:: topics:: transactions:: upkeep::)

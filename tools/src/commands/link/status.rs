@@ -63,7 +63,7 @@ pub(super) fn heading(link: &LinkStatus) -> String {
 }
 
 fn lag(mirror: &MirrorStatus, partitions: &[PartitionStatus]) -> [String; 3] {
-    if !mirror.stage.is_copying() {
+    if !mirror.stage.is_copying() || partitions.iter().any(|it| it.stop.is_some()) {
         return ["-"; 3].map(str::to_owned);
     }
     let offsets: Option<i64> = partitions.iter().map(PartitionStatus::lag).sum();
