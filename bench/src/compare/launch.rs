@@ -247,7 +247,7 @@ impl Launch {
             format.args(self.member.is_none().then_some("--standalone"));
             output(&mut format, "kafka-storage format", &self.dir, FORMAT_LIMIT, interrupt)?;
         }
-        let mut command = java(programs, "1G", &log_config);
+        let mut command = java(&programs.libs, "1G", &log_config);
         command.arg("-Xms1G").arg("kafka.Kafka").arg(&properties);
         Ok(command)
     }
@@ -295,11 +295,11 @@ share.coordinator.state.topic.min.isr=1
     }
 }
 
-pub(super) fn java(programs: &Programs, heap: &str, log_config: &Path) -> Command {
+pub(super) fn java(libs: &Path, heap: &str, log_config: &Path) -> Command {
     let mut java = Command::new("java");
     java.arg(format!("-Xmx{heap}")).args(JVM);
     java.arg(format!("-Dlog4j2.configurationFile={}", log_config.display()));
-    java.arg("-cp").arg(programs.libs.join("*"));
+    java.arg("-cp").arg(libs.join("*"));
     java
 }
 
@@ -307,7 +307,7 @@ pub(super) fn java(programs: &Programs, heap: &str, log_config: &Path) -> Comman
 pub(super) fn tool(programs: &Programs, dir: &Path, class: &str) -> Result<Command> {
     let log_config = dir.join("log4j2-tools.properties");
     std::fs::write(&log_config, TOOLS_LOG).with_context(|| format!("cannot write {}", log_config.display()))?;
-    let mut java = java(programs, "512M", &log_config);
+    let mut java = java(&programs.libs, "512M", &log_config);
     java.arg(class);
     Ok(java)
 }

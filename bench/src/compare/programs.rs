@@ -10,6 +10,7 @@ use super::interrupt::Interrupt;
 use super::process::output;
 
 const POM: &str = include_str!("../../kafka/pom.xml");
+const MIRROR_MAKER_POM: &str = include_str!("../../kafka/mirror-maker.xml");
 const FETCH_LIMIT: Duration = Duration::from_secs(900);
 
 pub(super) struct Programs {
@@ -27,6 +28,18 @@ pub(super) fn target_dir() -> Result<PathBuf> {
         Some("dist" | "release" | "ci" | "debug") => Ok(profile.parent().unwrap_or(profile).to_owned()),
         _ => Ok(std::env::current_dir()?.join("thalweg-bench")),
     }
+}
+
+fn fetch(what: &str, pom: &str, libs: &Path, out: &Path, interrupt: &Interrupt) -> Result<()> {
+    eprintln!("fetching {what} into {}", libs.display());
+    let file = out.join("pom.xml");
+    std::fs::write(&file, pom)?;
+    let mut mvn = Command::new("mvn");
+    mvn.args(["-B", "-q", "-f"]).arg(&file).args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
+    mvn.arg(format!("-DoutputDirectory={}", libs.display()));
+    output(&mut mvn, "Maven", out, FETCH_LIMIT, interrupt)
+        .with_context(|| format!("{what} could not be fetched"))
+        .map(drop)
 }
 
 impl Programs {
@@ -64,17 +77,20 @@ impl Programs {
                 self.libs.display()
             );
         }
-        eprintln!("fetching Apache Kafka into {}", self.libs.display());
-        let pom = out.join("pom.xml");
-        std::fs::write(&pom, POM)?;
-        let mut mvn = Command::new("mvn");
-        mvn.args(["-B", "-q", "-f"]).arg(&pom).args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
-        mvn.arg(format!("-DoutputDirectory={}", self.libs.display()));
-        output(&mut mvn, "Maven", out, FETCH_LIMIT, interrupt).context("Apache Kafka could not be fetched")?;
+        fetch("Apache Kafka", POM, &self.libs, out, interrupt)?;
         if self.kafka_version().is_none() {
             bail!("Maven downloaded no Kafka jar into {}", self.libs.display());
         }
         Ok(())
+    }
+
+    /// The directory of MirrorMaker's jars, which are downloaded if they are missing.
+    pub(super) fn mirror_maker(&self, out: &Path, interrupt: &Interrupt) -> Result<PathBuf> {
+        let libs = self.libs.with_file_name("mirror-maker");
+        if !libs.is_dir() {
+            fetch("MirrorMaker 2", MIRROR_MAKER_POM, &libs, out, interrupt)?;
+        }
+        Ok(libs)
     }
 
     /// The name of Kafka's jar, such as `kafka_2.13-4.4.0`.

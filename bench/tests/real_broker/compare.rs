@@ -119,6 +119,7 @@ fn the_registry_is_measured() {
 
 #[test]
 fn a_link_is_measured() {
+    assert_eq!(Program::CommandLine.path().parent(), Program::Broker.path().parent());
     let run = Run::new();
     let done = wait(run.start(Program::Broker.path(), &["link", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));

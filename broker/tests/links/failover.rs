@@ -51,6 +51,14 @@ fn a_transaction_that_has_arrived_in_part_is_set_aside_and_the_old_site_follows_
     east.write("small", &["east".to_owned()]);
     assert_eq!(east.read("small", 0), ["whole", "west", "east"]);
     assert_eq!(east.committed("readers", "small"), Some(2));
+
+    // The standby is restored.
+    east.run("link failback east");
+    ["small", "large"].iter().for_each(|topic| west.await_equal(&east, topic, 0));
+    west.await_cut();
+    west.run("link failover east");
+    west.write("small", &["west again".to_owned()]);
+    assert_eq!(west.read("small", 0), ["whole", "west", "east", "west again"]);
 }
 
 #[test]

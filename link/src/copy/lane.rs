@@ -90,7 +90,11 @@ impl<S: Site> Copier<S> {
         let (riders, _) = lanes.entry((broker, stream.group() % LANES_PER_BROKER)).or_insert_with(|| {
             let (riders, copier) = (Rc::<Riders>::default(), Rc::clone(self));
             let own = Rc::clone(&riders);
-            let run = async move { _ = join(copier.run_lane(broker, &own), copier.run_echo(broker, &own)).await };
+            let run = async move {
+                // Two connections take turns, because one that is late could never regain its place in the round.
+                let echoes = join(copier.run_echo(broker, &own), copier.run_echo(broker, &own));
+                join(copier.run_lane(broker, &own), echoes).await;
+            };
             (riders, Task::spawn(&self.run.site, run))
         });
         riders.streams.borrow_mut().insert(stream.group(), Rc::clone(stream));

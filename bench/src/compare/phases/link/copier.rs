@@ -60,7 +60,8 @@ target.producer.linger.ms=1",
         ));
         let (file, log_config) = (dir.join(format!("{name}.properties")), dir.join("log4j2-tools.properties"));
         std::fs::write(&file, settings.join("\n")).and_then(|()| std::fs::write(&log_config, TOOLS_LOG))?;
-        let mut command = java(&session.bench.programs, "1G", &log_config);
+        let libs = session.bench.programs.mirror_maker(&session.bench.out, &session.bench.interrupt)?;
+        let mut command = java(&libs, "1G", &log_config);
         command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file);
         let process = Process::start(&mut command, "MirrorMaker", &dir.join(format!("{name}.log")))?;
         Ok(Self { mirror_maker: Some(process), target })
