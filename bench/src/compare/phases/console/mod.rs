@@ -34,8 +34,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         let (topic, bytes) = data::write_orders(session, format)?;
         session.settle()?;
         let mut http = Http::open(&address)?;
-        let page = http.ask(&format!("GET /topics/{topic}/records?q=value.total%3E0+and+%22ring%22&step=1"), "")?;
-        ensure!(String::from_utf8_lossy(page).contains(">1 record<"), "the records of {topic} are not decoded");
+        check_decoded(&mut http, &topic)?;
         let mut figures = Vec::new();
         for (name, filter) in FILTERS {
             let began = Instant::now();
@@ -53,6 +52,19 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 fn next_step(page: &[u8]) -> Option<String> {
     let link = str::from_utf8(page).ok()?.split_once(r#"id="next" href=""#)?.1.split('"').next()?;
     Some(format!("GET /{}&step=50", link.replace("&#38;", "&")))
+}
+
+/// On a busy host a step can end before it has reached a record.
+fn check_decoded(http: &mut Http, topic: &str) -> Result<()> {
+    let mut request = format!("GET /topics/{topic}/records?q=value.total%3E0+and+%22ring%22&step=1");
+    loop {
+        let page = http.ask(&request, "")?;
+        if String::from_utf8_lossy(page).contains(">1 record<") {
+            return Ok(());
+        }
+        request = next_step(page).with_context(|| format!("the records of {topic} are not decoded"))?;
+        request = request.replace("&step=50", "&step=1");
+    }
 }
 
 /// Follows the steps as the page's script does.
