@@ -57,7 +57,22 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
     let names = include_str!("../../docs/metrics.md").lines().filter_map(|row| row.strip_prefix("| `thalweg_"));
     let names = names.filter_map(|row| row.split('`').next());
     let absent: Vec<_> = names.filter(|name| !page.0.contains(&format!("# TYPE thalweg_{name} "))).collect();
-    assert_eq!(absent, ["transactions", "logins_total", "certificate_expiry_timestamp_seconds"]);
+    assert_eq!(
+        absent,
+        [
+            "transactions",
+            "link_lag_records",
+            "link_lag_bytes",
+            "link_lag_seconds",
+            "link_received_bytes_total",
+            "link_stopped_partitions",
+            "link_problems",
+            "link_cut_age_seconds",
+            "link_stranded_records",
+            "logins_total",
+            "certificate_expiry_timestamp_seconds"
+        ]
+    );
 
     // A partition without a leader is reported as unmeasured, and its lag is not guessed.
     let lost = rdkafka::leader(&bootstrap, "orders", 0, -1);
