@@ -41,7 +41,7 @@ pub(crate) struct Running<S: Site> {
     pub(crate) notes: RefCell<Notes>,
 }
 
-/// What the link's tasks have to report.
+/// The findings of a link's tasks, for its status.
 #[derive(Default)]
 pub(crate) struct Notes {
     /// By subject.

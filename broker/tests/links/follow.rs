@@ -1,4 +1,4 @@
-//! What a link copies while it runs.
+//! The records, settings and offsets that a running link copies.
 
 use std::time::Instant;
 

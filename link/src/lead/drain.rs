@@ -60,7 +60,7 @@ impl Drain {
     }
 }
 
-/// What a mirror lacks of its source.
+/// The first reason why a mirror does not have all of its source.
 fn missing(mirror: &MirrorStatus, source_ends: Option<&Vec<Option<i64>>>) -> Option<String> {
     let name = &mirror.name;
     let Some(source_ends) = source_ends else { return Some(format!("for `{name}`, which the source lacks")) };

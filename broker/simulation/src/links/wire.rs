@@ -18,7 +18,7 @@ use crate::run::Run;
 type Call = Box<dyn FnOnce(&mut Run)>;
 type Nodes = BTreeMap<(usize, NodeId), Weak<Node<SimSite>>>;
 
-/// What both sites share. It outlives their processes.
+/// The state that both sites share. It outlives their processes.
 pub(super) struct Wire {
     pub(super) fault: LinkFault,
     /// Nothing passes between the sites.

@@ -19,7 +19,7 @@ use crate::{Result, Selection, Site, Source as _, TopicOffsets, status};
 
 #[derive(Default)]
 pub(super) struct Offsets {
-    /// What each group is known to need no commit for.
+    /// The offsets of each group that need no further commit.
     written: GroupOffsets,
     /// The groups that have members in this cluster.
     active: Vec<String>,

@@ -1,4 +1,4 @@
-//! What copies the source's topics into the measured broker: its own link, or MirrorMaker 2 for Kafka.
+//! The copier of the source's topics: the measured broker's own link, or MirrorMaker 2 for Kafka.
 
 use std::path::Path;
 use std::process::Command;
