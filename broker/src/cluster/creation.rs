@@ -6,6 +6,7 @@ use std::rc::Rc;
 use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::BrokerId;
 use uuid::Uuid;
 
 use crate::audit::Entry;
@@ -62,6 +63,14 @@ pub fn assign(
         return Err(Refused::new(ErrorCode::InvalidReplicationFactor, message));
     }
     Ok(placer.place(topic, count, factor))
+}
+
+/// Brings the image up to date if it lacks one of these brokers, which may just have joined.
+pub async fn learn_of(core: &Rc<Core>, brokers: impl Iterator<Item = BrokerId>) {
+    let wanted: BTreeSet<_> = brokers.collect();
+    let has_all = |image: &ClusterImage| wanted.iter().all(|id| image.brokers.contains_key(&id.0));
+    // The request's validation names the missing brokers.
+    let _ = core.check_current(|image| has_all(image).then_some(()).ok_or(())).await;
 }
 
 /// Validates a manual assignment. Every partition needs the same, non-zero number of distinct, registered brokers.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::channel::oneshot;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX};
-use thalweg_model::metadata::{Command, Outcome, Rejection};
+use thalweg_model::metadata::{ClusterImage, Command, Outcome, Rejection};
 use thalweg_protocol::TimestampMs;
 use thalweg_raft::ProposeError;
 use thalweg_reactor::within;
@@ -48,6 +48,16 @@ impl Core {
             .await
             .ok_or(ControllerError::TimedOut(METADATA_SETTLE_TIME_MAX))??;
         Ok(outcomes)
+    }
+
+    /// Runs a check on this node's image, which may lack the latest changes. A refusal counts only once the image is
+    /// current, or if the controller cannot be reached.
+    pub async fn check_current<T, E>(
+        self: &Rc<Self>,
+        mut check: impl FnMut(&ClusterImage) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let first = check(&self.image());
+        if first.is_err() && self.change(Command::nothing()).await.is_ok() { check(&self.image()) } else { first }
     }
 
     /// Applies commands on the controller's leader. Also returns the image version that includes them, which this node

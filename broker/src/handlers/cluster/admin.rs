@@ -156,7 +156,9 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             if let AdminRequest::Plan { without: Some(node) } = request {
                 // A dry run on a copy of the image shows whether the controller would reject the decommissioning.
                 let command = Command::SetNodeState { node_id: node, state: NodeState::Decommissioning };
-                ClusterImage::clone(&core.image()).apply(command).map_err(ControllerError::from)?;
+                core.check_current(|image| image.clone().apply(command.clone()))
+                    .await
+                    .map_err(ControllerError::from)?;
             }
             let nobody = || Refused::new(ErrorCode::NotController, "the controller has no leader; try again");
             core.ask_balancer(request).await.ok_or_else(nobody)

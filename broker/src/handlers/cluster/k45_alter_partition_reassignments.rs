@@ -20,6 +20,7 @@ use thalweg_protocol::messages::alter_partition_reassignments_response::{
 use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId};
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 
+use crate::cluster::creation;
 use crate::controller::ControllerError;
 use crate::dispatch::Context;
 use crate::refused::Refused;
@@ -30,11 +31,15 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let image = context.core.image();
     let may_resize = request.allow_replication_factor_change;
     let wanted =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let checked = context.check_cluster(Operation::Alter);
+    if checked.is_ok() {
+        let replicas = wanted.clone().filter_map(|(_, partition)| partition.replicas.as_ref()).flatten();
+        creation::learn_of(&context.core, replicas.copied()).await;
+    }
+    let image = context.core.image();
     let command = |(topic, partition): (&ReassignableTopic, &ReassignablePartition)| {
         checked?;
         command(&image, topic.name.0.as_str(), partition, may_resize)

@@ -50,6 +50,8 @@ async fn add(
     validate_only: bool,
 ) -> Result<(), Refused> {
     context.check_topic(Operation::Alter, &wanted.name)?;
+    let assigned = wanted.assignments.iter().flatten().flat_map(|assignment| &assignment.broker_ids);
+    creation::learn_of(&context.core, assigned.copied()).await;
     let image = context.core.image();
     let topic = image.topic(wanted.name.0.as_str()).ok_or_else(|| {
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")

@@ -99,6 +99,26 @@ fn a_fourth_node_gets_its_share_under_load_and_is_emptied_again() {
 }
 
 #[test]
+fn a_node_that_has_missed_a_join_catches_up_before_it_refuses() {
+    use thalweg_testkit::{Signal, Target};
+    let mut cluster = Cluster::start::<3>(Options::default().cores(1));
+    create_topic(&cluster.bootstrap(), TOPIC, 1, 3);
+    let (behind, process) = (cluster.get(3).bootstrap().to_owned(), Target::Process(cluster.get(3).pid()));
+    thalweg_testkit::send(Signal::Stop, process);
+    let fourth = cluster.prepare_another();
+    fourth.spawn();
+    fourth.await_ready().unwrap_or_else(|error| panic!("{error}"));
+    let reply = std::thread::scope(|scope| {
+        let asking = scope.spawn(|| ask(&behind, &AdminRequest::Plan { without: Some(1) }));
+        // The request is then among the first things that the node reads.
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        thalweg_testkit::send(Signal::Continue, process);
+        asking.join().unwrap()
+    });
+    assert!(!format!("{reply:?}").contains("too few"), "{reply:?}");
+}
+
+#[test]
 fn a_node_that_stays_away_is_done_without_and_gets_its_share_when_it_is_back() {
     let options = Options::default().cores(1).property("thalweg.balance.interval.ms", 300);
     let mut cluster = Cluster::start::<4>(options.property("thalweg.balance.down.ms", 3000));
