@@ -72,6 +72,7 @@ pub use self::producers::ProducerState;
 pub use self::read::ahead::read_ahead;
 pub use self::read::entries::read_entries;
 pub use self::read::extent::Extent;
+pub use self::read::long::read_long;
 pub use self::read::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
 pub use self::read::{MemoryRead, ReadResult, read, read_within};
 pub use self::repair::{RepairAnswer, RepairRequest, Repaired};

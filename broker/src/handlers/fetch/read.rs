@@ -14,7 +14,7 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{
-    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, aborted_transactions, read_ahead, read_within,
+    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, aborted_transactions, read_ahead, read_long,
 };
 
 use super::closest::{Reader, closer_replica};
@@ -205,7 +205,7 @@ async fn read(
     read_committed: bool,
 ) -> Result<Outcome, StorageError> {
     let (log, from) = (&source.log, source.from());
-    let result = read_within(log, from, source.end, allotment.size_max_bytes, allotment.memory_bytes).await?;
+    let result = read_long(log, from, source.end, allotment.size_max_bytes, allotment.memory_bytes).await?;
     begin_read_ahead(core, log, &result);
     let mut outcome = deliver(core, source, allotment, result);
     if let Outcome::Records(records) = &mut outcome
@@ -295,7 +295,7 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     }
     partition.check_offset(from)?;
     let end = if order.read_committed { stable } else { high_watermark };
-    let extent = partition.log.borrow().extent(from, end, wanted.size_max_bytes());
+    let extent = partition.log.borrow().long_extent(from, end, wanted.size_max_bytes());
     let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), end, extent };
     Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
 }

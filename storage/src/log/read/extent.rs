@@ -71,7 +71,12 @@ impl PartitionLog {
 }
 
 /// The extent of `wanted` within `bytes` that hold the offsets `held`.
-fn estimate(wanted: Range<KafkaOffset>, size_max_bytes: usize, held: Range<KafkaOffset>, bytes: usize) -> Extent {
+pub(super) fn estimate(
+    wanted: Range<KafkaOffset>,
+    size_max_bytes: usize,
+    held: Range<KafkaOffset>,
+    bytes: usize,
+) -> Extent {
     let count = |offsets: Range<KafkaOffset>| u128::try_from(offsets.end.0 - offsets.start.0).unwrap_or(0);
     let within = count(wanted.start.max(held.start)..wanted.end.min(held.end));
     let likely_bytes = (bytes as u128 * within).div_ceil(count(held.clone()).max(1)) as usize;

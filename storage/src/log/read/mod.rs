@@ -9,6 +9,7 @@ pub(super) mod entries;
 pub(super) mod extent;
 pub(super) mod flushes;
 mod loads;
+pub(super) mod long;
 pub(super) mod piece;
 pub(super) mod rules;
 pub(super) mod stream;

@@ -3,7 +3,7 @@
 use futures::FutureExt as _;
 
 use super::*;
-use crate::log::{MemoryRead, read, read_ahead, read_within};
+use crate::log::{MemoryRead, read, read_ahead, read_long, read_within};
 
 const CACHE_BYTES: usize = 512 << 10;
 const END: KafkaOffset = KafkaOffset(i64::MAX);
@@ -118,6 +118,24 @@ fn an_extent_predicts_the_memory_of_its_read() {
         }
     }
     assert_eq!(log.borrow().extent(KafkaOffset(120), KafkaOffset(120), 1), None);
+}
+
+#[test]
+fn a_long_read_joins_windows_without_a_gap_and_within_its_limits() {
+    let (mut running, log) = cold(&SimDisk::new(1), 300, 1000);
+    write(&mut running, 1, 20, 3000);
+    let (mut random, mut windows_max) = (SimRandom::new(7), 0);
+    for _ in 0..300 {
+        let (from, limit) = (KafkaOffset(random.below(320) as i64), 4000 + random.below(200_000) as usize);
+        let extent = log.borrow().long_extent(from, KafkaOffset(320), limit).unwrap();
+        let found = running.run(read_long(&log, from, END, extent.size_max_bytes, extent.memory_bytes())).unwrap();
+        assert!(found.size_bytes() <= limit && found.held_bytes <= extent.memory_bytes(), "{extent:?}");
+        let bytes = found.batches.concat();
+        let offsets = thalweg_protocol::records::batches(&bytes).map(|batch| batch.unwrap().header.base_offset.0);
+        assert!(!bytes.is_empty() && offsets.zip(from.0..).all(|(found, expected)| found == expected));
+        windows_max = windows_max.max(if extent.window_bytes > 0 { found.batches.len() } else { 0 });
+    }
+    assert!(windows_max > 1, "{windows_max}");
 }
 
 #[test]
