@@ -30,6 +30,8 @@ pub struct Append {
     pub fill_to: i64,
     /// The log start is raised to this offset, or to the end.
     pub log_start: i64,
+    /// The copy gains on its source, and can afford to wait for this cluster's producers.
+    pub may_yield: bool,
 }
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use thalweg_raft_types::{EntryKind, GroupId, LogEntry, Rewind, Term};
 use thalweg_storage::log::{LogRef, read};
 use thalweg_storage::wal::RECORD_LEN_MAX;
 
-use super::{ReplicaHost, log_start};
+use super::{ReplicaHost, log_start, pace};
 use crate::partition::{Partition, PartitionRef};
 
 /// A mirror's leader epoch stays at least this far above its source's, and jumps twice as far. Clients that have seen
@@ -136,10 +136,12 @@ impl<H: ReplicaHost> Leading<'_, H> {
         self.with(is_wanted, |partition| Ok(Self::position(partition)))
     }
 
-    async fn append(&self, Append { at, batches, fill_to, log_start }: Append) -> Result<End> {
+    async fn append(&self, Append { at, batches, fill_to, log_start, may_yield }: Append) -> Result<End> {
         let size_max_bytes = self.host.settings().socket_request_max_bytes.min(RECORD_LEN_MAX / 2);
+        let may_yield = may_yield && batches.iter().map(bytes::Bytes::len).sum::<usize>() > pace::SLICE_BYTES;
         let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter().peekable());
         loop {
+            let slice_max_bytes = if may_yield { self.yield_to_producers().await? } else { SLICE_BYTES };
             self.await_room().await?;
             let mut epoch = LeaderEpoch::NONE;
             self.with(Stage::is_copying, |partition| {
@@ -148,7 +150,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
                 }
                 partition.check_appendable(self.host)?;
                 let mut slice_bytes = 0;
-                while let Some(batch) = batches.peek().filter(|_| slice_bytes < SLICE_BYTES).cloned() {
+                while let Some(batch) = batches.peek().filter(|_| slice_bytes < slice_max_bytes).cloned() {
                     let header = BatchHeader::parse(&batch).map_err(|_| Error::Moved)?;
                     if batch.len() > size_max_bytes {
                         let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());
@@ -181,6 +183,15 @@ impl<H: ReplicaHost> Leading<'_, H> {
         }
         self.commit().await?;
         self.with(|_| true, |partition| Ok(Self::position(partition).end))
+    }
+
+    /// Returns the size of the next slice. A switch does not yield, because producers wait for it.
+    async fn yield_to_producers(&self) -> Result<usize> {
+        let is_following = self.with(Stage::is_copying, |partition| Ok(partition.stage() == Some(Stage::Following)))?;
+        let turn = is_following.then(|| self.host.replicas().pace.take_turn(self.host.instant())).flatten();
+        let Some(wait) = turn else { return Ok(SLICE_BYTES) };
+        self.host.sleep(wait).await;
+        Ok(pace::SLICE_BYTES)
     }
 
     /// Producers wait for the same memory.

@@ -14,7 +14,7 @@
 //! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
 //!
 //! A host spawns the `run` tasks of `members`, `repair`, `recovery` and `rewind`, and calls [`tick`].
-//! `mirror` and `cut` carry out what the crate `thalweg-link` decides.
+//! `mirror` and `cut` carry out what the crate `thalweg-link` decides, and `pace` makes mirrors yield to producers.
 
 pub mod cut;
 mod host;
@@ -26,6 +26,7 @@ pub mod messages;
 pub mod migration;
 pub mod mirror;
 pub mod notices;
+mod pace;
 pub mod ready;
 pub mod reconcile;
 pub mod recovery;
@@ -58,6 +59,7 @@ pub struct ReplicaSet {
     pub progress: Signal,
     /// Raft messages for groups that this core has not created yet.
     pub early: RefCell<messages::EarlyMessages>,
+    pub pace: pace::Pace,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
     /// Closed replicas that the next reconciliation opens again.
@@ -78,6 +80,7 @@ impl ReplicaSet {
             turn: Signal::default(),
             progress: Signal::default(),
             early: RefCell::default(),
+            pace: pace::Pace::default(),
             level: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::cursor::Cursor;
+use super::lag::Gain;
 use super::{Copier, Replica};
 use crate::{Append, Done, Error, Fetched, Order, Result, Site, Source as _, Wanted};
 
@@ -34,6 +35,7 @@ pub(super) struct Stream {
     epoch: Option<i32>,
     cursor: RefCell<Cursor>,
     queue: RefCell<Vec<Bytes>>,
+    gain: RefCell<Gain>,
     source_start: Cell<i64>,
     state: RefCell<State>,
     /// Raised when the queue was emptied, or the stream has ended.
@@ -104,6 +106,7 @@ impl Stream {
         let batches = cursor.take(asked, &fetched.records)?;
         if !batches.is_empty() {
             lag.note_size(batches.iter().map(Bytes::len).sum(), cursor.end() - before);
+            self.gain.borrow_mut().note(before..cursor.end(), fetched.high_watermark);
         }
         lag.note_source(Some(fetched.high_watermark), now);
         self.source_start.set(self.source_start.get().max(fetched.log_start));
@@ -130,6 +133,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         epoch: route.epoch,
         cursor: RefCell::new(Cursor::new(position.end.offset, position.last)),
         queue: RefCell::default(),
+        gain: RefCell::default(),
         source_start: Cell::default(),
         state: RefCell::new(State::Fetching),
         drained: Notify::new(),
@@ -147,7 +151,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         };
         let (start, fill_to) = (followed.max(first_start), stream.cursor.borrow().end());
         if fill_to > end.offset || start.min(end.offset) > log_start {
-            let append = Append { at: end.offset, batches, fill_to, log_start: start };
+            let may_yield = stream.gain.borrow().is_gaining;
+            let append = Append { at: end.offset, batches, fill_to, log_start: start, may_yield };
             let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
                 return Err(Error::unexpected_reply());
             };

@@ -1,6 +1,7 @@
 //! How far a copy is behind its source. Sans-IO.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// A copy that had everything this recently counts as current. A fetch waits at the source for less.
@@ -61,9 +62,36 @@ impl Lag {
     }
 }
 
+/// Whether a copy closes its gap. It may yield only then, or it might never catch up with a busy source.
+#[derive(Default)]
+pub(super) struct Gain {
+    /// The ends of the copy and of the source when the gap opened.
+    start: Option<(i64, i64)>,
+    pub(super) is_gaining: bool,
+}
+
+impl Gain {
+    /// A copy gains while it has advanced twice as far as its source.
+    pub(super) fn note(&mut self, copied: Range<i64>, source_end: i64) {
+        let (start, source_start) = *self.start.get_or_insert((copied.start, source_end));
+        self.is_gaining = copied.end.saturating_sub(start) / 2 >= source_end.saturating_sub(source_start);
+        if copied.end >= source_end {
+            self.start = Some((copied.end, source_end));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_copy_gains_on_a_backlog_and_not_on_a_busy_source() {
+        let mut gain = Gain::default();
+        let steps = [(0..10, 100), (10..20, 105), (20..30, 130), (30..130, 130), (130..150, 200)];
+        let gaining = steps.map(|(copied, source_end)| (gain.note(copied, source_end), gain.is_gaining).1);
+        assert_eq!(gaining, [true, true, false, true, false]);
+    }
 
     #[test]
     fn the_time_grows_with_missing_records_and_with_silence() {

@@ -122,9 +122,15 @@ fn append(context: Context, acks: i16, timeout: Duration, response: ProduceRespo
     let parts: Vec<_> = items
         .into_iter()
         .map(|(owner, mut items)| {
-            let condition = context.client.is_service_itself().then(|| take_condition(&mut items)).flatten();
+            let is_service = context.client.is_service_itself();
+            let condition = is_service.then(|| take_condition(&mut items)).flatten();
             let admitted = condition.map_or(Admitted::FromClient, Admitted::OnlyAt);
-            context.core.on(owner, move |core| execute(core, items, acks, timeout, admitted))
+            context.core.on(owner, move |core| {
+                if !is_service {
+                    core.replicas.pace.note_producer();
+                }
+                execute(core, items, acks, timeout, admitted)
+            })
         })
         .collect();
     finish(context, acks, response, parts).boxed_local()
