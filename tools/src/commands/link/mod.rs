@@ -102,7 +102,11 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         }
         Command::Delete(Delete { name, with_mirrors }) => {
             let request = LinkRequest::Delete { name: name.clone(), with_mirrors: *with_mirrors };
-            change(request, |topics| format!("deleted the link and {topics}"))
+            if *with_mirrors {
+                change(request, |topics| format!("deleted the link and {topics}"))
+            } else {
+                change(request, |_| "deleted the link".to_owned())
+            }
         }
     }
 }

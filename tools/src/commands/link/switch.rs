@@ -62,6 +62,8 @@ struct Switched {
     /// The ages of the source's last answer and of the cut, when the command began.
     silent_ms: Option<u64>,
     cut_age_ms: Option<u64>,
+    /// An earlier command had promoted every mirror.
+    was_finished: bool,
     partitions: Vec<Ended>,
     /// The number of records in each topic that holds what a failover has removed.
     set_aside: BTreeMap<String, i64>,
@@ -95,6 +97,9 @@ pub(super) fn promote(global: &Global, arguments: &Promote) -> Result<(), Failur
 pub(super) fn fail_over(global: &Global, Failover { name, force, patience }: &Failover) -> Result<(), Failure> {
     let request = LinkRequest::Failover { name: name.clone(), is_forced: *force };
     global.output().emit(&switch(&mut connect(global)?, name, request, patience)?, |it| {
+        if it.was_finished {
+            return text_of(it, "found", "every mirror was promoted before this command\n".to_owned());
+        }
         let heard = it.silent_ms.map_or("is unknown".to_owned(), |ms| format!("was {} old", time(ms)));
         let cut = it.cut_age_ms.map_or("there is no cut, so a transaction may be here in part".to_owned(), |ms| {
             format!("transactions and group offsets are as of a cut that was {} old", time(ms))
@@ -109,8 +114,7 @@ fn switch(cluster: &mut Cluster, name: &str, request: LinkRequest, patience: &Pa
     let after = loop {
         let mut status = status::of(cluster, name)?;
         status.mirrors.retain(|mirror| topics.contains(&mirror.name));
-        if status.partitions().all(|(mirror, it)| mirror.stage == Stage::Promoted && it.finished == Some(mirror.stage))
-        {
+        if is_promoted(&status) {
             break status;
         }
         if status.mirrors.iter().any(|mirror| mirror.stage == Stage::Following) {
@@ -137,10 +141,15 @@ fn switch(cluster: &mut Cluster, name: &str, request: LinkRequest, patience: &Pa
         took_ms: began.elapsed().as_millis() as u64,
         silent_ms: before.silent_ms,
         cut_age_ms: before.cut_age_ms,
+        was_finished: !before.mirrors.is_empty() && is_promoted(&before),
         partitions: partitions.collect(),
         set_aside: set_aside(cluster, &after)?,
         problems: after.problems.iter().filter(|problem| problem.starts_with("groups")).cloned().collect(),
     })
+}
+
+fn is_promoted(status: &LinkStatus) -> bool {
+    status.partitions().all(|(mirror, it)| mirror.stage == Stage::Promoted && it.finished == Some(mirror.stage))
 }
 
 fn set_aside(cluster: &mut Cluster, status: &LinkStatus) -> Result<BTreeMap<String, i64>, Failure> {
