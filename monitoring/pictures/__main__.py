@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.applications import create_topic, limit_producer, producing
 from tests.cluster import setting, thalweg
 from tests.grafana import dashboards
-from tests.scenarios import groups, nodes, security
+from tests.scenarios import groups, links, nodes, security
 from tests.site import Site, running_site
 from tests.support import repeating
 
@@ -21,6 +21,8 @@ def cause_trouble(site: Site, lasting: ExitStack) -> None:
     create_topic("sensors", [[1, 2, 3]], {"max.message.bytes": "500"})
     limit_producer(site.nodes[1].port, "importer", bytes_per_second=2000)
     lasting.enter_context(producing("tracker", "clicks", per_second=10))
+    lasting.callback(links.start_source().kill)
+    links.start_slow_link()
     for scenario in (nodes.lost_nodes, security.wrong_password, groups.hanging_transaction):
         scenario(site)
 

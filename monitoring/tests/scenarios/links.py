@@ -1,5 +1,7 @@
 """A link whose source changes under it."""
 
+import subprocess
+
 from ..cluster import thalweg
 from ..site import Site
 from ..support import PATIENCE_SECONDS, WORK, eventually, run, spawn
@@ -11,13 +13,17 @@ def at_source(arguments: str) -> str:
     return run("thalweg", "--bootstrap", SOURCE, *arguments.split())
 
 
+def start_source() -> subprocess.Popen[bytes]:
+    settings = [f"listeners=PLAINTEXT://{SOURCE}", f"log.dirs={WORK / 'source'}", "thalweg.cores=1"]
+    settings += ["thalweg.admin.listener=127.0.0.1:9494", f"thalweg.wal.file.bytes={8 << 20}"]
+    return spawn("source", "thalwegd", *[word for each in settings for word in ("--override", each)])
+
+
 def troubled_link(site: Site) -> None:
     """A topic's name is taken, another is created again, and a producer stays behind."""
     incomplete, stopped = site.alert("LinkIncomplete"), site.alert("LinkStopped")
     forgotten = site.alert("LinkForgottenWriter")
-    settings = [f"listeners=PLAINTEXT://{SOURCE}", f"log.dirs={WORK / 'source'}", "thalweg.cores=1"]
-    settings += ["thalweg.admin.listener=127.0.0.1:9494", f"thalweg.wal.file.bytes={8 << 20}"]
-    source = spawn("source", "thalwegd", *[word for each in settings for word in ("--override", each)])
+    source = start_source()
     eventually(lambda: at_source("topic create orders moved recreated --if-not-exists"))
     thalweg(f"link create east --from {SOURCE} --topics .*")
     at_source("produce moved one")
@@ -40,13 +46,17 @@ def troubled_link(site: Site) -> None:
     source.wait(PATIENCE_SECONDS)
 
 
-def lagging(site: Site) -> None:
+def start_slow_link() -> None:
     """The link has too little bandwidth."""
-    alert = site.alert("LinkLagging")
-    at_source("topic create slow")
+    eventually(lambda: at_source("topic create slow --if-not-exists"))
     thalweg(f"link create slow --from {SOURCE} --topics slow --bandwidth 1kB")
     for _ in range(3):
         run("thalweg", "--bootstrap", SOURCE, "produce", "slow", stdin="x" * 500_000)
+
+
+def lagging(site: Site) -> None:
+    alert = site.alert("LinkLagging")
+    start_slow_link()
     alert.fires()
     thalweg("link alter slow --bandwidth none")
     alert.ends()
