@@ -8,9 +8,9 @@ mod promote;
 mod site;
 mod stops;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use thalweg_testkit::{Broker, Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, eventually};
 
 use self::site::Site;
 
@@ -42,22 +42,9 @@ fn three() -> (Cluster, Site) {
     (cluster, site)
 }
 
-/// Repeats `attempt` until it succeeds, and fails with its last error.
-#[track_caller]
-fn soon<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Ok(found) => return found,
-            Err(last) => assert!(Instant::now() < deadline, "{last:.3000}"),
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 #[track_caller]
 fn becomes<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
-    soon(|| {
+    eventually(|| {
         Some(look()).filter(|found| *found != expected).map_or(Ok(()), |it| Err(format!("{it:?} != {expected:?}")))
     });
 }

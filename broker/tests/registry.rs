@@ -11,7 +11,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use thalweg_testkit::{Broker, Cluster, Need, Options, Program, Running, have, note_no_input, repository};
+use thalweg_testkit::{
+    Broker, Cluster, Need, Options, Program, Running, have, note_no_input, operate, repository, soon,
+};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -54,27 +56,6 @@ fn register(broker: &Broker, subject: &str, body: &Value) -> i32 {
 fn record(name: &str, doc: &str) -> Value {
     let schema = json!({ "type": "record", "name": name, "doc": doc, "fields": [{ "name": "level", "type": "int" }] });
     json!({ "schema": schema.to_string() })
-}
-
-/// Runs `thalweg`, and returns its output.
-#[track_caller]
-fn operator(bootstrap: &str, line: &str) -> String {
-    let output =
-        Command::new(Program::CommandLine.path()).args(line.split(' ')).args(["-b", bootstrap]).output().unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-#[track_caller]
-fn soon<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Some(found) => return found,
-            None => assert!(Instant::now() < deadline, "it did not happen"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// The script's answers come from Confluent's registry.

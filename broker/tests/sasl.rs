@@ -14,7 +14,7 @@ use thalweg_protocol::messages::{
     RenewDelegationTokenRequest,
 };
 use thalweg_protocol::scram::Mechanism;
-use thalweg_testkit::{Broker, Cluster, Options, free_ports};
+use thalweg_testkit::{Broker, Cluster, Options, free_ports, soon};
 
 use crate::provider::{Provider, Signer, claims};
 use crate::wire::{PATIENCE, Reply, frame};
@@ -259,17 +259,5 @@ fn credentials_and_tokens_are_good_on_every_node() {
     soon(|| Speaker::connect(&third).token(SHA256, &token.token_id, &token.hmac).err());
     for node in &mut cluster.nodes {
         assert!(!node.log().contains("wonderland"));
-    }
-}
-
-/// Other nodes learn of a change a moment later.
-fn soon<T>(mut what: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match what() {
-            Some(it) => return it,
-            None => assert!(Instant::now() < deadline, "not after {PATIENCE:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(50));
     }
 }

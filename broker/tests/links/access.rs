@@ -1,14 +1,15 @@
 //! The source's login, and what a link copies on request.
 
 use std::path::Path;
+use std::process::Command;
 
 use thalweg_testkit::Secured;
 
-use super::{becomes, numbers, one, one_with, options, soon, three};
+use super::{becomes, eventually, numbers, one, one_with, options, three};
 
 /// The files below `dir` that hold this text.
 fn holders(dir: &Path, text: &str) -> String {
-    let found = std::process::Command::new("grep").args(["-rlaF", text]).arg(dir).output().unwrap();
+    let found = Command::new("grep").args(["-rlaF", text]).arg(dir).output().unwrap();
     String::from_utf8(found.stdout).unwrap()
 }
 
@@ -23,9 +24,9 @@ fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
     west.refuses(&create, "--from-config");
     // This node learns the key from the others.
     cluster.node(3).kill9();
-    soon(|| west.try_run(&format!("{create} --from-config {login} -r 2")));
+    eventually(|| west.try_run(&format!("{create} --from-config {login} -r 2")));
     cluster.node(3).restart();
-    soon(|| west.try_run("reassign start --topic orders --replicas 3"));
+    eventually(|| west.try_run("reassign start --topic orders --replicas 3"));
     let records = cluster.get(1).dir().join("records");
     std::fs::write(&records, numbers(0..5).join("\n")).unwrap();
     east.run(&format!("produce orders -p 0 --file {} --command-config {login}", records.display()));
@@ -33,6 +34,11 @@ fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
 
     let said = west.run("link status --json") + &west.says("audit", "link.create");
     assert!(!said.contains("secret") && !said.contains("alice"), "{said}");
+    let (bundle, unpacked) = (cluster.get(1).dir().join("bundle.tar.gz"), thalweg_testkit::scratch_dir());
+    west.run(&format!("debug bundle --seconds 1 -o {}", bundle.display()));
+    assert!(Command::new("tar").arg("-xf").arg(bundle).current_dir(&unpacked).status().unwrap().success());
+    assert_ne!(holders(unpacked.path(), "orders"), "");
+    ["\"secret", "alice", "CERTIFICATE"].iter().for_each(|it| assert_eq!(holders(unpacked.path(), it), ""));
     for node in 1..=3 {
         cluster.node(node).stop();
         assert_ne!(holders(cluster.get(node).dir(), &east.bootstrap), "", "the search finds the link itself");
@@ -52,7 +58,7 @@ fn rules_quotas_and_schemas_are_followed_on_request() {
     let ((source, east), (node, west)) = (one_with(guarded()), one_with(guarded()));
     let file = source.dir().join("schema.avsc");
     std::fs::write(&file, r#"{"type":"record","name":"Order","fields":[]}"#).unwrap();
-    soon(|| {
+    eventually(|| {
         east.try_run(&format!("schema create orders-value {} --registry http://{}", file.display(), source.registry()))
     });
     east.run("acl grant alice --topic orders --produce");

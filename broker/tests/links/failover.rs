@@ -8,7 +8,7 @@ use rdkafka::error::KafkaResult;
 use rdkafka::producer::{FutureProducer, Producer as _};
 
 use super::site::{send, transact};
-use super::{PATIENCE, Site, becomes, numbers, one, soon, three};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, three};
 
 #[test]
 fn a_transaction_that_has_arrived_in_part_is_set_aside_and_the_old_site_follows_afterwards() {
@@ -123,7 +123,7 @@ fn three_nodes_fail_over_under_transactions_and_fail_back_with_one_node_down() {
         is_lost.store(true, Ordering::Relaxed);
         // This node misses the rewinds.
         wests.node(2).kill9();
-        soon(|| west.try_run("link failover east"));
+        eventually(|| west.try_run("link failover east"));
         (1..=3).for_each(|node| easts.node(node).spawn());
         easts.await_ready();
         before_cut
@@ -131,17 +131,17 @@ fn three_nodes_fail_over_under_transactions_and_fail_back_with_one_node_down() {
     let arrived = whole_transactions(&west);
     assert!((1..before_cut).all(|number| arrived.contains(&number)), "{arrived:?}");
     wests.node(2).restart();
-    soon(|| west.try_run("reassign start --topic left --topic right --replicas 2,1,3"));
+    eventually(|| west.try_run("reassign start --topic left --topic right --replicas 2,1,3"));
     assert_eq!(whole_transactions(&west), arrived);
 
     easts.node(3).kill9();
-    soon(|| west.try_run("link failback east"));
+    eventually(|| west.try_run("link failback east"));
     PLACES.iter().for_each(|(topic, at)| east.await_equal(&west, topic, *at));
     let aside: BTreeSet<i64> = east.read("left.set-aside", 0).iter().map(|it| it.parse().unwrap()).collect();
     let is_kept = |number| arrived.contains(&number) || aside.contains(&number);
     assert!((1..=committed.load(Ordering::Relaxed)).all(is_kept), "{arrived:?} and {aside:?}");
     easts.node(3).restart();
-    soon(|| east.try_run("reassign start --topic left --topic right --replicas 3,1,2"));
+    eventually(|| east.try_run("reassign start --topic left --topic right --replicas 3,1,2"));
     PLACES.iter().for_each(|(topic, at)| east.await_equal(&west, topic, *at));
     east.run("link promote east --quiet 0s");
     assert_eq!(whole_transactions(&east), arrived);

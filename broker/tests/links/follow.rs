@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::site::{send, transact};
-use super::{becomes, numbers, one, soon, three};
+use super::{becomes, eventually, numbers, one, three};
 use crate::{records, wire};
 
 #[test]
@@ -78,7 +78,7 @@ fn a_groups_offset_never_passes_the_copy_and_the_bandwidth_holds() {
     west.run(&format!("link create east --from {} --topics slow --bandwidth 400kB", east.bootstrap));
     becomes(Some(200), || {
         let committed = west.committed("ahead", "slow");
-        assert!(committed <= soon(|| west.bounds("slow", 0).ok_or_else(String::new)).1.into());
+        assert!(committed <= eventually(|| west.bounds("slow", 0).ok_or_else(String::new)).1.into());
         committed
     });
     assert!(began.elapsed().as_secs() >= 4, "2 MB took {:?}", began.elapsed());
@@ -121,7 +121,7 @@ fn the_copy_goes_on_through_kills_and_moves_at_both_sites() {
     }
     // Node 3 loses its replicas, and gets them again from leaders whose terms differ from their batches' epochs.
     for replicas in ["1,2", "3,2", "3"] {
-        soon(|| west.try_run(&format!("reassign start --topic orders --replicas {replicas}")));
+        eventually(|| west.try_run(&format!("reassign start --topic orders --replicas {replicas}")));
         write(0);
     }
     (0..3).for_each(|partition| west.await_equal(&east, "orders", partition));
@@ -156,4 +156,18 @@ fn mistakes_are_refused_with_their_reason() {
     assert!(west.mirror(&east).contains("`both` is not mirrored: this cluster has a topic `both`"));
     west.refuses(&create("east", &east.bootstrap, ".*"), "already exists");
     west.refuses("link failback east", "must be promoted or failed over first");
+}
+
+#[test]
+fn a_source_with_redpandas_versions_is_mirrored_and_promoted() {
+    let (source, (_west, west)) = (thalweg_testkit::OlderVersions::start(super::options()), one());
+    let east = super::Site::at(&source.bootstrap);
+    east.run("topic create orders -c retention.ms=123456789");
+    east.write("orders", &numbers(0..9));
+    east.commit("readers", "orders", 4);
+    west.mirror(&east);
+    west.says("link promote east --quiet 0s", "promoted 1 partition");
+    assert_eq!((west.read("orders", 0), west.committed("readers", "orders")), (numbers(0..9), Some(4)));
+    west.says("topic describe orders", "123456789");
+    assert_eq!(source.refused(), 0);
 }

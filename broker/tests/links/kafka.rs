@@ -13,7 +13,7 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_testkit::{have, scratch_dir};
 
 use super::site::{send, transact};
-use super::{PATIENCE, Site, becomes, numbers, one_with, options, soon};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one_with, options};
 use crate::jvm::{Jars, start_kafka_with};
 use crate::suite::{self, Expected};
 use crate::toolchain::{JAVA, MAVEN, maven};
@@ -63,13 +63,13 @@ impl Librdkafka {
             send(&self.plain, Self::TOPICS[0], 0, &value).unwrap();
             for (value, commits) in [("aborted", false), (&value, true)] {
                 // An application aborts a failed transaction, and repeats it.
-                soon(|| {
+                eventually(|| {
                     let outcome = transact(&self.transactional, &Self::TOPICS[1..], value, Some(commits));
                     outcome.map_err(|error| format!("{error}; {:?}", self.transactional.abort_transaction(PATIENCE)))
                 });
             }
         }
-        soon(|| {
+        eventually(|| {
             while let Some(Ok(record)) = self.consumer.poll(Duration::from_millis(200)) {
                 let value = String::from_utf8_lossy(record.payload().unwrap()).into_owned();
                 self.seen[usize::from(record.topic() == Self::TOPICS[1])].push(value);
@@ -90,7 +90,7 @@ fn write_history(kafka: &Site) {
     kafka.run("topic trim trimmed --before 7");
     kafka.run("topic create compacted -c cleanup.policy=compact -c segment.ms=100 -c min.cleanable.dirty.ratio=0.001");
     kafka.write("compacted", &numbers(0..20));
-    soon(|| {
+    eventually(|| {
         kafka.write("compacted", &numbers(5..10));
         let headers: Vec<_> = kafka.batches("compacted", 0)?.iter().map(|it| BatchHeader::parse(it).unwrap()).collect();
         let has_gap = headers.windows(2).any(|pair| pair[0].next_offset() < pair[1].base_offset);
@@ -114,7 +114,7 @@ fn running_clients_move_from_apache_kafka() {
     let (_west, west) = one_with(options().property("node.id", 11));
     let (mut kafka, east, (front, target)) = (Some(kafka), Site::at(&address), front(&address));
     let topics = ["java-plain", "java-transactions", "c-plain", "c-transactions", "forgotten"];
-    soon(|| east.try_run(&format!("topic create {} --if-not-exists", topics.join(" "))));
+    eventually(|| east.try_run(&format!("topic create {} --if-not-exists", topics.join(" "))));
     write_history(&east);
     west.mirror(&east);
 
@@ -133,7 +133,7 @@ fn running_clients_move_from_apache_kafka() {
         drop(kafka);
         // A consumer that gets records before it has joined again reads them twice.
         for group in ["classic", "consumer", "c"] {
-            soon(|| {
+            eventually(|| {
                 assert!(librdkafka.consumer.poll(Duration::from_millis(100)).is_none_or(|polled| polled.is_err()));
                 let said = west.try_run(&format!("group describe {group}"))?;
                 if said.contains("Stable") { Ok(()) } else { Err(said) }

@@ -1,8 +1,11 @@
 //! The planned switch.
 
+use std::collections::BTreeSet;
+
 use rdkafka::producer::Producer as _;
-use thalweg_protocol::messages::MetadataRequest;
+use thalweg_protocol::messages::{GroupId, MetadataRequest, ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest};
 use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{ErrorCode, StrBytes};
 
 use super::site::{send, transact};
 use super::{PATIENCE, becomes, numbers, one};
@@ -47,6 +50,40 @@ fn a_promotion_fences_the_source_aborts_what_is_open_and_takes_every_new_record(
     west.says("link status", "the source has 2 offsets of `orders` that this cluster lacks");
     west.run("link delete east");
     assert_eq!(west.read("orders", 0), numbers(0..9));
+}
+
+/// Situation 1, for a producer that got its id before the cluster's first link.
+#[test]
+fn a_producer_with_a_mirrored_id_loses_no_record() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    west.run("topic create own");
+    let early = west.producer(&[]);
+    send(&early, "own", 0, "gets its id").unwrap();
+    east.write("orders", &numbers(0..2));
+    west.mirror(&east);
+    west.run("link promote east --quiet 0s");
+    assert_eq!(["2", "3"].map(|value| send(&early, "orders", 0, value).unwrap()), [2, 3]);
+    let ids = west.batches("orders", 0).unwrap().into_iter().map(|it| BatchHeader::parse(&it).unwrap().producer_id);
+    assert_eq!(ids.collect::<BTreeSet<_>>().len(), 1, "the ids collide");
+    assert_eq!(west.read("orders", 0), numbers(0..4));
+}
+
+#[test]
+fn members_that_have_moved_are_told_to_join_again() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    let (group, member) = (GroupId(StrBytes::from_static_str("moved")), StrBytes::from_static_str("member"));
+    let share = ShareGroupHeartbeatRequest::default().with_group_id(group.clone()).with_member_id(member.clone());
+    let streams = StreamsGroupHeartbeatRequest::default().with_group_id(group).with_member_id(member);
+    let (share, streams) = (share.with_member_epoch(5), streams.with_member_epoch(5));
+    let mut client = wire::Client::connect(&west.bootstrap);
+    let mut codes = || [client.ask(1, &share).error_code, client.ask(0, &streams).error_code];
+    east.run("topic create orders");
+    west.run("topic create own");
+    west.commit("creates-the-coordinators", "own", 0);
+    becomes([ErrorCode::GroupIdNotFound.code(); 2], &mut codes);
+    west.mirror(&east);
+    becomes([ErrorCode::UnknownMemberId.code(); 2], &mut codes);
 }
 
 /// Situation 9.

@@ -1,7 +1,5 @@
 //! A cluster, as its operator and its clients use it.
 
-use std::process::{Command, Output};
-
 use bytes::Bytes;
 use futures::executor::block_on;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
@@ -10,9 +8,9 @@ use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use thalweg_protocol::link::LinkStatus;
 use thalweg_protocol::records::batches;
-use thalweg_testkit::Program;
+use thalweg_testkit::try_operate;
 
-use super::{PATIENCE, soon};
+use super::{PATIENCE, eventually};
 use crate::{records, wire};
 
 pub struct Site {
@@ -24,18 +22,8 @@ impl Site {
         Self { bootstrap: bootstrap.to_owned() }
     }
 
-    fn output(&self, line: &str) -> Output {
-        Command::new(Program::CommandLine.path()).args(line.split(' ')).args(["-b", &self.bootstrap]).output().unwrap()
-    }
-
     pub fn try_run(&self, line: &str) -> Result<String, String> {
-        let output = self.output(line);
-        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        if output.status.success() {
-            Ok(text(&output.stdout))
-        } else {
-            Err(format!("{line}: {}", text(&output.stderr)))
-        }
+        try_operate(&self.bootstrap, line)
     }
 
     /// Runs `thalweg`.
@@ -53,7 +41,7 @@ impl Site {
     /// Waits until a command prints this text.
     #[track_caller]
     pub fn says(&self, line: &str, text: &str) -> String {
-        soon(|| self.try_run(line).and_then(|said| if said.contains(text) { Ok(said) } else { Err(said) }))
+        eventually(|| self.try_run(line).and_then(|said| if said.contains(text) { Ok(said) } else { Err(said) }))
     }
 
     /// Creates the link `east` for all topics.
@@ -64,14 +52,14 @@ impl Site {
 
     #[track_caller]
     pub fn status(&self) -> LinkStatus {
-        serde_json::from_str::<Vec<_>>(&soon(|| self.try_run("link status east --json"))).unwrap().remove(0)
+        serde_json::from_str::<Vec<_>>(&eventually(|| self.try_run("link status east --json"))).unwrap().remove(0)
     }
 
     /// Waits for a cut that was taken after this call.
     #[track_caller]
     pub fn await_cut(&self) {
         let began = std::time::Instant::now();
-        soon(|| {
+        eventually(|| {
             let (waited, status) = (began.elapsed(), self.status());
             let is_later = status.cut_age_ms.is_some_and(|age| u128::from(age) < waited.as_millis());
             is_later.then_some(()).ok_or(format!("{status:?}"))
@@ -127,7 +115,7 @@ impl Site {
 
     pub fn commit(&self, group: &str, topic: &str, offset: i64) {
         let (offsets, mode) = (list(topic, 0, Offset::Offset(offset)), rdkafka::consumer::CommitMode::Sync);
-        soon(|| self.consumer(group).commit(&offsets, mode).map_err(|error| error.to_string()));
+        eventually(|| self.consumer(group).commit(&offsets, mode).map_err(|error| error.to_string()));
     }
 
     /// Of partition 0.
@@ -165,7 +153,7 @@ impl Site {
     /// Waits until this partition has the same bounds and the same bytes as the source's.
     #[track_caller]
     pub fn await_equal(&self, source: &Self, topic: &str, partition: i32) {
-        soon(|| {
+        eventually(|| {
             let (ours, theirs) = (self.bounds(topic, partition), source.bounds(topic, partition));
             if ours == theirs && self.batches(topic, partition)? == source.batches(topic, partition)? {
                 return Ok(());

@@ -1,8 +1,7 @@
 //! Reads values from the metrics of some nodes.
 
-use std::time::{Duration, Instant};
-
 use thalweg_testkit::Broker;
+pub(crate) use thalweg_testkit::eventually;
 
 pub(super) struct Page(pub(super) String);
 
@@ -34,15 +33,4 @@ pub(super) fn await_values(nodes: &[Broker], expected: &[(impl AsRef<str>, u64)]
         }
         Ok(page)
     })
-}
-
-pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(state) => assert!(Instant::now() < deadline, "{state}"),
-        }
-        std::thread::sleep(Duration::from_millis(200));
-    }
 }

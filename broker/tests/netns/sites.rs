@@ -1,9 +1,8 @@
 //! Two clusters of three hosts, with a link between them.
 
-use std::process::Command;
 use std::time::Duration;
 
-use thalweg_testkit::{Broker, Program, have, scratch_dir};
+use thalweg_testkit::{Broker, have, operate, scratch_dir};
 
 use crate::hosts::on_two_sites;
 use crate::jvm::{Jars, Jvm};
@@ -14,14 +13,6 @@ const EXPECTED: Expected = Expected { suite: "streams-sites", checks_min: 1, tim
 const PATIENCE: Duration = Duration::from_secs(90);
 /// A topic that does not change after it has arrived.
 const HISTORY_BYTES: usize = 20_000_000;
-
-#[track_caller]
-fn thalweg(bootstrap: &str, line: &str) -> String {
-    let output =
-        Command::new(Program::CommandLine.path()).args(line.split(' ')).args(["-b", bootstrap]).output().unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
 
 fn received_bytes(nodes: &[Broker]) -> u64 {
     nodes.iter().map(|node| node.metric("thalweg_link_received_bytes_total{link=\"east\"}")).sum()
@@ -44,16 +35,16 @@ fn a_word_count_is_exact_through_a_failover_and_a_failback() {
         };
         let (history, log) = (dir.path().join("history"), dir.path().join("first.log"));
         std::fs::write(&history, format!("{}\n", "x".repeat(999)).repeat(HISTORY_BYTES / 1000)).unwrap();
-        thalweg(&east, "topic create lines counts history -p 3");
-        thalweg(&east, &format!("produce history --file {}", history.display()));
-        thalweg(&west, &format!("link create east --from {east} --topics .*"));
+        operate(&east, "topic create lines counts history -p 3");
+        operate(&east, &format!("produce history --file {}", history.display()));
+        operate(&west, &format!("link create east --from {east} --topics .*"));
 
         let mut first = Jvm::start("streams", word_count(&east, "first", 100_000), log.clone());
         first.wait_until("4000 words are counted", PATIENCE, || {
             let said = std::fs::read_to_string(&log).unwrap();
             said.lines().filter_map(|line| line.strip_prefix("counted ")?.parse().ok()).any(|it: u32| it > 4000)
         });
-        first.wait_until("a cut has arrived", PATIENCE, || thalweg(&west, "link status").contains("cut from"));
+        first.wait_until("a cut has arrived", PATIENCE, || operate(&west, "link status").contains("cut from"));
         assert!(received_bytes(&hosts.nodes[3..]) > HISTORY_BYTES as u64);
         // The sites lose each other host by host, so partitions end at different moments.
         for host in 1..=3 {
@@ -62,20 +53,20 @@ fn a_word_count_is_exact_through_a_failover_and_a_failback() {
         }
         hosts.nodes[..3].iter_mut().for_each(Broker::kill9);
         drop(first);
-        println!("{}", thalweg(&west, "link failover east"));
+        println!("{}", operate(&west, "link failover east"));
         suite::run(EXPECTED, word_count(&west, "second", 1000), &suite::log_path(EXPECTED.suite));
 
         hosts.heal();
         hosts.nodes[..3].iter_mut().for_each(Broker::spawn);
         hosts.nodes[..3].iter_mut().for_each(|node| node.await_ready().unwrap());
         hosts.nodes[..3].iter().for_each(|node| node.await_brokers(3));
-        println!("{}", thalweg(&west, "link failback east"));
+        println!("{}", operate(&west, "link failback east"));
         let returned = (0..900).any(|_| {
             std::thread::sleep(Duration::from_millis(100));
-            thalweg(&east, "link status").contains("`east`: mirroring")
+            operate(&east, "link status").contains("`east`: mirroring")
         });
-        assert!(returned, "{}", thalweg(&east, "link status"));
-        thalweg(&east, "link promote east --wait 90s");
+        assert!(returned, "{}", operate(&east, "link status"));
+        operate(&east, "link promote east --wait 90s");
         let received = received_bytes(&hosts.nodes[..3]);
         assert!((1..HISTORY_BYTES as u64 / 4).contains(&received), "the failback copied {received} bytes");
         suite::run(EXPECTED, word_count(&east, "third", 1000), &suite::log_path(EXPECTED.suite));

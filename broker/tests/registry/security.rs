@@ -52,8 +52,8 @@ impl Secured {
         self.file("trusted.pem", self.authority.pem())
     }
 
-    fn operator(&self, line: &str) -> String {
-        operator(self.broker.bootstrap(), line)
+    fn operate(&self, line: &str) -> String {
+        operate(self.broker.bootstrap(), line)
     }
 
     /// `login` is curl's options. Null if there was no response.
@@ -84,11 +84,11 @@ fn users_have_the_rights_of_their_topics() {
     let jaas = format!("listener.name.outside.plain.sasl.jaas.config={USERS}");
     let it = Secured::start("SASL_SSL", &["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", &jaas]);
     let set_password = |user: &str, password| {
-        it.operator(&format!("user create {user} --password-file {}", it.file("password", password).display()));
+        it.operate(&format!("user create {user} --password-file {}", it.file("password", password).display()));
     };
     ["writer", "reader"].into_iter().for_each(|user| set_password(user, "secret"));
-    it.operator("acl grant writer --topic orders --produce");
-    it.operator("acl grant reader --topic orders --group g --consume");
+    it.operate("acl grant writer --topic orders --produce");
+    it.operate("acl grant reader --topic orders --group g --consume");
     let (admin, writer, reader) = (&["-u", "admin:a:b"], &["-u", "writer:secret"], &["-u", "reader:secret"]);
     for stranger in
         [&[][..], &["-u", "writer:wrong"], &["-u", "nobody:secret"], &["-u", "admin:"], &["--oauth2-bearer", "x"]]
@@ -127,11 +127,11 @@ fn users_have_the_rights_of_their_topics() {
     }
     assert_eq!(it.ask(reader, "GET /subjects", Value::Null), json!(["orders-key", "orders-value"]));
     assert!(!it.ask(reader, "GET /schemas", Value::Null).to_string().contains("Salary"));
-    it.operator("acl grant writer --topic orders --operation alter-configs");
+    it.operate("acl grant writer --topic orders --operation alter-configs");
     assert_eq!(it.code(writer, "PUT /config/orders-value", level()), 0);
     assert_eq!(it.code(writer, "PUT /mode/orders-value?force=true", json!({ "mode": "IMPORT" })), 40301);
 
-    it.operator("user delete reader");
+    it.operate("user delete reader");
     assert_eq!(it.code(reader, "GET /config", Value::Null), 40101);
     let expected = [
         ["schema.register", "orders-key", "User:writer"],
@@ -140,7 +140,7 @@ fn users_have_the_rights_of_their_topics() {
         ["login.http", "nobody", "SASL_AUTHENTICATION_FAILED"],
     ];
     soon(|| {
-        let log = ["--topic orders", "--failed"].map(|filter| it.operator(&format!("audit {filter}"))).concat();
+        let log = ["--topic orders", "--failed"].map(|filter| it.operate(&format!("audit {filter}"))).concat();
         expected.iter().all(|words| log.lines().any(|line| words.iter().all(|word| line.contains(word)))).then_some(())
     });
 }

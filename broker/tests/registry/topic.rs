@@ -62,10 +62,10 @@ fn a_client_cannot_make_a_conditional_append() {
 fn a_topic_that_retention_would_empty_is_not_written() {
     let mut broker = Broker::start(options());
     assert_eq!(get(&broker, "/subjects"), json!([]));
-    operator(broker.bootstrap(), "topic create _schemas -p 1");
+    operate(broker.bootstrap(), "topic create _schemas -p 1");
     let refusal = ask(&broker, "POST /subjects/s/versions", &record("R", ""));
     let advice = refusal["message"].as_str().and_then(|text| text.split('`').nth(1)?.strip_prefix("thalweg "));
-    operator(broker.bootstrap(), advice.unwrap_or_else(|| panic!("{refusal}")));
+    operate(broker.bootstrap(), advice.unwrap_or_else(|| panic!("{refusal}")));
     // Such a topic takes batches of 1 MiB.
     let large = record("R", &"long ".repeat(600_000));
     let id = register(&broker, "s", &large);
@@ -78,7 +78,7 @@ fn a_topic_that_retention_would_empty_is_not_written() {
 fn a_topic_that_is_deleted_takes_its_schemas_along() {
     let broker = Broker::start(options());
     register(&broker, "s", &record("R", ""));
-    operator(broker.bootstrap(), "topic delete _schemas");
+    operate(broker.bootstrap(), "topic delete _schemas");
     soon(|| (get(&broker, "/subjects") == json!([])).then_some(()));
     assert_eq!(register(&broker, "t", &record("R", "other")), 1);
     assert!(broker.log().contains("_schemas was deleted"));

@@ -29,7 +29,7 @@ struct Topic {
 impl Topic {
     fn create(broker: &Broker, name: &'static str, settings: &[&str]) -> Self {
         let settings: String = settings.iter().map(|setting| format!(" -c {setting}")).collect();
-        operator(broker.bootstrap(), &format!("topic create {name} -p 1 -c retention.ms=-1{settings}"));
+        operate(broker.bootstrap(), &format!("topic create {name} -p 1 -c retention.ms=-1{settings}"));
         Self { client: Client::connect(broker.bootstrap()), name }
     }
 
@@ -87,7 +87,7 @@ fn refusals_name_their_records_in_every_codec_and_size() {
     assert!(topic.takes(&good));
     ask(&broker, "DELETE /subjects/t-value?permanent=true", &Value::Null);
     soon(|| (!topic.takes(&good)).then_some(()));
-    operator(broker.bootstrap(), "config set topic t redpanda.value.schema.id.validation=false");
+    operate(broker.bootstrap(), "config set topic t redpanda.value.schema.id.validation=false");
     assert!(topic.takes(b"text"));
 }
 
@@ -148,8 +148,8 @@ fn a_schema_from_another_node_is_known_at_once() {
     let cluster = Cluster::start_with::<3>(options(), off);
     cluster.get(1).await_brokers(3);
     let plain = cluster.get(2);
-    operator(plain.bootstrap(), "topic create t -p 1 -r 3 -c confluent.value.schema.validation=true");
-    operator(plain.bootstrap(), "elect t --to 2");
+    operate(plain.bootstrap(), "topic create t -p 1 -r 3 -c confluent.value.schema.validation=true");
+    operate(plain.bootstrap(), "elect t --to 2");
     let mut topic = Topic { client: Client::connect(plain.bootstrap()), name: "t" };
     for round in 0..20 {
         assert!(topic.takes(&framed(register(cluster.get(3), "t-value", &record("R", &round.to_string())), b"")));

@@ -40,6 +40,9 @@ fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
             if node == 1 {
                 // The older nodes do not know this setting. They must pass it on, and it takes effect after the upgrade.
                 Release::current().ok(cluster.get(1), "thalweg topic alter verified --set thalweg.write.caching=true");
+                let create = format!("link create early --from {} --topics .*", cluster.get(2).bootstrap());
+                let refusal = thalweg_testkit::try_operate(cluster.get(1).bootstrap(), &create).unwrap_err();
+                assert!(refusal.contains("older release"), "{refusal}");
             }
             let expected = json!([1, 2, 3].map(|other| if other <= node { new } else { old }));
             for asked in [1, 3] {

@@ -8,11 +8,10 @@ mod in_process;
 mod sockets;
 
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
-use thalweg_testkit::Program;
+use thalweg_testkit::{Program, eventually};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -35,13 +34,4 @@ fn sorted(records: &Value) -> Vec<String> {
     let mut lines: Vec<_> = records.iter().map(Value::to_string).collect();
     lines.sort_unstable();
     lines
-}
-
-#[track_caller]
-fn eventually(mut attempt: impl FnMut() -> Result<(), String>) {
-    let deadline = Instant::now() + PATIENCE;
-    while let Err(why) = attempt() {
-        assert!(Instant::now() < deadline, "{why}");
-        thread::sleep(Duration::from_millis(100));
-    }
 }

@@ -6,8 +6,8 @@ mod registry;
 mod shared_broker;
 mod terminal;
 
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+pub(crate) use thalweg_testkit::eventually;
 
 pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
 pub(crate) use operator::{Operator, utf16};
@@ -16,15 +16,3 @@ pub(crate) use shared_broker::{SharedBroker, broker, unique};
 pub(crate) use terminal::Terminal;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Repeats an attempt until it succeeds. Its last error is the test's failure.
-pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(state) => assert!(Instant::now() < deadline, "{state}"),
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-}
