@@ -80,4 +80,14 @@ if [ "$(printf '%s\n1.21\n' "$go_version" | sort -V | head -1)" != 1.21 ]; then
     || { echo "Go $go_version is too old for the Go suites: install 1.21 or newer" >&2; exit 1; }
 fi
 
+# S3 servers, for the tests of the remote store. Debian has no MinIO, and its rclone cannot serve S3.
+# shellcheck source=.ci/cache.sh
+. "$(dirname "$0")/cache.sh"
+stores=$THALWEG_CACHE/stores
+if [ ! -x "$stores/bin/minio" ] || [ ! -x "$stores/bin/rclone" ]; then
+  have micromamba || { echo "the remote store's tests need micromamba, to install MinIO and rclone from conda-forge" >&2; exit 1; }
+  rm -rf "$stores"
+  micromamba create -y -q -p "$stores" -c conda-forge minio-server=2025.01.20.14.49.07 'rclone>=1.68'
+fi
+
 echo "toolchains: $(java -version 2>&1 | head -1); $(go version); $(python3 --version); node $(node --version); $(kcat -V | sed -n 's/^Version \([^ ]*\).*/kcat \1/p')"

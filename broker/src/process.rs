@@ -111,7 +111,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     let registry = Registry::start(Services::broker(&shared), registry_listener);
     let _ =
         shared.services.registry.set(registry.map_err(|error| format!("cannot start the schema registry: {error}"))?);
-    Services::start_links(&shared).map_err(|error| format!("cannot start the thread of links: {error}"))?;
+    Services::start_copying(&shared)?;
     services.iter().try_for_each(|start| start(Services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;

@@ -36,7 +36,9 @@ impl From<ErrorCode> for Refused {
 impl From<ControllerError> for Refused {
     fn from(error: ControllerError) -> Self {
         let code = match &error {
-            ControllerError::Rejected(Rejection::HasReplicas(_) | Rejection::Link(_)) => ErrorCode::InvalidRequest,
+            ControllerError::Rejected(Rejection::HasReplicas(_) | Rejection::Link(_) | Rejection::Remote(_)) => {
+                ErrorCode::InvalidRequest
+            }
             ControllerError::Rejected(Rejection::NotRegistered(_)) => ErrorCode::BrokerIdNotRegistered,
             ControllerError::Rejected(Rejection::TooFewNodes { .. }) => ErrorCode::InvalidReplicationFactor,
             ControllerError::Rejected(Rejection::TopicExists(_)) => ErrorCode::TopicAlreadyExists,

@@ -6,6 +6,7 @@ use thalweg_model::config::{Config, Listener, TopicConfig};
 use thalweg_model::limits::{PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES};
 use thalweg_model::metadata::Endpoint;
 use thalweg_raft::{MessageLimits, RaftConfig};
+use thalweg_storage::log::LocalRetention;
 use thalweg_storage::log::{CompactionBudget, LogConfig};
 use thalweg_storage::store::{ScrubBudget, StoreConfig};
 use thalweg_storage::wal::WalConfig;
@@ -117,14 +118,17 @@ pub fn endpoints(config: &Config) -> Vec<Endpoint> {
 }
 
 pub fn log_config(topic: &TopicConfig) -> LogConfig {
+    let (ms, bytes) = topic.local_retention();
     LogConfig {
         segment_bytes: topic.segment_bytes,
         segment_ms: topic.segment_ms,
         segment_jitter_ms: topic.segment_jitter_ms,
         index_interval_bytes: topic.index_interval_bytes as u64,
         index_size_max_bytes: topic.segment_index_bytes as u64,
-        retention_bytes: topic.retention_bytes,
-        retention_ms: topic.retention_ms,
+        retention_bytes: if topic.retention_paused { -1 } else { topic.retention_bytes },
+        retention_ms: if topic.retention_paused { -1 } else { topic.retention_ms },
+        local_retention: (topic.remote_storage_enable && !topic.remote_copy_disable)
+            .then_some(LocalRetention { ms, bytes }),
         file_delete_delay_ms: topic.file_delete_delay_ms,
         delete_enabled: topic.cleanup_policy.delete,
         compact_enabled: topic.cleanup_policy.compact,

@@ -5,7 +5,7 @@ mod failover;
 mod follow;
 mod kafka;
 mod promote;
-mod site;
+pub mod site;
 mod stops;
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use self::site::Site;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 
-fn options() -> Options {
+pub fn options() -> Options {
     Options::default().settings(&[
         "group.initial.rebalance.delay.ms=0",
         "offsets.topic.num.partitions=2",
@@ -28,7 +28,7 @@ fn one() -> (Broker, Site) {
     one_with(options())
 }
 
-fn one_with(options: Options) -> (Broker, Site) {
+pub fn one_with(options: Options) -> (Broker, Site) {
     let broker = Broker::start(options);
     let site = Site::at(broker.bootstrap());
     (broker, site)
@@ -43,12 +43,12 @@ fn three() -> (Cluster, Site) {
 }
 
 #[track_caller]
-fn becomes<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
+pub fn becomes<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
     eventually(|| {
         Some(look()).filter(|found| *found != expected).map_or(Ok(()), |it| Err(format!("{it:?} != {expected:?}")))
     });
 }
 
-fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
+pub fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
     range.map(|number| number.to_string()).collect()
 }

@@ -20,6 +20,7 @@ mod probe;
 mod quotas;
 mod recompression;
 mod registry;
+mod remote;
 mod sasl;
 mod share;
 mod state_memory;

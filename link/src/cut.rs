@@ -20,16 +20,29 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// # Errors
 /// When a partition has no leader, or a leader changes meanwhile.
 pub async fn take(site: &impl Site, topics: &str, groups: Option<&str>) -> Result<Cut> {
-    let (selection, image, up) = (Selection::parse(topics)?, site.image(), site.members().await.up);
+    let (selection, image) = (Selection::parse(topics)?, site.image());
     groups.map(Selection::parse).transpose()?;
     let selected =
         image.topics.keys().filter(|name| is_mirrorable(name) && selection.has(name) || name.as_ref() == topics);
-    let names: Vec<String> = selected.map(ToString::to_string).collect();
+    take_of(site, &image, selected.map(ToString::to_string).collect(), groups).await.map(|(cut, _)| cut)
+}
+
+/// Like [`take`], for these topics of the image, in order. Also returns the leaders' answers.
+///
+/// # Errors
+/// As [`take`].
+pub async fn take_of(
+    site: &impl Site,
+    image: &ClusterImage,
+    names: Vec<String>,
+    groups: Option<&str>,
+) -> Result<(Cut, Survey)> {
+    let up = site.members().await.up;
     let mut read_topics: Vec<&str> = names.iter().map(String::as_str).collect();
     read_topics.extend(groups.map(|_| OFFSETS_TOPIC));
     // A hold that cannot succeed would only delay transactions.
     for name in read_topics.iter().chain([&TRANSACTIONS_TOPIC]) {
-        if partitions(&image, name).any(|info| info.leadership.leader().node.is_none_or(|it| !up.contains(&it.0))) {
+        if partitions(image, name).any(|info| info.leadership.leader().node.is_none_or(|it| !up.contains(&it.0))) {
             return Err(Error::Unavailable(format!("a partition of `{name}` has no leader")));
         }
     }
@@ -41,12 +54,13 @@ pub async fn take(site: &impl Site, topics: &str, groups: Option<&str>) -> Resul
     };
     let id = site.unique_id().as_u64_pair().1;
     let held = ask_all(CutStep::Hold { id }).await;
-    let read = match Findings::of(&held).current(&image, TRANSACTIONS_TOPIC) {
+    let read = match Findings::of(&held).current(image, TRANSACTIONS_TOPIC) {
         Ok(_) => Ok(ask_all(CutStep::Read { topics: names.clone(), groups: groups.map(str::to_owned) }).await),
         Err(error) => Err(error),
     };
     let released = ask_all(CutStep::Release { id }).await;
-    assemble(&image, &names, groups.is_some(), read?, &released)
+    let mut read = read?;
+    Ok((assemble(image, &names, groups.is_some(), &mut read, &released)?, read))
 }
 
 fn partitions<'a>(image: &'a ClusterImage, topic: &str) -> impl Iterator<Item = &'a PartitionInfo> + use<'a> {
@@ -54,14 +68,20 @@ fn partitions<'a>(image: &'a ClusterImage, topic: &str) -> impl Iterator<Item = 
 }
 
 /// Sans-IO.
-fn assemble(image: &ClusterImage, names: &[String], has_groups: bool, read: Survey, released: &Survey) -> Result<Cut> {
+fn assemble(
+    image: &ClusterImage,
+    names: &[String],
+    has_groups: bool,
+    read: &mut Survey,
+    released: &Survey,
+) -> Result<Cut> {
     let versions: BTreeSet<_> = read.topics_versions.iter().chain(&released.topics_versions).copied().collect();
     if versions != BTreeSet::from([image.topics_version]) {
         return Err(Error::Unavailable("topics are being created or deleted".to_owned()));
     }
     // The coordinators that held are still the leaders after the reading, so no other wrote markers during it.
     Findings::of(released).current(image, TRANSACTIONS_TOPIC)?;
-    let findings = Findings::of(&read);
+    let findings = Findings::of(read);
     if has_groups {
         findings.current(image, OFFSETS_TOPIC)?;
     }
@@ -72,33 +92,46 @@ fn assemble(image: &ClusterImage, names: &[String], has_groups: bool, read: Surv
             CutTopic { id: topic.id, partitions: findings.current(image, &topic.name)? },
         );
     }
-    Ok(Cut { taken_ms: 0, topics, groups: read.groups })
+    Ok(Cut { taken_ms: 0, topics, groups: std::mem::take(&mut read.groups) })
+}
+
+/// The Raft terms that replicas have reported: for each group, the number of answers and the highest term.
+pub struct Terms(BTreeMap<u64, (usize, u64)>);
+
+impl Terms {
+    pub fn of(reported: &[(u64, u64)]) -> Self {
+        let mut replicas = BTreeMap::<u64, (usize, u64)>::new();
+        for (group, term) in reported {
+            let (count, highest) = replicas.entry(*group).or_default();
+            (*count, *highest) = (*count + 1, (*highest).max(*term));
+        }
+        Self(replicas)
+    }
+
+    /// The term of the partition's leader. A majority knows no later one, so that leader was not deposed.
+    pub fn current(&self, info: &PartitionInfo) -> Option<u64> {
+        let voters = info.target().len().min(info.replicas.len() - info.adding.len());
+        let (count, term) = self.0.get(&info.group.0).copied()?;
+        (count + voters.saturating_sub(1) / 2 >= info.replicas.len()).then_some(term)
+    }
 }
 
 /// A survey by Raft group.
 struct Findings {
-    /// The number of replicas that have answered, and their highest term.
-    replicas: BTreeMap<u64, (usize, u64)>,
+    terms: Terms,
     led: BTreeMap<(u64, u64), Bounds>,
 }
 
 impl Findings {
     fn of(survey: &Survey) -> Self {
-        let mut replicas = BTreeMap::<u64, (usize, u64)>::new();
-        for (group, term) in &survey.terms {
-            let (count, highest) = replicas.entry(*group).or_default();
-            (*count, *highest) = (*count + 1, (*highest).max(*term));
-        }
-        Self { replicas, led: survey.led.iter().map(|(group, term, bounds)| ((*group, *term), *bounds)).collect() }
+        let led = survey.led.iter().map(|(group, term, bounds)| ((*group, *term), *bounds)).collect();
+        Self { terms: Terms::of(&survey.terms), led }
     }
 
-    /// The answers of a topic's leaders. A leader counts if a majority knows no later term, so none was deposed.
+    /// The answers of a topic's current leaders.
     fn current(&self, image: &ClusterImage, topic: &str) -> Result<Vec<Bounds>> {
         let of_partition = |(info, index): (&PartitionInfo, usize)| {
-            let voters = info.target().len().min(info.replicas.len() - info.adding.len());
-            let (count, term) = self.replicas.get(&info.group.0).copied().unwrap_or_default();
-            let has_majority = count + voters.saturating_sub(1) / 2 >= info.replicas.len();
-            let bounds = self.led.get(&(info.group.0, term)).filter(|_| has_majority).copied();
+            let bounds = self.terms.current(info).and_then(|term| self.led.get(&(info.group.0, term))).copied();
             bounds.ok_or_else(|| Error::Unavailable(format!("the leader of {topic}-{index} is busy or has changed")))
         };
         partitions(image, topic).zip(0..).map(of_partition).collect()

@@ -30,5 +30,7 @@ pub use self::limits::{CUTS_TOPIC, HOLD_TIME_MAX};
 pub use self::node::Node;
 pub use self::order::{Append, Done, Order, Position};
 pub use self::selection::Selection;
-pub use self::site::{Fetched, Lane, Members, Placing, Setting, Settings, Site, Source, TopicOffsets, Wanted};
+pub use self::site::{
+    Fetched, Lane, Members, Placing, Setting, Settings, Site, Source, Task, TopicOffsets, Wanted, unless,
+};
 pub use self::status::status;

@@ -129,10 +129,10 @@ pub struct Placing {
 }
 
 /// A task that ends when this is dropped.
-pub(crate) struct Task(AbortHandle);
+pub struct Task(AbortHandle);
 
 impl Task {
-    pub(crate) fn spawn(site: &impl Site, task: impl Future<Output = ()> + 'static) -> Self {
+    pub fn spawn(site: &impl Site, task: impl Future<Output = ()> + 'static) -> Self {
         let (task, handle) = abortable(task);
         site.spawn(async move { _ = task.await });
         Self(handle)
@@ -146,7 +146,7 @@ impl Drop for Task {
 }
 
 /// The result of `future`, or `None` if `limit` ends first.
-pub(crate) async fn unless<T>(limit: impl Future<Output = ()>, future: impl Future<Output = T>) -> Option<T> {
+pub async fn unless<T>(limit: impl Future<Output = ()>, future: impl Future<Output = T>) -> Option<T> {
     match select(pin!(future), pin!(limit)).await {
         Either::Left((result, _)) => Some(result),
         Either::Right(_) => None,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 use crate::link::{LinkReply, LinkRequest};
+use crate::remote::{StoreReply, StoreRequest};
 
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
@@ -84,6 +85,7 @@ pub enum AdminRequest {
     /// The next page of this node's audit files.
     Audit(Box<crate::audit::Query>),
     Link(Box<LinkRequest>),
+    Store(Box<StoreRequest>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -103,6 +105,7 @@ pub enum AdminReply {
     Metadata(MetadataReport),
     Audit(crate::audit::Page),
     Link(Box<LinkReply>),
+    Store(Box<StoreReply>),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,

@@ -27,6 +27,7 @@ pub const CATEGORIES: &[&str] = &[
     "node",
     "schema",
     "link",
+    "backup",
 ];
 
 /// All actions.
@@ -44,6 +45,7 @@ pub const ACTIONS: &[&str] = &[
     "node.start", "node.stop", "node.join", "node.set_state", "node.unregister", "node.add_voter", "node.remove_voter",
     "link.create", "link.alter", "link.delete", "link.promote", "link.cancel", "link.failover", "link.failback",
     "link.resume", "link.fence", "link.unfence", "link.drill",
+    "backup.create", "backup.delete", "backup.forget_cluster", "backup.reset_store", "cluster.restore", "topic.restore",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",
     "schema.delete_mode", "schema.delete_context", "schema.associate", "schema.dissociate",
     LOST,

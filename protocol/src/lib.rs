@@ -18,6 +18,7 @@ pub mod java_text;
 pub mod link;
 mod newer;
 pub mod records;
+pub mod remote;
 pub mod request;
 pub mod response;
 mod response_errors;

@@ -1,6 +1,7 @@
 //! Validation of a peer's message before the library steps it. The library panics on some invalid messages.
 
 use raft::StateRole;
+use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, LogEntry, Rewind, Term};
 
 use crate::group::Group;
@@ -126,6 +127,7 @@ fn check_data(entry: &LogEntry) -> Result<(), &'static str> {
         }
         EntryKind::LogStart => entry.log_start().is_some(),
         EntryKind::Rewind => Rewind::decode(&entry.data).is_some(),
+        EntryKind::Remote => RemoteChange::decode(&entry.data).is_some(),
     };
     if fits { Ok(()) } else { Err("an entry's data does not match its kind") }
 }

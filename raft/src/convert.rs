@@ -12,6 +12,7 @@ use crate::ready::Role;
 /// The contexts that distinguish these kinds from a batch among the library's normal entries.
 const LOG_START_CONTEXT: Bytes = Bytes::from_static(b"s");
 const REWIND_CONTEXT: Bytes = Bytes::from_static(b"r");
+const REMOTE_CONTEXT: Bytes = Bytes::from_static(b"o");
 
 pub(crate) fn role(state: StateRole) -> Role {
     match state {
@@ -37,6 +38,7 @@ pub(crate) fn log_entry(entry: eraftpb::Entry) -> LogEntry {
         eraftpb::EntryType::EntryNormal if entry.data.is_empty() => (EntryKind::Noop, Bytes::new()),
         eraftpb::EntryType::EntryNormal if entry.context.is_empty() => (EntryKind::Batch, entry.data),
         eraftpb::EntryType::EntryNormal if entry.context == REWIND_CONTEXT => (EntryKind::Rewind, entry.data),
+        eraftpb::EntryType::EntryNormal if entry.context == REMOTE_CONTEXT => (EntryKind::Remote, entry.data),
         eraftpb::EntryType::EntryNormal => (EntryKind::LogStart, entry.data),
         _ if !entry.context.is_empty() => (EntryKind::Membership, entry.context),
         _ if entry.data.is_empty() => (EntryKind::Membership, MembershipChange::leave_joint().encode()),
@@ -55,6 +57,7 @@ pub(crate) fn library_entry(entry: &LogEntry) -> eraftpb::Entry {
         EntryKind::Membership => made.set_entry_type(eraftpb::EntryType::EntryConfChangeV2),
         EntryKind::LogStart => made.context = LOG_START_CONTEXT,
         EntryKind::Rewind => made.context = REWIND_CONTEXT,
+        EntryKind::Remote => made.context = REMOTE_CONTEXT,
     }
     made
 }
@@ -70,6 +73,13 @@ pub(crate) fn rewind_proposal(rewind: &Rewind) -> eraftpb::Entry {
     let mut made = eraftpb::Entry::default();
     made.data = rewind.encode();
     made.context = REWIND_CONTEXT;
+    made
+}
+
+pub(crate) fn remote_proposal(data: Bytes) -> eraftpb::Entry {
+    let mut made = eraftpb::Entry::default();
+    made.data = data;
+    made.context = REMOTE_CONTEXT;
     made
 }
 

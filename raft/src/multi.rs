@@ -148,6 +148,11 @@ impl MultiRaft {
         self.propose_entry(group, convert::rewind_proposal(rewind))
     }
 
+    /// `data` is an encoded [`thalweg_raft_types::remote::RemoteChange`]. Returns the entry's index and term.
+    pub fn propose_remote(&mut self, group: GroupId, data: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
+        self.propose_entry(group, convert::remote_proposal(data))
+    }
+
     /// Proposes a membership change. Several changes at once go through a joint configuration, which the group leaves
     /// automatically.
     pub fn propose_membership(

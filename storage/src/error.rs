@@ -47,6 +47,10 @@ pub enum StorageError {
     #[error("log {} was replaced while it was read", dir.display())]
     LogReplaced { dir: PathBuf },
 
+    /// A read from the remote store failed. The replica is intact.
+    #[error("cannot read from the remote store: {0}")]
+    Remote(#[from] crate::log::RemoteError),
+
     /// The store is being closed. Does not leave this crate.
     #[error("compaction was stopped")]
     CompactionStopped,

@@ -262,7 +262,7 @@ impl Store {
     /// # Panics
     /// When there is no such group, or it has already committed `start`. Both are bugs of the caller.
     pub fn install_snapshot(&self, group: GroupId, start: LogPoint, members: Bytes) -> LogRef {
-        self.install_snapshot_with(group, start, members, ProducerState::default())
+        self.install_snapshot_with(group, start, members, ProducerState::default(), None)
     }
 
     /// Like [`Self::install_snapshot`], with the producers of the records before `start`.
@@ -275,6 +275,7 @@ impl Store {
         start: LogPoint,
         members: Bytes,
         producers: ProducerState,
+        remote: Option<(crate::log::RemoteList, KafkaOffset)>,
     ) -> LogRef {
         let old = self.logged(group);
         assert!(
@@ -283,10 +284,11 @@ impl Store {
             start.index
         );
         let mut log = old.borrow_mut().restart_at_snapshot(start, members.clone());
-        let record = if producers.is_empty() {
+        let record = if producers.is_empty() && remote.is_none() {
             WalRecord::Snapshot { group, index: start.index, members, descriptor: log.descriptor.encode() }
         } else {
             log.inherit(producers);
+            remote.into_iter().for_each(|remote| log.inherit_remote(remote));
             WalRecord::Installed { group, state: encode_installed(&log) }
         };
         self.inner.wal.append(&record);

@@ -33,6 +33,7 @@ mod secured;
 mod signal;
 mod skips;
 mod small_disk;
+mod stores;
 mod verifier;
 mod waiting;
 
@@ -54,5 +55,6 @@ pub use secured::Secured;
 pub use signal::{Signal, Target, send};
 pub use skips::{in_ci, note_no_input, say, skip, take_skip_report};
 pub use small_disk::SmallDisk;
+pub use stores::{ObjectStore, Server, StoreFault};
 pub use verifier::Verifier;
 pub use waiting::{eventually, soon};

@@ -10,7 +10,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
     audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, link, log, manual, node,
-    produce, profile, reassign, schema, top, topic, txn,
+    produce, profile, reassign, remote, schema, top, topic, txn,
 };
 use crate::output::Output;
 
@@ -168,6 +168,12 @@ pub(crate) enum Command {
     /// Links to other clusters: mirror, promote, fail over, fail back
     #[command(subcommand)]
     Link(link::Command),
+    /// The object store for old records and backups: status, check, clusters
+    #[command(subcommand)]
+    Remote(remote::Command),
+    /// Backups in the remote store: create, list, verify, delete
+    #[command(subcommand)]
+    Backup(remote::backup::Command),
     /// Move replicas between nodes: plan, start, throttle, cancel
     #[command(subcommand)]
     Reassign(reassign::Command),

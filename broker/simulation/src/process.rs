@@ -457,7 +457,15 @@ pub(super) fn shut_down(birth: Birth, disk: &SimDisk) -> Result<(), StorageError
 }
 
 /// Read once, because processes start all the time.
-static CONFIG: LazyLock<Config> = LazyLock::new(|| Config::load(None, &["log.dirs=/data".to_owned()]).unwrap().config);
+static CONFIG: LazyLock<Config> = LazyLock::new(|| {
+    let mut config = Config::load(None, &["log.dirs=/data".to_owned()]).unwrap().config;
+    // Only the runs with a store start its tasks. An object holds a few batches.
+    let remote = &mut config.remote;
+    (remote.is_enabled, remote.memory_bytes) = (true, 32 << 10);
+    (remote.cut_interval, remote.timeout) =
+        (Some(std::time::Duration::from_secs(1)), std::time::Duration::from_secs(2));
+    config
+});
 
 fn store_config(birth: Birth, core: usize) -> StoreConfig {
     let (mut log_dirs, mut lost_dirs) = (vec![PathBuf::from(DATA_DIR)], Vec::new());

@@ -295,6 +295,7 @@ impl Run {
         self.on_cores(at, async |core| {
             core.survive(core.store.tick(core.timestamp()).await);
             core.survive(core.store.check_retention(core.timestamp()).await);
+            core.survive(core.store.download_all().await);
             let compacted = core.store.compact(core.timestamp()).await;
             core.survive(compacted.or_else(|error| if error.is_disk_full() { Ok(()) } else { Err(error) }));
         });

@@ -51,6 +51,10 @@ pub(super) enum Count {
     Rewinds,
     /// Records that a failback has set aside.
     SetAside,
+    /// Blocks that were read from the remote store.
+    RemoteReads,
+    /// Objects that were deleted there.
+    Collected,
 }
 
 /// The least number of each event in 100 runs.

@@ -182,6 +182,9 @@ impl Core {
             }
         })));
         let this = Rc::clone(self);
+        if let Some(remote) = self.shared.services.remote.get() {
+            store.set_remote_reader(Rc::new(remote.clone()));
+        }
         // This task ends when the store closes.
         spawn(async move {
             if let Err(error) = store.run().await
@@ -283,6 +286,7 @@ impl Core {
         self.shared.ready.store(true, Ordering::Release);
         self.in_background(crate::services::run_openings(Rc::clone(self)));
         self.in_background(crate::services::links::run_jobs(Rc::clone(self)));
+        self.in_background(crate::services::remote::run_jobs(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_returned());
         tracing::info!(
             topics = self.image().topics.len(),

@@ -119,6 +119,10 @@ impl Timestamps {
 /// The timestamp of the first batch with records. A consumer that stands before a final marker has read everything.
 async fn read_timestamp(log: &LogRef, mut from: KafkaOffset, end: KafkaOffset) -> Option<TimestampMs> {
     for _ in 0..SKIPPED_BATCHES_MAX {
+        // A scrape does not wait for the store. The segment's newest record is at most as old as the wanted one.
+        if let Some(segment) = log.borrow().remote_segment_for(from) {
+            return Some(segment.max_timestamp);
+        }
         let header = BatchHeader::parse(read(log, from, end, 1).await.ok()?.batches.first()?).ok()?;
         if header.records_count > 0 && !header.attributes.is_control() {
             return Some(header.max_timestamp);

@@ -14,6 +14,7 @@ mod process;
 mod recorder;
 #[cfg(test)]
 mod reference;
+mod remote;
 mod replicas;
 mod requests;
 mod schema;

@@ -35,6 +35,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     report_security(series, shared, config);
     report_logs(series, shared);
     super::links::report(series, shared);
+    super::remote::report(series, shared);
     shared.services.registry.get().into_iter().for_each(|registry| report_registry(series, &registry.stats(), config));
     for dir in &shared.config.log_dirs {
         let Ok(space) = rustix::fs::statvfs(dir) else { continue };

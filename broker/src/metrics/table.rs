@@ -159,6 +159,19 @@ metrics! {
         peer_dropped_messages_total: Counter[node], "Raft messages to another node that were not sent";
         peer_refused_total: Counter[], "Connections refused on the listener for other nodes";
     }
+    "Remote store" {
+        remote_bytes: Gauge[], "Size of the remote segments of the partitions that this node leads";
+        remote_segments: Gauge[], "Their number";
+        remote_waiting_bytes: Gauge[], "Committed bytes of those partitions that are in no remote segment yet";
+        remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. The controller's leader reports it, and the next";
+        remote_cut_interval_seconds: Gauge[], "thalweg.remote.upload.interval.ms";
+        remote_problems: Gauge[], "Problems of this node in `thalweg remote status`";
+        remote_requests_total: Counter[operation], "Requests to the store: put, get, list or delete";
+        remote_failed_requests_total: Counter[operation], "Those that failed or timed out";
+        remote_request_seconds_total: Counter[operation], "Time that they took";
+        remote_transferred_bytes_total: Counter[operation], "Bytes that they sent or received";
+        remote_memory_bytes: Gauge[operation], "Memory of objects that are being put, and of blocks and indexes for gets";
+    }
     "Links" {
         link_lag_records: Gauge[link, topic], "Offsets that the source has beyond the mirror's partitions that this node leads";
         link_lag_bytes: Gauge[link, topic], "An estimate of their size";

@@ -170,7 +170,7 @@ impl Partition {
         // Writes are accepted from the election on, although reads wait for a committed entry of this term. That is
         // safe: the log is complete, and a batch commits only after that entry. Rejecting writes until then could
         // reject a new producer's first batch and accept its pipelined second one.
-        if !self.leads() || self.log.borrow().is_rewinding() {
+        if !self.leads() || self.log.borrow().is_rewinding() || self.awaits_seed() {
             let why = "this replica does not lead the partition";
             return Err(ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }

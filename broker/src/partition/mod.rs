@@ -16,6 +16,7 @@ mod in_sync;
 mod log_start;
 mod mirror;
 mod read;
+pub(crate) mod remote;
 pub mod replay;
 mod stamp;
 mod transaction;
@@ -37,7 +38,7 @@ pub use read::EpochCheck;
 pub(crate) use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_model::config::{Config, TopicConfig};
-use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Topic};
+use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Origin, Topic};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
@@ -94,6 +95,10 @@ pub struct Partition {
     turned_away: turned_away::TurnedAway,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
+    /// The seed of a restored partition, and the offset at which it continues.
+    origin: Option<(u64, KafkaOffset)>,
+    /// The replica has its topic's settings.
+    is_attached: bool,
 }
 
 /// This replica's role in its Raft group.
@@ -154,6 +159,8 @@ impl Partition {
             turned_away: turned_away::TurnedAway::default(),
             mirror: None,
             fence: None,
+            origin: None,
+            is_attached: false,
         }))
     }
 
@@ -168,6 +175,9 @@ impl Partition {
         self.config.write_caching &= !topic.internal;
         self.rules = self.config.batch_rules();
         (self.mirror, self.fence) = (topic.mirror.clone(), topic.fence.clone());
+        let restored =
+            |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
+        (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
         let log_config = self.held_for_link(settings::log_config(&self.config));
         self.log.borrow_mut().set_config(log_config);
         self.leadership = Arc::clone(&info.leadership);

@@ -12,7 +12,7 @@ pub struct EpochCheck(pub LeaderEpoch);
 impl Partition {
     /// Checks that this replica serves as leader and that the client's epoch matches.
     pub fn check_leader(&self, believed: EpochCheck) -> Result<(), ErrorCode> {
-        if !self.serves() {
+        if !self.serves() || self.awaits_seed() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let believed = believed.0;
@@ -27,7 +27,7 @@ impl Partition {
 
     /// Like [`Self::check_leader`], but also accepts a follower (KIP-392).
     pub fn check_replica(&self, believed: EpochCheck) -> Result<(), ErrorCode> {
-        if self.leads() {
+        if self.leads() || self.awaits_seed() {
             return self.check_leader(believed);
         }
         let (believed, known) = (believed.0, self.leader().epoch);

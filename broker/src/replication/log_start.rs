@@ -26,7 +26,8 @@ pub async fn delete_records(
     group: GroupId,
     offset: Option<KafkaOffset>,
 ) -> Result<KafkaOffset, ErrorCode> {
-    let partition = host.replicas().get(group).filter(|partition| partition.borrow().serves());
+    let partition =
+        host.replicas().get(group).filter(|partition| partition.borrow().serves() && !partition.borrow().awaits_seed());
     let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let (log, term, start) = {
         let partition = partition.borrow();

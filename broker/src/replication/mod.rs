@@ -15,6 +15,7 @@
 //!
 //! A host spawns the `run` tasks of `members`, `repair`, `recovery` and `rewind`, and calls [`tick`].
 //! `mirror` and `cut` carry out what the crate `thalweg-link` decides, and `pace` makes mirrors yield to producers.
+//! `remote` does the same for `thalweg-remote`.
 
 pub mod cut;
 mod host;
@@ -30,6 +31,7 @@ mod pace;
 pub mod ready;
 pub mod reconcile;
 pub mod recovery;
+pub mod remote;
 pub mod repair;
 pub mod rewind;
 pub mod shipments;

@@ -2,7 +2,7 @@
 //! the snapshot's position, and entries after it arrive by normal replication.
 //!
 //! If retention or DeleteRecords removed all earlier records, the offer holds the state that those records left: the
-//! producers and their open transactions. If earlier records remain, as after compaction, the offer names a
+//! producers and their open transactions, and the list of remote segments. If earlier records remain, as after compaction, the offer names a
 //! [shipment](super::shipments), whose table of contents holds that state.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -10,7 +10,7 @@ use thalweg_model::limits::{PEER_SNAPSHOT_OFFER_MAX_BYTES, SNAPSHOT_ANSWER_TIME_
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, RaftError, node_id};
 use thalweg_raft_types::{GroupId, RaftIndex};
-use thalweg_storage::log::{LogPoint, ProducerState};
+use thalweg_storage::log::{LogPoint, ProducerState, RemoteList};
 
 use super::{ReplicaHost, shipments};
 use crate::errors::fatal;
@@ -20,6 +20,8 @@ use crate::errors::fatal;
 pub enum Offer {
     /// No records precede `next_offset`. The producers are absent below cluster level 5.
     Empty { next_offset: KafkaOffset, producers: ProducerState },
+    /// The records from `log_start` to `next_offset` are in the remote store.
+    Remote { next_offset: KafkaOffset, log_start: KafkaOffset, list: RemoteList, producers: ProducerState },
     /// A shipment holds the records up to the snapshot.
     Shipment(ShipmentOffer),
 }
@@ -34,6 +36,7 @@ pub struct ShipmentOffer {
 const EMPTY: u8 = 1;
 const SHIPMENT: u8 = 2;
 const EMPTY_WITH_PRODUCERS: u8 = 3;
+const REMOTE: u8 = 4;
 
 impl Offer {
     pub fn encode(&self) -> Bytes {
@@ -46,6 +49,13 @@ impl Offer {
             Self::Empty { next_offset, producers } => {
                 out.put_u8(EMPTY_WITH_PRODUCERS);
                 out.put_i64_le(next_offset.0);
+                out.put_slice(&producers.to_bytes());
+            }
+            Self::Remote { next_offset, log_start, list, producers } => {
+                out.put_u8(REMOTE);
+                out.put_i64_le(next_offset.0);
+                out.put_i64_le(log_start.0);
+                out.put_slice(&list.encode());
                 out.put_slice(&producers.to_bytes());
             }
             Self::Shipment(ShipmentOffer { id, contents_bytes }) => {
@@ -65,6 +75,13 @@ impl Offer {
             (EMPTY_WITH_PRODUCERS, _) => {
                 let producers = ProducerState::from_bytes_before(data, next_offset?).ok()?;
                 Some(Self::Empty { next_offset: next_offset?, producers })
+            }
+            (REMOTE, _) => {
+                let (next_offset, mut rest) = (next_offset?, &*data);
+                let log_start = KafkaOffset(rest.try_get_i64_le().ok().filter(|it| (0..=next_offset.0).contains(it))?);
+                let list = RemoteList::decode(&mut rest)?;
+                let producers = ProducerState::from_bytes_before(data.slice_ref(rest), next_offset).ok()?;
+                Some(Self::Remote { next_offset, log_start, list, producers })
             }
             (SHIPMENT, 8) => Some(Self::Shipment(ShipmentOffer { id: number, contents_bytes: data.get_u64_le() })),
             _ => None,
@@ -94,7 +111,11 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
         true => log.borrow().producers_at(start),
         false => ProducerState::default(),
     };
-    let data = Offer::Empty { next_offset: start.next_offset, producers }.encode();
+    let next_offset = start.next_offset;
+    let data = match log.borrow().remote_at(next_offset) {
+        Some((list, log_start)) => Offer::Remote { next_offset, log_start, list, producers }.encode(),
+        None => Offer::Empty { next_offset, producers }.encode(),
+    };
     if data.len() <= PEER_SNAPSHOT_OFFER_MAX_BYTES && offer(host, group, start, members, data) {
         let node = node_id(follower).map_or(-1, |node| node.0);
         tracing::info!(%group, node, index = %start.index, offset = %start.next_offset,
@@ -151,11 +172,15 @@ pub(super) fn install(host: &impl ReplicaHost, group: GroupId, snapshot: &GroupS
     } else {
         Offer::decode(snapshot.data.clone())
     };
+    let restart = |next_offset, producers, remote| {
+        let start = LogPoint { index: snapshot.index, term: snapshot.term, next_offset };
+        tracing::info!(%group, index = %start.index, offset = %next_offset, "this replica's log restarts at the leader's log start");
+        host.store().install_snapshot_with(group, start, members.clone(), producers, remote)
+    };
     let log = match offer {
-        Some(Offer::Empty { next_offset, producers }) => {
-            let start = LogPoint { index: snapshot.index, term: snapshot.term, next_offset };
-            tracing::info!(%group, index = %start.index, offset = %next_offset, "this replica's log restarts at the leader's log start");
-            host.store().install_snapshot_with(group, start, members, producers)
+        Some(Offer::Empty { next_offset, producers }) => restart(next_offset, producers, None),
+        Some(Offer::Remote { next_offset, log_start, list, producers }) => {
+            restart(next_offset, producers, Some((list, log_start)))
         }
         Some(Offer::Shipment(_)) => {
             let Some(delivery) = host.replicas().shipments.take_delivery(group) else {

@@ -6,6 +6,7 @@
 mod host;
 pub(crate) mod links;
 mod login;
+pub(crate) mod remote;
 
 use std::io;
 use std::net::TcpStream;
@@ -27,6 +28,7 @@ use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{Stream, spawn};
 use thalweg_registry::Registry;
+use thalweg_remote::service::Remote;
 use thalweg_service::{Broker, Caller, Opening};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
@@ -48,6 +50,9 @@ pub(crate) struct Services {
     pub(crate) links: OnceLock<Links>,
     /// The first core takes it.
     link_jobs: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    /// Set before the cores start, if the node has a store.
+    pub(crate) remote: OnceLock<Remote>,
+    remote_jobs: Mutex<Option<mpsc::UnboundedReceiver<thalweg_remote::service::Job>>>,
     requests: mpsc::Sender<Opening>,
     /// The first core takes it when the node is ready.
     openings: Mutex<Option<mpsc::Receiver<Opening>>>,
@@ -64,6 +69,8 @@ impl Services {
             registry: OnceLock::new(),
             links: OnceLock::new(),
             link_jobs: Mutex::default(),
+            remote: OnceLock::new(),
+            remote_jobs: Mutex::default(),
             requests,
             openings: Mutex::new(Some(openings)),
             places: Arc::new(Semaphore::new(SERVICE_CONNECTIONS_MAX)),
@@ -75,11 +82,22 @@ impl Services {
         Broker::new(Arc::clone(shared) as _, shared.services.requests.clone())
     }
 
-    pub(crate) fn start_links(shared: &Arc<Shared>) -> io::Result<()> {
-        let (jobs, queued) = mpsc::unbounded_channel();
-        *shared.services.link_jobs.lock().unwrap_or_else(PoisonError::into_inner) = Some(queued);
-        let _ = shared.services.links.set(Links::start(Self::broker(shared), jobs)?);
+    /// Starts the threads of links and of the remote store.
+    pub(crate) fn start_copying(shared: &Arc<Shared>) -> Result<(), String> {
+        let (services, (jobs, queued)) = (&shared.services, mpsc::unbounded_channel());
+        *services.link_jobs.lock().unwrap_or_else(PoisonError::into_inner) = Some(queued);
+        let links = Links::start(Self::broker(shared), jobs.clone());
+        let _ = services.links.set(links.map_err(|error| format!("cannot start the thread of links: {error}"))?);
+        if shared.config.remote.url.is_some() {
+            let (own, queued) = mpsc::unbounded_channel();
+            *services.remote_jobs.lock().unwrap_or_else(PoisonError::into_inner) = Some(queued);
+            let _ = services.remote.set(Remote::start(Self::broker(shared), own, jobs)?);
+        }
         Ok(())
+    }
+
+    fn take_remote_jobs(&self) -> Option<mpsc::UnboundedReceiver<thalweg_remote::service::Job>> {
+        self.remote_jobs.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     fn take_link_jobs(&self) -> Option<mpsc::UnboundedReceiver<Job>> {

@@ -93,7 +93,7 @@ pub fn maven(name: &str) -> PathBuf {
         maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {own_options}"));
         maven.args(["-B", "-q", "-f"]).arg(source_dir(name).join("pom.xml"));
         maven.arg(format!("-Dthalweg.build={}", dir.display()));
-        if matches!(name, "java" | "connect") {
+        if matches!(name, "java" | "connect" | "broker") {
             maven.arg(format!("-Dkafka.version={}", kafka_version()));
         }
         maven.arg("process-classes");

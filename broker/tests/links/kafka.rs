@@ -109,7 +109,7 @@ fn running_clients_move_from_apache_kafka() {
     let (dir, clients) = (scratch_dir(), Jars::in_folder(&maven("java")));
     let settings =
         "log.cleaner.backoff.ms=200\noffsets.topic.num.partitions=2\ntransaction.state.log.num.partitions=2\n";
-    let (kafka, address) = start_kafka_with(&Jars::in_folder(&maven("ecosystem")), dir.path(), settings);
+    let (kafka, address) = start_kafka_with(&Jars::in_folder(&maven("broker")), dir.path(), settings);
     // librdkafka 2.12 keeps its coordinator's old address if the coordinator's id stays the same.
     let (_west, west) = one_with(options().property("node.id", 11));
     let (mut kafka, east, (front, target)) = (Some(kafka), Site::at(&address), front(&address));

@@ -29,7 +29,9 @@ const VITAL: [&str; 9] = [
 /// These concern a cluster's own nodes and drives.
 fn is_local(key: &str) -> bool {
     key.ends_with(".throttled.replicas")
-        || ["remote.", "local.", "thalweg.leader."].iter().any(|prefix| key.starts_with(prefix))
+        || ["remote.", "local.", "thalweg.leader.", "thalweg.backup.", "thalweg.retention."]
+            .iter()
+            .any(|prefix| key.starts_with(prefix))
         || ["min.insync.replicas", "unclean.leader.election.enable"].contains(&key)
 }
 

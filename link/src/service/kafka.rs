@@ -38,7 +38,7 @@ const TOPIC_SOURCE: i8 = 1;
 const PRODUCE_VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
 
 #[derive(Clone)]
-pub(super) struct Kafka(Rc<Inner>);
+pub struct Kafka(Rc<Inner>);
 
 struct Inner {
     client: OnceCell<Client>,

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use uuid::Uuid;
 
 use super::kafka::Kafka;
-use super::{Job, NAME, Reply, Shared, keys, stopping, store};
+use super::{Job, Reply, Shared, keys, stopping, store};
 use crate::lead::discover::LATEST;
 use crate::site::unless;
 use crate::{Done, Error, Members, Node, Order, Placing, Result, Site, Source as _, TopicOffsets};
@@ -32,9 +32,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_VERSION: i16 = 9;
 
 #[derive(Clone)]
-pub(super) struct Local(Rc<State>);
+pub struct Local(Rc<State>);
 
-pub(super) struct State {
+pub struct State {
     pub(super) broker: Broker,
     pub(super) shared: Arc<Shared>,
     pub(super) cluster: Kafka,
@@ -54,8 +54,18 @@ impl Deref for Local {
 }
 
 impl Local {
-    pub(super) fn new(broker: Broker, jobs: mpsc::UnboundedSender<Job>, shared: Arc<Shared>) -> Self {
-        let [cluster, nodes] = [(); 2].map(|()| Kafka::over(broker.own_client(NAME, TIMEOUT)));
+    /// For another service that works on the cluster as links do. `service` is its client id.
+    pub fn of_service(service: &'static str, broker: Broker, jobs: mpsc::UnboundedSender<Job>) -> Self {
+        Self::new(service, broker, jobs, Arc::default())
+    }
+
+    pub(super) fn new(
+        service: &'static str,
+        broker: Broker,
+        jobs: mpsc::UnboundedSender<Job>,
+        shared: Arc<Shared>,
+    ) -> Self {
+        let [cluster, nodes] = [(); 2].map(|()| Kafka::over(broker.own_client(service, TIMEOUT)));
         Self(Rc::new(State {
             broker,
             shared,

@@ -24,7 +24,7 @@ use thalweg_service::Broker;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 
-use self::local::Local;
+pub use self::local::Local;
 use crate::{Done, Error, Members, Node, Order, Placing, Result, Site as _};
 
 /// The client id, and the name in the audit log.
@@ -75,8 +75,9 @@ impl Links {
         let ((requests, queued), shared) = (mpsc::channel(REQUESTS_QUEUED_MAX), Arc::<Shared>::default());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
         let own = Arc::clone(&shared);
-        let run =
-            move || LocalSet::new().block_on(&runtime, async { run(Local::new(broker, jobs, own), queued).await });
+        let run = move || {
+            LocalSet::new().block_on(&runtime, async { run(Local::new(NAME, broker, jobs, own), queued).await })
+        };
         std::thread::Builder::new().name("links".to_owned()).spawn(run)?;
         Ok(Self { requests, shared })
     }

@@ -76,6 +76,9 @@ pub struct Survey {
     pub terms: Vec<(u64, u64)>,
     /// The partitions for which this node has done the step as their leader, with its term.
     pub led: Vec<(u64, u64, Bounds)>,
+    /// Their open transactions: group, term, producer id and first offset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open: Vec<(u64, u64, i64, i64)>,
     pub groups: GroupOffsets,
 }
 
@@ -84,6 +87,7 @@ impl Survey {
         self.topics_versions.extend(other.topics_versions);
         self.terms.extend(other.terms);
         self.led.extend(other.led);
+        self.open.extend(other.open);
         self.groups.extend(other.groups);
     }
 }

@@ -1,5 +1,6 @@
 //! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
+pub mod remote;
 mod rewind;
 
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
@@ -107,6 +108,8 @@ pub enum EntryKind {
     LogStart = 4,
     /// A [`Rewind`].
     Rewind = 5,
+    /// A [`remote::RemoteChange`].
+    Remote = 8,
 }
 
 impl EntryKind {
@@ -118,6 +121,7 @@ impl EntryKind {
             2 => Some(Self::Membership),
             4 => Some(Self::LogStart),
             5 => Some(Self::Rewind),
+            8 => Some(Self::Remote),
             _ => None,
         }
     }

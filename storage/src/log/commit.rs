@@ -1,11 +1,12 @@
 //! Commits entries. A committed entry is visible to consumers, may be flushed, and is never truncated.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::remote::RemoteChange;
 
 use super::PartitionLog;
 use super::producers::ProducerState;
 use super::shared::add;
-use crate::types::RaftIndex;
+use crate::types::{EntryKind, RaftIndex};
 
 /// Why the log cannot start at an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -37,6 +38,10 @@ impl PartitionLog {
                 self.flushable_bytes += entry.entry.data.len();
             } else if let Some(offset) = entry.entry.log_start() {
                 self.commit_log_start(offset);
+            } else if entry.entry.kind == EntryKind::Remote
+                && let Some(change) = RemoteChange::decode(&entry.entry.data)
+            {
+                self.commit_remote(self.commit, change);
             }
         }
         if self.flushable_bytes >= self.shared.limits.flush_bytes {
@@ -69,6 +74,7 @@ impl PartitionLog {
         let offset = offset.min(self.high_watermark);
         self.replicated_start = self.replicated_start.max(offset);
         self.log_start = self.log_start.max(offset);
+        self.remote.forget_before(offset);
         self.shared.start_moved(self.group);
         self.disk_state.incomplete = true;
         if self.has_garbage() {

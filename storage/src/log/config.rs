@@ -17,6 +17,8 @@ pub struct LogConfig {
     pub retention_bytes: i64,
     /// `retention.ms`; negative for no limit.
     pub retention_ms: i64,
+    /// `None` unless the topic is tiered.
+    pub local_retention: Option<LocalRetention>,
     /// `file.delete.delay.ms`
     pub file_delete_delay_ms: i64,
     /// `cleanup.policy` contains `delete`.
@@ -37,6 +39,13 @@ pub struct LogConfig {
     pub write_delay_ms: i64,
 }
 
+/// `local.retention.ms` and `local.retention.bytes`; negative for no limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LocalRetention {
+    pub ms: i64,
+    pub bytes: i64,
+}
+
 impl Default for LogConfig {
     /// Kafka's defaults.
     fn default() -> Self {
@@ -48,6 +57,7 @@ impl Default for LogConfig {
             index_size_max_bytes: 10 << 20,
             retention_bytes: -1,
             retention_ms: 7 * 24 * 3_600_000,
+            local_retention: None,
             file_delete_delay_ms: 60_000,
             delete_enabled: true,
             compact_enabled: false,

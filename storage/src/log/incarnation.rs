@@ -15,6 +15,9 @@ impl PartitionLog {
         let (index, term) = (first.index, first.term);
         self.try_append(first)?;
         self.commit(index);
+        // A list from a snapshot may be ahead of the log.
+        self.remote.rewind(self.next_offset(), self.last_stable_offset());
+        self.remote.applied = self.remote.applied.min(index);
         self.hard_state = HardState { term, vote: 0, commit: index };
         self.descriptor = Rc::new(LogDescriptor {
             incarnation,

@@ -11,9 +11,14 @@ use super::transactions::Control;
 const STAMPS_MAX: usize = 10_000;
 
 impl PartitionLog {
-    /// Whether the log may hold mirrored batches, and so fillers.
+    /// Whether the log may hold mirrored batches on its drive.
     pub fn has_mirrored(&self) -> bool {
         !self.terms.stamps().is_empty()
+    }
+
+    /// Remote segments may be those of a mirror, and the log keeps no note of that.
+    pub fn may_have_fillers(&self) -> bool {
+        self.has_mirrored() || self.remote.may_have_sole_copies()
     }
 
     /// The epoch for a filler at the log's end.

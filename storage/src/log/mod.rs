@@ -34,6 +34,7 @@ mod offset_map;
 pub mod producers;
 mod read;
 mod recover;
+mod remote;
 mod repair;
 mod replace;
 mod retention;
@@ -52,7 +53,7 @@ pub use self::commit::LogStartError;
 pub(crate) use self::compact::plan::Cleanable;
 pub use self::compact::{Compacted, CompactionBudget};
 pub(crate) use self::compact::{Pace, Swaps, compact, settle_swaps};
-pub use self::config::LogConfig;
+pub use self::config::{LocalRetention, LogConfig};
 pub use self::copy::Moving;
 pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
@@ -75,6 +76,9 @@ pub use self::read::extent::Extent;
 pub use self::read::long::read_long;
 pub use self::read::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
 pub use self::read::{MemoryRead, ReadResult, read, read_within};
+pub use self::remote::read::{RemoteError, RemoteReader, WantedBlock, Warmth, warm_up};
+pub use self::remote::{RemoteList, Tiering};
+pub(crate) use self::remote::{download, drop_uploaded, install_download};
 pub use self::repair::{RepairAnswer, RepairRequest, Repaired};
 pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, repair, resume_writing};
 pub use self::retention::enforce_retention;
@@ -147,6 +151,8 @@ pub struct PartitionLog {
     delivered: ship::Delivered,
     pub(crate) damage: damage::Damage,
     rewinding: rewind::Rewinding,
+    remote: RemoteList,
+    transient: remote::Transient,
 }
 
 impl PartitionLog {
@@ -167,7 +173,7 @@ impl PartitionLog {
             descriptor: Rc::new(descriptor),
             config,
             shared,
-            hard_state: HardState::default(),
+            hard_state: HardState { term: start.term, vote: 0, commit: start.index },
             log_start: start.next_offset,
             replicated_start: KafkaOffset::ZERO,
             expired_end: KafkaOffset::ZERO,
@@ -195,6 +201,8 @@ impl PartitionLog {
             delivered: ship::Delivered::default(),
             damage: damage::Damage::default(),
             rewinding: rewind::Rewinding::default(),
+            remote: RemoteList::default(),
+            transient: remote::Transient::default(),
         }
     }
 
@@ -348,12 +356,12 @@ impl PartitionLog {
 
     /// Kafka's epochs: each with the offset at which it begins.
     pub fn epochs(&self) -> Vec<(LeaderEpoch, KafkaOffset)> {
-        self.terms.epochs(self.log_start, self.next_offset())
+        self.terms.epochs(&self.remote.epochs, self.log_start, self.next_offset())
     }
 
     /// `LeaderEpochFileCache.endOffsetFor`. Returns (-1, -1) if the end offset is unknown.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, KafkaOffset) {
-        self.terms.end_offset_for(epoch, self.log_start, self.next_offset())
+        terms::end_offset_for(&self.epochs(), epoch, self.next_offset())
     }
 
     /// The epoch in which `offset` was written.

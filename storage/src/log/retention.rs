@@ -36,11 +36,10 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
     }
     let mut log = log.borrow_mut();
     log.limit_log_start_entries();
-    let (expired, below_start) =
-        (log.expired_segments(now), log.count_deletable(0, |segment| log.is_below_start(segment)));
+    log.expired_end = log.find_expired_end(now);
+    let expired = log.count_deletable(|segment| segment.content.next_offset <= log.expired_end);
+    let below_start = log.count_deletable(|segment| log.is_below_start(segment));
     let decides_alone = !log.shared.replicates_log_starts.get() || log.shared.is_disk_full();
-    log.expired_end =
-        log.segments.iter().take(expired).next_back().map_or(KafkaOffset::ZERO, |last| last.content.next_offset);
     let count = if decides_alone { expired.max(below_start) } else { below_start };
     if count == 0 {
         return Ok(None);
@@ -57,19 +56,31 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
 }
 
 impl PartitionLog {
-    /// The number of oldest segments that have expired (`UnifiedLog.deleteOldSegments`).
-    fn expired_segments(&self, now: TimestampMs) -> usize {
+    /// The end of the oldest segments that have expired, remote and local (`UnifiedLog.deleteOldSegments`).
+    fn find_expired_end(&self, now: TimestampMs) -> KafkaOffset {
         if !self.config.delete_enabled {
-            return 0;
+            return KafkaOffset::ZERO;
         }
-        let old = self.count_deletable(0, |segment| self.is_expired(segment, now));
-        let mut excess = self.excess_bytes(old);
-        self.count_deletable(old, |segment| {
+        let remote = self.remote_only().map(|it| {
+            let newest = if it.max_timestamp.0 >= 0 { it.max_timestamp } else { it.created };
+            (it.next_offset, u64::from(it.size_bytes), newest)
+        });
+        let local =
+            self.segments.iter().map(|it| (it.content.next_offset, it.content.size_bytes, it.largest_timestamp()));
+        let all: Vec<_> = remote.chain(local).collect();
+        let deletable = all.len() - (self.segments.len() - self.count_deletable(|_| true));
+        let (limit_ms, limit_bytes) = (self.config.retention_ms, u64::try_from(self.config.retention_bytes));
+        let is_old = |newest: TimestampMs| limit_ms >= 0 && now.0.saturating_sub(newest.0) > limit_ms;
+        let old = all.iter().take(deletable).take_while(|(.., newest)| is_old(*newest)).count();
+        let kept_bytes: u64 = all.iter().skip(old).map(|(_, size_bytes, _)| size_bytes).sum();
+        let mut excess = limit_bytes.map_or(0, |limit| kept_bytes.saturating_sub(limit));
+        let beyond = all.iter().take(deletable).skip(old).take_while(|(_, size_bytes, _)| {
             // Compaction can leave empty segments. They are deleted only while the log exceeds its limit.
-            let fits = excess > 0 && segment.content.size_bytes <= excess;
-            excess = excess.saturating_sub(segment.content.size_bytes);
+            let fits = excess > 0 && *size_bytes <= excess;
+            excess = excess.saturating_sub(*size_bytes);
             fits
-        })
+        });
+        all.iter().take(old + beyond.count()).next_back().map_or(KafkaOffset::ZERO, |(end, ..)| *end)
     }
 
     /// Whether a retention check would free segments or log start entries.
@@ -98,27 +109,12 @@ impl PartitionLog {
         }
     }
 
-    /// Counts the first `already` segments plus the following run that satisfies `may_go`. The active segment counts
-    /// only if no entry follows it, committed or not.
-    fn count_deletable(&self, already: usize, mut may_go: impl FnMut(&Segment) -> bool) -> usize {
+    /// Counts the first segments that satisfy `may_go`. The active segment counts only if no entry follows it,
+    /// committed or not.
+    fn count_deletable(&self, may_go: impl Fn(&Segment) -> bool) -> usize {
         let is_whole_log = self.flushed.index == self.last_index();
-        let more = self.segments.iter().skip(already).take_while(|segment| {
-            let is_movable = segment.active.is_none() || (is_whole_log && segment.content.size_bytes > 0);
-            is_movable && may_go(segment)
-        });
-        already + more.count()
-    }
-
-    fn is_expired(&self, segment: &Segment, now: TimestampMs) -> bool {
-        let retention_ms = self.config.retention_ms;
-        retention_ms >= 0 && now.0.saturating_sub(segment.largest_timestamp().0) > retention_ms
-    }
-
-    /// The bytes above `retention.bytes` after the first `deleted` segments are removed.
-    fn excess_bytes(&self, deleted: usize) -> u64 {
-        let Ok(limit) = u64::try_from(self.config.retention_bytes) else { return 0 };
-        let kept: u64 = self.segments.iter().skip(deleted).map(|segment| segment.content.size_bytes).sum();
-        kept.saturating_sub(limit)
+        let is_movable = |segment: &Segment| segment.active.is_none() || is_whole_log && segment.content.size_bytes > 0;
+        self.segments.iter().take_while(|segment| is_movable(segment) && may_go(segment)).count()
     }
 
     fn is_below_start(&self, segment: &Segment) -> bool {
@@ -137,6 +133,12 @@ impl PartitionLog {
     }
 
     fn drop_segments(&mut self, count: usize) {
+        let doomed = self.take_first_segments(count);
+        self.disk_state.doomed.extend(doomed);
+    }
+
+    /// Returns their base offsets, and the generations of their files that await a rename.
+    pub(super) fn take_first_segments(&mut self, count: usize) -> Vec<(KafkaOffset, Option<u32>)> {
         let doomed = |segment: Segment| {
             // Compaction and readers may still be using the segment.
             segment.identity.retire(Files::Replaced);
@@ -145,14 +147,14 @@ impl PartitionLog {
         let doomed: Vec<_> = self.segments.drain(..count).map(doomed).collect();
         let gone: Vec<KafkaOffset> = doomed.iter().map(|(base, _)| *base).collect();
         if gone.is_empty() {
-            return;
+            return doomed;
         }
         self.shared.windows.forget(self.group, |base| gone.contains(&base));
         self.shared.indexes.forget(self.group, |base| gone.contains(&base));
         self.disk_state.unsynced.segments.retain(|base| !gone.contains(base));
-        self.disk_state.doomed.extend(doomed);
         self.disk_state.incomplete = true;
         self.compact_to_first_segment();
+        doomed
     }
 
     /// Advances Raft's first index to the first remaining segment.

@@ -14,7 +14,8 @@ use super::index::rebuild::replace_indexes;
 use super::read::piece::Scan;
 use super::segment::{Content, FileKind, Files, IndexEntries, Segment};
 use super::transactions::Transactions;
-use super::{LogPoint, LogRef, PartitionLog, aborted_transactions};
+use super::transactions::lookup::aborted_locally;
+use super::{LogPoint, LogRef, PartitionLog};
 use crate::error::StorageError;
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
@@ -102,6 +103,7 @@ impl PartitionLog {
         self.evict_up_to(self.flushed.index);
         self.tail.rebase(offset);
         self.terms.rewind(offset);
+        self.remote.rewind(offset, rewind.stable_offset());
         self.offset_map.rewind(offset);
         let term = self.term_at(self.flushed.index).unwrap_or(Term::ZERO);
         self.flushed = LogPoint { index: self.flushed.index, term, next_offset: offset };
@@ -133,7 +135,7 @@ pub(crate) async fn rewind(log: &LogRef) -> Result<Rewound, StorageError> {
     let offset = rewind.offset;
     let first = log.borrow().segment_holding(offset).map_or(offset, |segment| segment.base_offset).min(offset);
     // This may take the gate, to rebuild an index.
-    let aborted = aborted_transactions(log, first, offset).await?;
+    let aborted = aborted_locally(log, first, offset).await?;
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     write_committed(log).await?;

@@ -107,6 +107,7 @@ pub(crate) struct CoreShared {
     /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
     pub(crate) room_bytes: Cell<u64>,
     pub(crate) damages: Damages,
+    pub(crate) remote: RefCell<Option<Rc<dyn super::RemoteReader>>>,
     /// Whether the cluster has level 5. States are then encoded with the checksums of their segments.
     pub(crate) has_level_5: Cell<bool>,
     /// The first failure after which this core's files can no longer be assumed durable.
@@ -158,6 +159,7 @@ impl CoreShared {
             disk_full: Cell::new(false),
             room_bytes: Cell::new(u64::MAX),
             damages: Damages::default(),
+            remote: RefCell::default(),
             has_level_5: Cell::new(false),
             failure: RefCell::default(),
             disk,

@@ -12,7 +12,7 @@ use super::shared::CoreShared;
 use super::transactions::Transactions;
 use super::{
     Active, Content, LogConfig, LogDescriptor, LogPoint, Members, OffsetMap, PartitionLog, ProducerState, RaftOnly,
-    Segment, Stamp, TermStart, Terms,
+    RemoteList, Segment, Stamp, TermStart, Terms,
 };
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -47,6 +47,9 @@ const IS_SUSPECT: u8 = 4;
 
 /// A flag in the list of terms: the entry is a [`Stamp`], with the epoch in its low 32 bits.
 const IS_STAMP: u64 = 1 << 32;
+
+/// In the list of members: the item is the list of remote segments.
+const REMOTE_LIST: RaftIndex = RaftIndex(u64::MAX);
 
 /// The entry kind of a direct append that could not be read back. It may be readable when its drive returns.
 const REFERENCE: u8 = 3;
@@ -109,10 +112,14 @@ impl PartitionLog {
             out.put_i64_le(first_offset.0);
         }
         let members = self.members.needed_from(self.compacted.index);
-        out.put_count(members.len());
+        out.put_count(members.len() + usize::from(!self.remote.is_unused()));
         for (from, members) in members {
             out.put_u64_le(from.0);
             out.put_prefixed(members);
+        }
+        if !self.remote.is_unused() {
+            out.put_u64_le(REMOTE_LIST.0);
+            out.put_prefixed(&self.remote.encode());
         }
     }
 
@@ -159,7 +166,7 @@ impl PartitionLog {
             list(reader, 16, "open transactions", decode_open)?
         };
         if version >= WITH_MEMBERS {
-            log.members = decode_members(reader)?;
+            (log.members, log.remote) = decode_members(reader)?;
         }
         log.flushed_producers = producers.newest_before(log.flushed.next_offset, &open);
         log.flushed_transactions = Transactions::begun(&open);
@@ -362,14 +369,21 @@ fn decode_open(reader: &mut Reader) -> Result<(ProducerId, KafkaOffset), CodecEr
     Ok((ProducerId(reader.i64("producer id")?), KafkaOffset(reader.i64("transaction offset")?)))
 }
 
-fn decode_members(reader: &mut Reader) -> Result<Members, CodecError> {
-    let known = list(reader, 12, "members", |reader| {
+fn decode_members(reader: &mut Reader) -> Result<(Members, RemoteList), CodecError> {
+    let mut known = list(reader, 12, "members", |reader| {
         let from = RaftIndex(reader.u64("first entry of members")?);
         // A slice would keep the whole checkpoint in memory.
         Ok((from, bytes::Bytes::copy_from_slice(&reader.bytes("members")?)))
     })?;
+    let remote = match known.pop_if(|(from, _)| *from == REMOTE_LIST) {
+        Some((_, bytes)) => {
+            RemoteList::decode(&mut &*bytes).ok_or(CodecError::Truncated { what: "remote segments" })?
+        }
+        None => RemoteList::default(),
+    };
     let newest = known.last().map_or(0, |(from, _)| from.0);
-    Members::from_known(known).ok_or(CodecError::BadValue { what: "first entry of members", found: newest })
+    let unordered = CodecError::BadValue { what: "first entry of members", found: newest };
+    Ok((Members::from_known(known).ok_or(unordered)?, remote))
 }
 
 fn encode_hard_state(state: &HardState, out: &mut BytesMut) {

@@ -108,10 +108,17 @@ impl Terms {
     /// The epochs as in Kafka's `leader-epoch-checkpoint`. An epoch without records is omitted unless it is the latest
     /// (`LeaderEpochFileCache.assign` removes earlier epochs with the same start offset).
     ///
-    /// A batch of an old message format has no epoch, and counts as part of the epoch before it.
-    pub(super) fn epochs(&self, log_start: KafkaOffset, log_end: KafkaOffset) -> Vec<(LeaderEpoch, KafkaOffset)> {
+    /// A batch of an old message format has no epoch, and counts as part of the epoch before it. `earlier` has the
+    /// epochs of records that only the remote store has.
+    pub(super) fn epochs(
+        &self,
+        earlier: &[(LeaderEpoch, KafkaOffset)],
+        log_start: KafkaOffset,
+        log_end: KafkaOffset,
+    ) -> Vec<(LeaderEpoch, KafkaOffset)> {
+        let known = earlier.iter().map(|(epoch, offset)| (*offset, *epoch)).chain(self.stored());
         let (mut epochs, mut highest) = (Vec::new(), LeaderEpoch::NONE);
-        for (offset, epoch) in self.stored().chain(self.last().map(|term| (log_end, term.leader_epoch()))) {
+        for (offset, epoch) in known.chain(self.last().map(|term| (log_end, term.leader_epoch()))) {
             if epoch > highest {
                 let offset = offset.max(log_start);
                 epochs.pop_if(|(_, before)| *before == offset);
@@ -121,37 +128,46 @@ impl Terms {
         }
         epochs
     }
+}
 
-    /// Returns the largest epoch not above `epoch`, and the start offset of the next epoch
-    /// (`LeaderEpochFileCache.endOffsetFor`).
-    pub(super) fn end_offset_for(
-        &self,
-        epoch: LeaderEpoch,
-        log_start: KafkaOffset,
-        log_end: KafkaOffset,
-    ) -> (LeaderEpoch, KafkaOffset) {
-        const UNDEFINED: (LeaderEpoch, KafkaOffset) = (LeaderEpoch::NONE, KafkaOffset(-1));
-        let epochs = self.epochs(log_start, log_end);
-        let Some((latest, _)) = epochs.last() else { return UNDEFINED };
-        if epoch == LeaderEpoch::NONE || epoch > *latest {
-            return UNDEFINED;
-        }
-        if epoch == *latest {
-            return (epoch, log_end);
-        }
-        let higher = epochs.iter().find(|(candidate, _)| *candidate > epoch);
-        let floor = epochs.iter().rev().find(|(candidate, _)| *candidate <= epoch);
-        match (floor, higher) {
-            (Some((floor, _)), Some((_, end))) => (*floor, *end),
-            (None, Some((_, end))) => (epoch, *end),
-            (_, None) => UNDEFINED,
-        }
+/// Returns the largest epoch not above `epoch`, and the start offset of the next epoch
+/// (`LeaderEpochFileCache.endOffsetFor`).
+pub(super) fn end_offset_for(
+    epochs: &[(LeaderEpoch, KafkaOffset)],
+    epoch: LeaderEpoch,
+    log_end: KafkaOffset,
+) -> (LeaderEpoch, KafkaOffset) {
+    const UNDEFINED: (LeaderEpoch, KafkaOffset) = (LeaderEpoch::NONE, KafkaOffset(-1));
+    let Some((latest, _)) = epochs.last() else { return UNDEFINED };
+    if epoch == LeaderEpoch::NONE || epoch > *latest {
+        return UNDEFINED;
+    }
+    if epoch == *latest {
+        return (epoch, log_end);
+    }
+    let higher = epochs.iter().find(|(candidate, _)| *candidate > epoch);
+    let floor = epochs.iter().rev().find(|(candidate, _)| *candidate <= epoch);
+    match (floor, higher) {
+        (Some((floor, _)), Some((_, end))) => (*floor, *end),
+        (None, Some((_, end))) => (epoch, *end),
+        (_, None) => UNDEFINED,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Terms {
+        fn end_offset_for(
+            &self,
+            epoch: LeaderEpoch,
+            start: KafkaOffset,
+            end: KafkaOffset,
+        ) -> (LeaderEpoch, KafkaOffset) {
+            end_offset_for(&self.epochs(&[], start, end), epoch, end)
+        }
+    }
 
     fn terms() -> Terms {
         let mut terms = Terms::default();
@@ -182,10 +198,13 @@ mod tests {
 
     #[test]
     fn epochs_without_records_are_left_out() {
-        let epochs = terms().epochs(KafkaOffset(0), KafkaOffset(40));
+        let epochs = terms().epochs(&[], KafkaOffset(0), KafkaOffset(40));
         let expected = [(0, 0), (3, 10), (4, 30)].map(|(epoch, offset)| (LeaderEpoch(epoch), KafkaOffset(offset)));
         assert_eq!(epochs, expected);
-        assert_eq!(terms().epochs(KafkaOffset(15), KafkaOffset(40)).first(), Some(&(LeaderEpoch(3), KafkaOffset(15))));
+        assert_eq!(
+            terms().epochs(&[], KafkaOffset(15), KafkaOffset(40)).first(),
+            Some(&(LeaderEpoch(3), KafkaOffset(15)))
+        );
     }
 
     #[test]

@@ -35,6 +35,7 @@ impl Store {
             self.run_space_checks(),
             self.run_tidying(),
             self.run_compaction(),
+            self.run_downloads(),
             self.run_eviction(),
             self.run_moves(),
             scrub
@@ -71,6 +72,19 @@ impl Store {
         let mut ticks = pin!(ticks(inner));
         while next(inner, &inner.space_check_wanted, ticks.as_mut()).await.is_some() {
             inner.check_free_space().await?;
+        }
+        Ok(())
+    }
+
+    /// A separate task, because the remote store may take long.
+    async fn run_downloads(&self) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        let mut ticks = pin!(ticks(inner));
+        while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
+            match select(pin!(self.download_all()), pin!(inner.closed.wait())).await {
+                Either::Left((downloaded, _)) => downloaded?,
+                Either::Right(_) => inner.closed.raise(),
+            }
         }
         Ok(())
     }

@@ -35,6 +35,8 @@ pub struct CompactionStats {
 pub(super) struct Compactor {
     /// One round at a time.
     gate: Gate,
+    /// One download at a time.
+    pub(super) downloads: Gate,
     closing: Signal,
     stats: Cell<CompactionStats>,
     budget: Cell<CompactionBudget>,

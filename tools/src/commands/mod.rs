@@ -19,6 +19,7 @@ pub(crate) mod node;
 pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod reassign;
+pub(crate) mod remote;
 pub(crate) mod schema;
 pub(crate) mod top;
 pub(crate) mod topic;
@@ -42,6 +43,8 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Txn(command) => txn::run(&global, command),
         Command::Cluster(command) => cluster::run(&global, &command),
         Command::Link(command) => link::run(&global, &command),
+        Command::Remote(command) => remote::run(&global, &command),
+        Command::Backup(command) => remote::backup::run(&global, &command),
         Command::Node(command) => node::run(&global, &command),
         Command::Reassign(command) => reassign::run(&global, command),
         Command::Drive(command) => drive::run(&global, &command),

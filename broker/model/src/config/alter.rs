@@ -129,7 +129,7 @@ pub fn new_topic(entries: &[(String, Option<String>)], layers: &BrokerLayers) ->
     if !nulls.is_empty() {
         return Err(AlterError::config(format!("Null value not supported for topic configs: {}", nulls.join(","))));
     }
-    check_topic(&overrides, layers)?;
+    check_topic(&Overrides::new(), &overrides, layers)?;
     Ok(overrides)
 }
 
@@ -140,7 +140,7 @@ pub fn alter_topic(
     layers: &BrokerLayers,
 ) -> Result<Change, AlterError> {
     let after = apply(current, alterations, Of::Topic)?;
-    check_topic(&after, layers)?;
+    check_topic(current, &after, layers)?;
     Ok(difference(current, after, tables::topic_key))
 }
 
@@ -151,7 +151,7 @@ pub fn replace_topic(
     layers: &BrokerLayers,
 ) -> Result<Change, AlterError> {
     let after = apply(&Overrides::new(), &as_alterations(entries), Of::Topic)?;
-    check_topic(&after, layers)?;
+    check_topic(current, &after, layers)?;
     Ok(difference(current, after, tables::topic_key))
 }
 
@@ -292,7 +292,7 @@ fn change_list(old: &str, op: AlterOp, value: &str) -> String {
 }
 
 /// Kafka's `LogConfig.validate`: names, then values, then conflicts between settings.
-fn check_topic(overrides: &Overrides, layers: &BrokerLayers) -> Result<(), AlterError> {
+fn check_topic(before: &Overrides, overrides: &Overrides, layers: &BrokerLayers) -> Result<(), AlterError> {
     for (name, text) in overrides {
         let Some(key) = tables::topic_key(name) else {
             return Err(AlterError::config(format!("Unknown topic config name: {name}")));
@@ -311,7 +311,8 @@ fn check_topic(overrides: &Overrides, layers: &BrokerLayers) -> Result<(), Alter
             config.min_compaction_lag_ms, config.max_compaction_lag_ms
         )));
     }
-    Ok(())
+    let was_tiered = TopicConfig::resolve_leniently(before, layers).remote_storage_enable;
+    config.check_tiering(was_tiered, layers).map_err(AlterError::config)
 }
 
 /// Kafka's `DynamicBrokerConfig.validateConfigs`, which reports every error as INVALID_REQUEST (KAFKA-13609).

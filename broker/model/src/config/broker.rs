@@ -20,7 +20,7 @@ use super::listeners::{HostPort, Listener};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
-use super::services::{ConsoleSettings, RegistrySettings};
+use super::services::{ConsoleSettings, RegistrySettings, RemoteSettings};
 use super::transactions::TransactionSettings;
 use crate::limits::PEER_FRAME_EXTRA_BYTES;
 use crate::security::acl::Authorizer;
@@ -167,6 +167,7 @@ pub struct Config {
     pub sasl: SaslSettings,
     pub audit: AuditSettings,
     pub registry: RegistrySettings,
+    pub remote: RemoteSettings,
     pub console: ConsoleSettings,
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,

@@ -40,6 +40,7 @@ impl Config {
             node_id: from.node_id()?,
             broker_rack: from.optional_text("broker.rack")?.filter(|rack| !rack.is_empty()),
             registry: from.registry(&bound)?,
+            remote: from.remote()?,
             console: from.console(&bound)?,
             listeners: bound,
             advertised_listeners,
@@ -177,7 +178,7 @@ impl Reader<'_> {
         self.layers.value(key)
     }
 
-    fn integer(&self, name: &str) -> Built<i64> {
+    pub(super) fn integer(&self, name: &str) -> Built<i64> {
         match self.value(name)? {
             Some(Value::Integer(number)) => Ok(number),
             other => panic!("{name} is not a number in the table: {other:?}"),
@@ -369,7 +370,7 @@ impl Reader<'_> {
         }
     }
 
-    fn optional_file(&self, name: &str) -> Built<Option<PathBuf>> {
+    pub(super) fn optional_file(&self, name: &str) -> Built<Option<PathBuf>> {
         Ok(self.optional_text(name)?.filter(|file| !file.is_empty()).map(PathBuf::from))
     }
 

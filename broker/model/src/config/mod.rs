@@ -40,7 +40,8 @@ pub use listeners::{HostPort, Listener};
 pub use load::{ConfigError, Loaded, Mistake, ShellSyntax, Warning, properties};
 pub use machine::Machine;
 pub use services::{
-    ConsoleSettings, Mask, OidcSettings, PublicUrl, RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy,
+    ConsoleSettings, Mask, OidcSettings, PublicUrl, RegistrySettings, RemoteSettings, SchemaRule, SchemaRules,
+    StoreUrl, SubjectStrategy,
 };
 pub use tables::TopicConfig;
 pub use topic::CompressionType;

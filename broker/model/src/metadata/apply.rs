@@ -154,6 +154,7 @@ impl ClusterImage {
             }
             Command::ChangeSecurity { change } => self.security.apply(change),
             Command::ChangeLink { change } => self.change_link(change).map(|()| Outcome::Done),
+            Command::ChangeRemote { change } => self.change_remote(change).map(|()| Outcome::Done),
             Command::AllocateProducerIds { count, .. } => {
                 let first = self.next_producer_id;
                 self.next_producer_id = first.saturating_add(count);
@@ -252,7 +253,7 @@ impl ClusterImage {
         self.topics_version = self.version;
         self.topics.insert(
             Arc::clone(&name),
-            Arc::new(Topic { id, name, internal, partitions, configs, mirror: None, fence: None }),
+            Arc::new(Topic { id, name, internal, partitions, configs, mirror: None, fence: None, origin: None }),
         );
         Ok(Outcome::Done)
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_protocol::admin::NodeState;
 use uuid::Uuid;
 
-use crate::metadata::{ClusterLevel, Generation, LinkChange, SecurityChange};
+use crate::metadata::{ClusterLevel, Generation, LinkChange, RemoteCommand, SecurityChange};
 
 impl Command {
     /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
@@ -198,6 +198,10 @@ pub enum Command {
     ChangeLink {
         change: LinkChange,
     },
+    /// Requires cluster level 5.
+    ChangeRemote {
+        change: RemoteCommand,
+    },
     /// Allocates the next block of producer ids.
     AllocateProducerIds {
         node_id: i32,
@@ -242,6 +246,8 @@ pub enum Rejection {
     PartitionsChanged(usize),
     #[error("{0}")]
     Link(String),
+    #[error("{0}")]
+    Remote(String),
 }
 
 #[cfg(test)]

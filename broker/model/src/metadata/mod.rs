@@ -13,6 +13,7 @@ mod level;
 mod links;
 mod partition;
 mod records;
+mod remote;
 mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,7 @@ pub use level::{ClusterLevel, KnownLevels};
 pub use links::{Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SealedLogin};
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
+pub use remote::{Origin, RemoteCommand, RemoteImage};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::{NodeId, PartitionIndex};
@@ -59,6 +61,7 @@ pub struct ClusterImage {
     pub security: SecurityImage,
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
+    pub remote: RemoteImage,
     /// The topic and the index of each partition's group.
     pub groups: HashMap<GroupId, (Arc<str>, PartitionIndex)>,
     /// The version at which a topic was last created, extended or deleted.
@@ -79,6 +82,8 @@ pub struct Topic {
     /// Present if a link copies this topic, or has promoted it.
     pub mirror: Option<Arc<Mirror>>,
     pub fence: Option<Arc<Fence>>,
+    /// Present if the topic was restored from the remote store.
+    pub origin: Option<Arc<Origin>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -142,6 +147,7 @@ impl ClusterImage {
         let assignments = commands.iter().filter_map(|command| match command {
             Command::CreateTopic { assignments, .. } | Command::AddPartitions { assignments, .. } => Some(assignments),
             Command::ChangeLink { change } => change.assignments(),
+            Command::ChangeRemote { change: RemoteCommand::CreateTopic { assignments, .. } } => Some(assignments),
             _ => None,
         });
         let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);

@@ -12,8 +12,8 @@ use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Mirror, PartitionInfo, Recovery, Seat,
-    SecurityChange, Topic,
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Mirror, Origin, PartitionInfo,
+    Recovery, RemoteImage, Seat, SecurityChange, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -63,6 +63,12 @@ pub enum ImageRecord {
         mirror: Option<Mirror>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fence: Option<Fence>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<Origin>,
+    },
+    /// Absent until the cluster uses a remote store.
+    Remote {
+        remote: RemoteImage,
     },
     Link {
         link: Link,
@@ -145,6 +151,7 @@ impl ClusterImage {
             group_configs,
             security,
             links,
+            remote,
             groups: _,
             topics_version,
             next_group,
@@ -179,11 +186,12 @@ impl ClusterImage {
             }
         });
         let topics = topics.values().map(|topic| {
-            let Topic { id, name, internal, partitions, configs, mirror, fence } = topic.as_ref();
+            let Topic { id, name, internal, partitions, configs, mirror, fence, origin } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
             let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
-            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions, mirror, fence }
+            let origin = origin.as_deref().cloned();
+            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions, mirror, fence, origin }
         });
         let broker_configs = broker_configs
             .iter()
@@ -203,6 +211,7 @@ impl ClusterImage {
             .chain(client_metrics)
             .chain(security.records())
             .chain(links.values().map(|link| ImageRecord::Link { link: Link::clone(link) }))
+            .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
     }
 
     /// Adds one snapshot record to an image being restored.
@@ -239,17 +248,18 @@ impl ClusterImage {
                     Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after };
                 self.brokers.insert(node_id, Arc::new(broker));
             }
-            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence } => {
+            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, origin } => {
                 let name: Arc<str> = name.into();
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
                 }
                 self.names.insert(id, Arc::clone(&name));
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
-                let (mirror, fence) = (mirror.map(Arc::new), fence.map(Arc::new));
-                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs, mirror, fence };
+                let (mirror, fence, origin) = (mirror.map(Arc::new), fence.map(Arc::new), origin.map(Arc::new));
+                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs, mirror, fence, origin };
                 self.topics.insert(name, Arc::new(topic));
             }
+            ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {
                 self.links.insert(link.spec.name.as_str().into(), Arc::new(link));
             }

@@ -1,9 +1,11 @@
 //! Two clusters with a link. A run copies, fails over, fails back and promotes, with all faults at both sites between
 //! its steps. The links' own code runs on every process.
 
+mod restores;
 mod site;
 mod sites;
 mod source;
+mod store;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -80,7 +82,8 @@ impl Sites {
         self.runs[site].model.image().mirrors(LINK).filter(|(_, mirror)| mirror.stage == stage).count() == TOPICS.len()
     }
 
-    fn set_up(&mut self) -> Verdict {
+    /// The first topic gets these further settings.
+    fn create_topics(&mut self, settings: &[(&str, &str)]) -> Verdict {
         self.until("the sites do not start", |sites| {
             let mut is_done = true;
             for run in &mut sites.runs {
@@ -97,11 +100,17 @@ impl Sites {
                 return true;
             };
             let (id, assignments) = (Uuid::from_u64_pair(1, at as u64), vec![vec![at, at + 1, at + 2]]);
-            let (name, configs) = (name.to_owned(), cleanup.configs(1000));
+            let (name, mut configs) = (name.to_owned(), cleanup.configs(1000));
+            configs
+                .extend(settings.iter().filter(|_| at == 0).map(|(key, value)| (key.to_string(), value.to_string())));
             let create = Command::CreateTopic { name, id, internal: false, assignments, configs };
             run.leader(GROUP).into_iter().for_each(|core| core.tell_controller(vec![create.clone()]));
             false
-        })?;
+        })
+    }
+
+    fn set_up(&mut self) -> Verdict {
+        self.create_topics(&[])?;
         self.start_workload(EAST);
         // The link may begin with a compacted log.
         self.calm(100)?;
@@ -116,7 +125,12 @@ impl Sites {
     /// Deletes records at the source that the mirror has.
     fn delete_records(&mut self) {
         let arrived = self.records(WEST, TOPICS[0]).end() as usize;
-        let (offset, run) = (self.runs[EAST].below(arrived + 1) as i64, &self.runs[EAST]);
+        let offset = self.runs[EAST].below(arrived + 1) as i64;
+        self.delete_records_before(offset);
+    }
+
+    fn delete_records_before(&mut self, offset: i64) {
+        let run = &self.runs[EAST];
         if let Some((core, topic)) = leader_of(run, TOPICS[0]).zip(run.model.image().topic(TOPICS[0])) {
             core.delete_records(topic.partitions[0].group, thalweg_protocol::KafkaOffset(offset));
         }
@@ -141,9 +155,9 @@ impl Sites {
 
     /// The first site's transactions that are committed at `site`. Each must be in both topics, and the group's offset
     /// must be that of the last one.
-    fn check_cut(&mut self, site: usize) -> Verdict {
-        let [read, table] = TOPICS.map(|topic| {
-            let transactional = self.records(site, topic).committed().into_iter().filter(|it| it.2);
+    fn check_cut(&mut self, site: usize, topics: [Records; 2]) -> Verdict {
+        let [read, table] = topics.each_ref().map(|records| {
+            let transactional = records.committed().into_iter().filter(|it| it.2);
             transactional.filter_map(|it| it.1.strip_prefix("linked-0 ")?.parse().ok()).collect::<Vec<i64>>()
         });
         if read != table {
@@ -157,7 +171,7 @@ impl Sites {
         })?;
         let found = offsets.unwrap().get("linked-0").map(|topics| topics[TOPICS[0]][&0].offset);
         // Aborted transactions raise the number, and may leave no records.
-        let end = self.records(site, TOPICS[0]).end();
+        let end = topics[0].end();
         match read.last() {
             last if found.as_ref() == last || last.is_some_and(|last| found <= Some(*last) && *last >= end - 1) => {
                 Ok(())
@@ -200,7 +214,7 @@ impl Sites {
         self.operate(WEST, |site| async move { operate::fail_over(&site, LINK, false).await.map(drop) })?;
         self.await_promoted(WEST)?;
         self.runs[WEST].model.seen.note(Count::Failovers);
-        self.check_cut(WEST)
+        self.check_cut(WEST, TOPICS.map(|topic| self.records(WEST, topic)))
     }
 
     fn fail_back(&mut self) -> Verdict {

@@ -67,6 +67,10 @@ impl SimSite {
         &self.cores[0]
     }
 
+    pub(super) fn owner(&self, group: GroupId) -> SimCore {
+        self.cores[self.core().owners.borrow().of(group, self.cores.len())].clone()
+    }
+
     pub(super) async fn call<T: 'static, F: Future<Output = Result<T>> + 'static>(
         &self,
         to: usize,
@@ -153,7 +157,7 @@ impl Site for SimSite {
     }
 
     async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
-        let owner = self.cores[self.core().owners.borrow().of(group, self.cores.len())].clone();
+        let owner = self.owner(group);
         let (sender, done) = oneshot::channel();
         self.spawn(async move {
             drop(sender.send(mirror::execute(&owner, group, epoch, order).await));

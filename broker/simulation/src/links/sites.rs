@@ -8,6 +8,7 @@ use thalweg_model::metadata::ClusterLevel;
 
 use super::site::SimSite;
 use super::source::any_core;
+use super::store::SimStore;
 use super::wire::Wire;
 use super::{LinkFault, TOPICS};
 use crate::client::Client;
@@ -27,6 +28,7 @@ const SECOND_PRODUCERS: i64 = 1 << 20;
 pub(super) struct Sites {
     pub(super) runs: [Run; 2],
     pub(super) wire: Rc<Wire>,
+    pub(super) store: Option<Rc<SimStore>>,
     pub(super) workloads: [Option<Workload>; 2],
 }
 
@@ -48,7 +50,7 @@ impl Sites {
             run.hazards.first_level = ClusterLevel::INCARNATIONS;
         }
         runs[1].next_producer = SECOND_PRODUCERS;
-        Self { runs, wire: Wire::new(fault), workloads: [None, None] }
+        Self { runs, wire: Wire::new(fault), store: None, workloads: [None, None] }
     }
 
     /// The transactor's group is `linked-SITE`.
@@ -83,6 +85,11 @@ impl Sites {
     /// Starts the links of processes that lack them, and delivers requests.
     fn connect(&mut self, site: usize) {
         for process in self.runs[site].machines.iter().filter_map(|machine| machine.live.as_ref()) {
+            if let Some(store) = &self.store {
+                store.is_calm.set(self.runs[site].is_calm);
+                store.connect(SimSite { site, cores: process.cores.clone(), wire: self.wire.clone() });
+                continue;
+            }
             let mut nodes = self.wire.nodes.borrow_mut();
             let known = nodes.entry((site, process.first().birth.node)).or_default();
             if known.strong_count() == 0 {
@@ -132,7 +139,12 @@ impl Sites {
     }
 
     pub(super) fn calm(&mut self, rounds_max: usize) -> Verdict {
-        let mut left = self.runs[0].below(rounds_max) + 1;
+        let rounds = self.runs[0].below(rounds_max);
+        self.calm_rounds(rounds)
+    }
+
+    pub(super) fn calm_rounds(&mut self, rounds: usize) -> Verdict {
+        let mut left = rounds + 1;
         self.until("", |_| {
             left -= 1;
             left == 0
@@ -166,7 +178,7 @@ impl Sites {
     }
 
     fn standing(&self) -> String {
-        let mut text = String::new();
+        let mut text = self.store.as_ref().map(|store| store.standing()).unwrap_or_default();
         for (key, node) in self.wire.nodes.borrow().iter() {
             text += &format!("\n links of {key:?}: {:?}", node.upgrade().map(|node| node.progress(super::LINK)));
         }

@@ -113,6 +113,8 @@ pub(super) struct Model {
     cleanups: BTreeMap<GroupId, Cleanup>,
     /// The partitions that a link has copied into. Their log starts follow their source's.
     mirrored: BTreeSet<GroupId>,
+    /// The partitions that began with records from the remote store. `links/restores.rs` checks their reads.
+    restored: BTreeSet<GroupId>,
     pub(super) seen: Seen,
 }
 
@@ -120,6 +122,7 @@ impl Model {
     pub(super) fn observes(&mut self, host: NodeId, observation: Observation) -> Verdict {
         match observation {
             Observation::Committed(history, entries, end) => return self.commits(host, history, entries, end),
+            Observation::Read(history, _) if self.restored.contains(&history.group) => {}
             Observation::Read(history, read) => return self.reads(host, history, &read),
             Observation::Exposed(history, entries, voters) => return self.exposes(host, history, entries, &voters),
             Observation::Dropped(history, positions) => self.enter(host, history).cached.drop_from(host, positions),
@@ -250,7 +253,8 @@ impl Model {
         if is_recreated && view.votes_from == RaftIndex::ZERO {
             return Err(format!("host {host} has removed its replica of {history:?}, and votes as a founder again"));
         }
-        let may_delete = self.cleanup(history.group) == Cleanup::Retention || self.mirrored.contains(&history.group);
+        let may_delete = self.cleanup(history.group) == Cleanup::Retention
+            || [&self.mirrored, &self.restored].iter().any(|set| set.contains(&history.group));
         let facts = self.advance(host, history, view.high_watermark);
         if facts.views.is_empty() {
             // Requests to an earlier incarnation cannot reach beyond the survivor's log.
@@ -284,6 +288,7 @@ impl Model {
             for topic in image.topics.values() {
                 self.cleanups.extend(topic.partitions.iter().map(|info| (info.group, Cleanup::of(topic))));
                 self.mirrored.extend(topic.mirror.iter().flat_map(|_| &topic.partitions).map(|info| info.group));
+                self.restored.extend(topic.origin.iter().flat_map(|_| &topic.partitions).map(|info| info.group));
             }
             Rc::new(image.clone())
         });
@@ -291,6 +296,12 @@ impl Model {
             true => Ok(()),
             false => Err(format!("host {host} has another image of version {}", image.version)),
         }
+    }
+
+    /// Whether no replica has committed more than this one, and its partition exists.
+    pub(super) fn is_latest_commit(&self, log: &PartitionLog) -> bool {
+        let last = self.histories.get(&History::of(log)).and_then(|facts| facts.entries.last_key_value());
+        !self.was_deleted(log.group()) && last.is_some_and(|(index, _)| *index <= log.commit_index())
     }
 
     /// The controller's latest image.

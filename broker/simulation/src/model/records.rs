@@ -43,6 +43,10 @@ const RECORDS_SIZE_MAX: usize = 1 << 20;
 pub(crate) struct Records(BTreeMap<i64, Bytes>);
 
 impl Records {
+    pub(crate) fn of(batches: &[Bytes]) -> Self {
+        Self(batches.iter().map(|batch| (offsets(batch).start, batch.clone())).collect())
+    }
+
     pub(super) fn insert(&mut self, batch: Bytes) {
         self.0.insert(offsets(&batch).start, batch);
     }
@@ -71,7 +75,7 @@ impl Records {
         all
     }
 
-    pub(super) fn before(&self, end: i64) -> Self {
+    pub(crate) fn before(&self, end: i64) -> Self {
         Self(self.0.range(..end).map(|(offset, batch)| (*offset, batch.clone())).collect())
     }
 
@@ -96,7 +100,7 @@ impl Records {
     }
 
     /// Returns whether compaction has removed records from the read.
-    pub(super) fn check(&self, read: &Read, is_compacted: bool) -> Result<bool, String> {
+    pub(crate) fn check(&self, read: &Read, is_compacted: bool) -> Result<bool, String> {
         let (mut next, mut has_skipped) = (read.from, false);
         for batch in &read.batches {
             let range = offsets(batch);

@@ -10,6 +10,7 @@ use thalweg_protocol::messages::{
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
     WriteTxnMarkersRequest,
 };
+use thalweg_protocol::remote::{Job, Source, StoreRequest};
 
 use super::{Audited, Codes, Entry, audit_partitions};
 use crate::audit::clip;
@@ -29,6 +30,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
         AdminRequest::Link(request) => return link_entry(request),
+        AdminRequest::Store(request) => return store_entry(request),
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
@@ -68,6 +70,29 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             link(if *is_on { "link.fence" } else { "link.unfence" }, name).with("count", topics.len())
         }
         _ => return None,
+    })
+}
+
+fn store_entry(request: &StoreRequest) -> Option<Entry> {
+    let StoreRequest::Start(job) = request else { return None };
+    let cluster = |action| Entry::new(action, "cluster", ResourceType::CLUSTER_NAME);
+    let from = |entry: Entry, source: &Source| {
+        let named = [("cluster", &source.cluster), ("backup", &source.backup)];
+        named
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value.as_ref()?)))
+            .fold(entry, |it, (key, value)| it.with(key, value))
+    };
+    Some(match job {
+        Job::CreateBackup { name } => Entry::new("backup.create", "backup", name),
+        Job::DeleteBackup { name } => Entry::new("backup.delete", "backup", name),
+        Job::RestoreCluster { source, is_dry: false } => from(cluster("cluster.restore"), source),
+        Job::RestoreTopic { source, topic, name, is_dry: false } => {
+            from(Entry::topic("topic.restore", name).with("from", topic), source)
+        }
+        Job::Forget { cluster, .. } => Entry::new("backup.forget_cluster", "cluster", cluster),
+        Job::Reset => cluster("backup.reset_store"),
+        Job::Verify { .. } | Job::RestoreCluster { .. } | Job::RestoreTopic { .. } => return None,
     })
 }
 

@@ -67,6 +67,7 @@ impl Core {
             | AdminRequest::Metadata
             | AdminRequest::Audit(_)
             | AdminRequest::Link(_)
+            | AdminRequest::Store(_)
             | AdminRequest::Metrics { .. }
             | AdminRequest::KeepMetadata { .. } => None,
         }

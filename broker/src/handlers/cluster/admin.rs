@@ -21,7 +21,7 @@ use crate::handlers::changes::await_level;
 use crate::metrics::{Query, scrape};
 use crate::refused::Refused;
 use crate::replication::recovery::{Refusal, recover};
-use crate::services::links;
+use crate::services::{links, remote};
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -82,6 +82,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
         AdminRequest::Link(ref request) => links::operation(request),
+        AdminRequest::Store(ref request) => remote::operation(request),
     })?;
     match request {
         AdminRequest::Nodes => {
@@ -127,6 +128,9 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
+        AdminRequest::Store(request) => {
+            remote::answer(context, *request).await.map(|it| AdminReply::Store(Box::new(it)))
+        }
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
         AdminRequest::Keep { topic, partition, node } => {

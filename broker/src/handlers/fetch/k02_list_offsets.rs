@@ -1,14 +1,13 @@
 //! ListOffsets
 //!
-//! Behaviour: returns the first record at or after a timestamp. Negative timestamps are sentinels. Thalweg has no
-//! tiered storage, so the earliest local offset is the log start offset. The latest tiered offset and the earliest
-//! offset pending upload are -1, as in Kafka.
+//! Behaviour: returns the first record at or after a timestamp. Negative timestamps are sentinels. Unless the topic
+//! is tiered, the latest tiered offset and the earliest offset pending upload are -1, as in Kafka.
 //!
 //! Version notes:
 //! - v2 isolation level
 //! - v4 leader epochs (KIP-320)
 //! - v7 max timestamp (KIP-734), v8 earliest local (KIP-405), v9 latest tiered (KIP-1005)
-//! - v10 a timeout for remote storage, which is ignored
+//! - v10 a timeout for remote storage, in whose place `thalweg.remote.timeout.ms` applies
 //! - v11 earliest pending upload (KIP-1023)
 
 use std::collections::HashSet;
@@ -126,10 +125,17 @@ async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Foun
         (Rc::clone(&partition.log), partition.log_start_offset(), end, partition.leader_epoch())
     };
     let at = |offset: KafkaOffset, epoch: LeaderEpoch| Found { timestamp: -1, offset: offset.0, epoch };
+    let written_at = |offset| at(offset, log.borrow().epoch_at(offset).unwrap_or(epoch));
+    // The uploads of a topic that is only backed up are no tier.
+    let (is_tiered, local_start) = (partition.borrow().config.remote_storage_enable, log.borrow().local_start_offset());
+    let remote_end = Some(log.borrow().remote().end()).filter(|end| is_tiered && *end > start);
     match question.timestamp {
         LATEST => Ok(at(end, epoch)),
-        EARLIEST | EARLIEST_LOCAL => Ok(at(start, log.borrow().epoch_at(start).unwrap_or(epoch))),
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOTHING),
+        EARLIEST => Ok(written_at(start)),
+        EARLIEST_LOCAL => Ok(written_at(local_start)),
+        LATEST_TIERED => Ok(remote_end.map_or(NOTHING, |end| written_at(end.plus(-1)))),
+        EARLIEST_PENDING_UPLOAD if is_tiered => Ok(written_at(remote_end.unwrap_or(start).max(start))),
+        EARLIEST_PENDING_UPLOAD => Ok(NOTHING),
         MAX_TIMESTAMP => found(thalweg_storage::log::lookup_max_timestamp(&log).await, end),
         timestamp if timestamp >= 0 => {
             found(thalweg_storage::log::lookup_timestamp(&log, TimestampMs(timestamp)).await, end)

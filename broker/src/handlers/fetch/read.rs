@@ -12,9 +12,11 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, batches, without_fillers};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::within;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{
-    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, aborted_transactions, read_ahead, read_long,
+    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, RemoteError, aborted_transactions, read_ahead,
+    read_long,
 };
 
 use super::closest::{Reader, closer_replica};
@@ -23,6 +25,7 @@ use super::room::{Allotment, Room};
 use crate::cores::Core;
 use crate::errors;
 use crate::partition::{Changes, EpochCheck};
+use crate::services::remote::awaits_store;
 use crate::timeline::Spent;
 
 /// The limit on one order's reads in flight. Each may also load a segment's index.
@@ -183,8 +186,16 @@ async fn read_concurrently(
         return Spent::default();
     }
     let reads = sources.into_iter().map(async |(source, allotment)| {
-        match read(core, &source, allotment, read_committed).await {
+        let reading = read(core, &source, allotment, read_committed);
+        let is_remote = source.log.borrow().remote_segment_for(source.from()).is_some();
+        let outcome =
+            if is_remote { within(core.shared.config.remote.fetch_wait, reading).await } else { Some(reading.await) };
+        match outcome.unwrap_or_else(|| Err(RemoteError::Unavailable(String::new()).into())) {
             Ok(outcome) => source.look(outcome),
+            Err(StorageError::Remote(RemoteError::Unavailable(_))) => {
+                look_again_later(core, source.item.group);
+                source.look(Outcome::AtEnd)
+            }
             Err(error) => Look::failed(source.item.slot, error_code(core, source.item.group, &error)),
         }
     });
@@ -216,9 +227,20 @@ async fn read(
     Ok(outcome)
 }
 
+/// The store is slow or away. That is no error for a consumer, whose fetch just has no records.
+fn look_again_later(core: &Rc<Core>, group: GroupId) {
+    let core = Rc::clone(core);
+    let task = async move {
+        thalweg_reactor::sleep(core.shared.config.remote.fetch_wait).await;
+        core.with_partition(group, |partition| partition.watchers.wake());
+    };
+    thalweg_reactor::spawn(task).detach();
+}
+
 /// Loads the window after `result` in the background, if its reader is about to need it.
-pub(crate) fn begin_read_ahead(core: &Core, log: &LogRef, result: &ReadResult) {
-    if let Some(read) = result.ahead.filter(|_| !core.shared.is_stopping()).and_then(|next| read_ahead(log, next)) {
+pub(crate) fn begin_read_ahead(core: &Rc<Core>, log: &LogRef, result: &ReadResult) {
+    let next = result.ahead.filter(|next| !core.shared.is_stopping() && !awaits_store(core, log, *next));
+    if let Some(read) = next.and_then(|next| read_ahead(log, next)) {
         thalweg_reactor::spawn(read).detach();
     }
 }
@@ -236,7 +258,7 @@ fn deliver(core: &Core, source: &Source, allotment: Allotment, result: ReadResul
     }
     let (group, held_bytes) = (source.item.group, result.held_bytes);
     core.with_partition(group, |partition| partition.note_traffic(size_bytes));
-    let (chunks, size_bytes) = if source.log.borrow().has_mirrored() {
+    let (chunks, size_bytes) = if source.log.borrow().may_have_fillers() {
         let chunks = without_fillers(result.batches);
         let size_bytes = chunks.iter().map(Bytes::len).sum();
         (chunks, size_bytes)
@@ -267,7 +289,7 @@ enum Found {
 }
 
 /// Validates the client's epochs and offset. The watch is set in the same step, so no later change is missed.
-fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> {
+fn look_at(core: &Rc<Core>, item: &Item, order: &Order) -> Result<Found, ErrorCode> {
     let partition = core.partition_here(item.group)?;
     partition.borrow_mut().watchers.add(&order.changes, item.slot);
     let (partition, wanted) = (partition.borrow(), &item.wanted);
@@ -295,6 +317,9 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     }
     partition.check_offset(from)?;
     let end = if order.read_committed { stable } else { high_watermark };
+    if from < end && awaits_store(core, &partition.log, from) {
+        return Ok(Found::None(offsets, Outcome::AtEnd));
+    }
     let extent = partition.log.borrow().long_extent(from, end, wanted.size_max_bytes());
     let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), end, extent };
     Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))

@@ -189,6 +189,9 @@ async fn read(
     memory_bytes: usize,
 ) -> Result<Reading, ErrorCode> {
     let Some((log, from, end)) = next_read(core, hosted, read_committed)? else { return Ok(Reading::Nothing) };
+    if crate::services::remote::awaits_store(core, &log, from) {
+        return Ok(Reading::Nothing);
+    }
     let extent = log.borrow().extent(from, end, size_max_bytes).unwrap_or_default();
     if extent.memory_min_bytes() > memory_bytes {
         return Ok(Reading::Unread(extent));

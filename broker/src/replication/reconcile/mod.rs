@@ -13,7 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
@@ -21,6 +21,7 @@ pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
 use super::{ReplicaHost, in_sync, lifecycle, members, messages};
+use crate::partition::remote::first_point;
 
 impl<H: ReplicaHost> Local for H {
     fn node(&self) -> NodeId {
@@ -206,7 +207,7 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         dir: host.place(name, *partition),
         voters: info.founders.iter().map(|node| raft_id(NodeId(*node))).collect(),
         created: host.timestamp(),
-        start: LogPoint::default(),
+        start: first_point(topic.origin.as_deref(), *partition),
         votes_from,
         lost_log_term: Term::ZERO,
         incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },

@@ -32,7 +32,7 @@ use crate::io::yield_now;
 
 mod filter;
 mod key_map;
-mod output;
+pub(super) mod output;
 pub(crate) mod plan;
 mod survey;
 mod swap;

@@ -26,6 +26,9 @@ impl PartitionLog {
         if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() || self.is_rewinding() {
             return None;
         }
+        if self.must_download() || self.transient.is_held_until.is_some_and(|until| now < until) {
+            return None;
+        }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
         // The newest segment is never compacted, even if it is sealed, so the log's end is preserved.
         let last = self.segments.len().checked_sub(1)?;

@@ -24,8 +24,10 @@ use crate::types::Term;
 pub(crate) struct CompactionState {
     /// The offset in the first dirty segment at which the last pass filled its key map.
     pub(super) mapped_up_to: KafkaOffset,
-    /// Segments that were merged into others, and whose files a checkpoint may still refer to.
+    /// Segments that were merged into others or are uploaded, and whose files a checkpoint may still refer to.
     merged: Vec<KafkaOffset>,
+    /// Counts the replacements.
+    swaps: u64,
 }
 
 /// The replacements that a checkpoint makes final.
@@ -51,6 +53,15 @@ impl PartitionLog {
         Swaps { segments, merged: self.compaction.merged.clone() }
     }
 
+    /// Changes whenever segments are replaced, while this log is open.
+    pub fn rewrites(&self) -> u64 {
+        self.compaction.swaps
+    }
+
+    pub(in crate::log) fn delete_after_checkpoint(&mut self, bases: impl Iterator<Item = KafkaOffset>) {
+        self.compaction.merged.extend(bases);
+    }
+
     /// Whether rewritten files await their rename. Segments must not be rewritten again until then.
     pub(crate) fn awaits_swaps(&self) -> bool {
         self.segments.iter().any(|segment| segment.rewritten.waiting().is_some())
@@ -73,6 +84,7 @@ impl PartitionLog {
         let next = self.segments.get(old.end).map(|next| (next.base_index.previous(), next.base_offset));
         let (last, next_offset) = next.unwrap_or((self.flushed.index, self.flushed.next_offset));
         let first = old.start;
+        self.compaction.swaps += 1;
         let gone: Vec<Segment> = self.segments.drain(old).collect();
         for segment in &gone {
             segment.identity.retire(Files::Replaced);

@@ -16,7 +16,7 @@ pub fn read_ahead(log: &LogRef, from: KafkaOffset) -> Option<impl Future<Output 
     let (mut segment, wanted, shared) = {
         let log = log.borrow();
         let is_cached = log.tail.covers(from) || log.shared.windows.peek(log.group, from, |_| ()).is_some();
-        if is_cached || log.check_read(from).is_err() {
+        if is_cached || log.remote_segment_for(from).is_some() || log.check_read(from).is_err() {
             return None;
         }
         let size_max_bytes = log.shared.limits.read_ahead_bytes;

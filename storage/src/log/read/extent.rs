@@ -58,6 +58,14 @@ impl PartitionLog {
 
     fn extent_on_disk(&self, wanted: Range<KafkaOffset>, size_max_bytes: usize) -> Extent {
         let (from, windows) = (wanted.start, &self.shared.windows);
+        if let Some(segment) = self.remote_segment_for(from) {
+            let (offsets, bytes) = (segment.base_offset..segment.next_offset, segment.size_bytes as usize);
+            let window_bytes = bytes.clamp(1, crate::object::BLOCK_BYTES);
+            return Extent {
+                window_bytes,
+                ..estimate(wanted, size_max_bytes.min(window_bytes), offsets, bytes.max(1))
+            };
+        }
         // Without a segment the read reports the error.
         let (offsets, bytes) = self.segment_holding(from).map_or((wanted.clone(), 1), |segment| {
             (segment.base_offset..segment.content.next_offset, segment.content.size_bytes as usize)

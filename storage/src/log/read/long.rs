@@ -14,6 +14,7 @@ impl PartitionLog {
     pub fn long_extent(&self, from: KafkaOffset, up_to: KafkaOffset, size_max_bytes: usize) -> Option<Extent> {
         let first = self.extent(from, up_to, size_max_bytes)?;
         let is_long = first.window_bytes > 0 && size_max_bytes >= 2 * self.shared.limits.read_ahead_bytes;
+        let is_long = is_long && self.remote_segment_for(from).is_none();
         let Some(segment) = self.segment_holding(from).filter(|_| is_long && first.is_cut) else { return Some(first) };
         let held = segment.base_offset..segment.content.next_offset;
         let all = estimate(from..up_to, size_max_bytes, held, segment.content.size_bytes as usize);
@@ -45,6 +46,10 @@ pub async fn read_long(
             return Ok(all);
         }
         let Some(Ok(last)) = all.batches.last().and_then(|chunk| batches(chunk).last()) else { return Ok(all) };
+        // The next window may take the remote store a long time.
+        if log.borrow().remote_segment_for(last.header.next_offset()).is_some() {
+            return Ok(all);
+        }
         let more = read_within(log, last.header.next_offset(), up_to, size_bytes, memory_bytes).await;
         let fits = |it: &ReadResult| (1..=size_bytes).contains(&it.size_bytes()) && it.held_bytes <= memory_bytes;
         let Some(more) = more.ok().filter(fits) else { return Ok(all) };

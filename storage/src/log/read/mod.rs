@@ -18,6 +18,7 @@ pub(super) mod timestamp;
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::remote::RemoteSegment;
 
 use self::cache::{Window, read_memory_bytes};
 use self::piece::SegmentView;
@@ -100,6 +101,12 @@ impl PartitionLog {
         if from >= self.next_offset() { MemoryRead::Hit(Vec::new()) } else { MemoryRead::Miss }
     }
 
+    /// The remote segment that a read from `from` needs.
+    fn remote_for_read(&self, from: KafkaOffset, up_to: KafkaOffset) -> Option<RemoteSegment> {
+        let segment = self.remote_segment_for(from)?;
+        ((self.log_start..up_to).contains(&from) && !self.tail.covers(from)).then_some(*segment)
+    }
+
     /// The segment that holds `offset`, or the first one after it.
     pub(super) fn segment_for(&self, offset: KafkaOffset) -> Option<SegmentView> {
         self.segment_holding(offset).map(|segment| self.view(segment))
@@ -167,6 +174,16 @@ pub async fn read_within(
     let key = (log.borrow().group, from);
     loop {
         let wanted = Wanted { group: key.0, from, up_to, size_max_bytes };
+        let remote = log.borrow().remote_for_read(from, up_to);
+        if let Some(segment) = remote {
+            match read_remote(log, segment, wanted, memory_bytes).await {
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) => from = segment.next_offset,
+                Err(StorageError::SegmentReplaced { .. }) => {}
+                Err(error) => return Err(error),
+            }
+            continue;
+        }
         let (segment, shared) = {
             let log = log.borrow();
             let segment = match log.read_from_memory(from, up_to, size_max_bytes) {
@@ -196,6 +213,28 @@ pub async fn read_within(
             Err(error) => return Err(error),
         }
     }
+}
+
+/// Returns `None` if the rest of the segment is a gap.
+async fn read_remote(
+    log: &LogRef,
+    segment: RemoteSegment,
+    wanted: Wanted,
+    memory_bytes: usize,
+) -> Result<Option<ReadResult>, StorageError> {
+    log.borrow_mut().note_remote_read(wanted.from);
+    let shared = std::rc::Rc::clone(&log.borrow().shared);
+    let window = match shared.windows.covering(wanted.group, wanted.from) {
+        Some(window) => Some(window),
+        None => super::remote::read::load_window(log, segment, wanted.from).await?,
+    };
+    Ok(window.map(|window| {
+        let first_bytes = carve(&window, Wanted { size_max_bytes: 0, ..wanted }).len();
+        if first_bytes <= memory_bytes {
+            return ReadResult::of_window(&window, wanted);
+        }
+        ReadResult { oversized_bytes: Some(first_bytes), ..ReadResult::default() }
+    }))
 }
 
 /// Returns `None` when no batch of the segment reaches the wanted offset.

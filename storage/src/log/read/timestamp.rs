@@ -8,7 +8,7 @@ use super::piece::{Scan, SegmentView};
 use crate::error::StorageError;
 use crate::log::index::lookup::{offset_before, seek};
 use crate::log::scrub::survey_after_failure;
-use crate::log::{FileKind, LogRef, PartitionLog, file_path};
+use crate::log::{FileKind, LogRef, PartitionLog, file_path, remote};
 
 const SCAN_CHUNK_BYTES: usize = 64 << 10;
 
@@ -20,6 +20,22 @@ pub type TimestampedOffset = (TimestampMs, KafkaOffset, LeaderEpoch);
 /// # Errors
 /// When the disk fails or a segment is damaged.
 pub async fn lookup_timestamp(log: &LogRef, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
+    loop {
+        let local_start = log.borrow().local_start_offset();
+        match remote::read::lookup_timestamp(log, at).await {
+            Err(StorageError::SegmentReplaced { .. }) => continue,
+            Ok(None) => {}
+            found => return found,
+        }
+        let found = lookup_locally(log, at).await;
+        // Local retention may have deleted the segment with the record meanwhile.
+        if log.borrow().local_start_offset() == local_start || log.borrow().remote().is_empty() {
+            return found;
+        }
+    }
+}
+
+async fn lookup_locally(log: &LogRef, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
     loop {
         let (segment, log_start) = {
             let log = log.borrow();
@@ -112,7 +128,7 @@ async fn search_view(
 }
 
 /// The first record at or after `from` whose timestamp satisfies `wanted`.
-fn first_record(
+pub(in crate::log) fn first_record(
     header: &BatchHeader,
     batch: &Bytes,
     from: KafkaOffset,
@@ -167,8 +183,11 @@ async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs
         let in_memory = log.committed_batches().map(|(header, batch)| newest_from(&header, batch, log_start));
         (first, of_others.chain(in_memory.filter_map(Result::ok)).max().unwrap_or(TimestampMs::NONE))
     };
-    let Some(view) = first else { return Ok(newest) };
-    with_survey(log, &view, async || newest_in(log, view.clone(), log_start, newest).await).await
+    let newest = match first {
+        Some(view) => with_survey(log, &view, async || newest_in(log, view.clone(), log_start, newest).await).await?,
+        None => newest,
+    };
+    remote::read::newest(log, newest).await
 }
 
 /// The maximum of `newest` and the segment's timestamps at or after `from`.
@@ -189,7 +208,11 @@ async fn newest_in(
 }
 
 /// The newest timestamp of a batch's records at or after `from`, or -1 if there are none.
-fn newest_from(header: &BatchHeader, batch: &Bytes, from: KafkaOffset) -> Result<TimestampMs, String> {
+pub(in crate::log) fn newest_from(
+    header: &BatchHeader,
+    batch: &Bytes,
+    from: KafkaOffset,
+) -> Result<TimestampMs, String> {
     if header.base_offset >= from {
         return Ok(header.max_timestamp);
     }
@@ -211,7 +234,8 @@ impl PartitionLog {
         let in_segments = readable.map(|segment| segment.content.max_timestamp).max();
         let in_memory = self.committed_batches().filter(|(header, _)| header.next_offset() > self.log_start);
         let in_memory = in_memory.map(|(header, _)| header.max_timestamp).max();
-        in_segments.max(in_memory).unwrap_or(TimestampMs::NONE)
+        let in_store = self.remote_only().map(|segment| segment.max_timestamp).max();
+        in_segments.max(in_memory).max(in_store).unwrap_or(TimestampMs::NONE)
     }
 
     fn first_segment_as_new_as(&self, at: TimestampMs) -> Option<KafkaOffset> {

@@ -31,7 +31,7 @@ impl AbortedTransaction {
         entry
     }
 
-    fn decode(mut entry: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(mut entry: &[u8]) -> Option<Self> {
         (entry.len() == ENTRY_LEN && entry.get_i16() == VERSION).then(|| Self {
             producer: ProducerId(entry.get_i64()),
             first_offset: KafkaOffset(entry.get_i64()),

@@ -8,7 +8,7 @@ use super::aborted::TransactionIndex;
 use crate::error::StorageError;
 use crate::log::index::lookup::load_index;
 use crate::log::segment::FileKind;
-use crate::log::{LogRef, PartitionLog};
+use crate::log::{LogRef, PartitionLog, remote};
 
 /// The aborted transactions that overlap `from..up_to`, in marker order. `up_to` must not exceed the last stable
 /// offset.
@@ -16,6 +16,31 @@ use crate::log::{LogRef, PartitionLog};
 /// # Errors
 /// When the disk fails or a segment is damaged.
 pub async fn aborted_transactions(
+    log: &LogRef,
+    from: KafkaOffset,
+    up_to: KafkaOffset,
+) -> Result<Vec<AbortedTransaction>, StorageError> {
+    loop {
+        let local_start = log.borrow().local_start_offset();
+        let is_remote = log.borrow().remote_segment_for(from).is_some();
+        let remote = if is_remote { remote::read::aborted(log, from, up_to).await } else { Ok((Vec::new(), false)) };
+        let mut found = match remote {
+            Err(StorageError::SegmentReplaced { .. }) => continue,
+            Ok((found, true)) => return Ok(found),
+            other => other?.0,
+        };
+        let last = found.last().map(|it| it.last_offset);
+        found.extend(aborted_locally(log, from, up_to).await?.into_iter().filter(|it| Some(it.last_offset) > last));
+        // Local retention may have deleted a segment with markers meanwhile.
+        let log = log.borrow();
+        if log.local_start_offset() == local_start || log.remote_segment_for(from).is_none() {
+            return Ok(found);
+        }
+    }
+}
+
+/// Like [`aborted_transactions`], for the markers on this replica's drive.
+pub(in crate::log) async fn aborted_locally(
     log: &LogRef,
     from: KafkaOffset,
     up_to: KafkaOffset,

@@ -32,6 +32,8 @@ pub(crate) enum Command {
     Members,
     /// Show or recover partitions, or the cluster's metadata, after a lost majority
     Recover(recover::Arguments),
+    /// Fill this empty cluster from a lost one's cut or backup in the remote store
+    Restore(super::remote::restore::From),
     /// Print the settings that a new node needs to join
     JoinInfo,
     /// List the open connections of clients
@@ -53,6 +55,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Connections(arguments) => connections::run(global, arguments),
         Command::Features(arguments) => features::run(global, arguments),
         Command::Local(arguments) => local::run(global, arguments),
+        Command::Restore(from) => super::remote::restore::cluster(global, from),
         Command::JoinInfo => join_info::run(global),
     }
 }

@@ -111,7 +111,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     }
 }
 
-fn connect(global: &Global) -> Result<Cluster, Failure> {
+pub(super) fn connect(global: &Global) -> Result<Cluster, Failure> {
     // The first attempt fails within the user's own timeout.
     drop(Cluster::connect(global)?);
     Cluster::connect(&Global { timeout: global.timeout.max(ANSWER_TIME_MIN.as_secs()), ..global.clone() })
@@ -128,16 +128,16 @@ fn topics_of(cluster: &mut Cluster, request: LinkRequest) -> Result<Vec<String>,
     if let LinkReply::Topics(topics) = ask(cluster, request)? { Ok(topics) } else { Err(unexpected()) }
 }
 
-fn unexpected() -> Failure {
+pub(super) fn unexpected() -> Failure {
     Failure::new("the broker's reply does not fit the request")
 }
 
 /// One line for each, with a label. The source has chosen some of the words.
-fn lines<'a>(label: &str, texts: impl IntoIterator<Item = &'a String>) -> String {
+pub(super) fn lines<'a>(label: &str, texts: impl IntoIterator<Item = &'a String>) -> String {
     texts.into_iter().map(|text| format!("{label}{}\n", printable(text))).collect()
 }
 
-fn time(ms: u64) -> String {
+pub(super) fn time(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
         1000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),

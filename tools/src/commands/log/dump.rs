@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::batch::BatchLine;
 use super::files::{self, DataFile, Kind, unreadable};
 use super::index;
+use super::object::{self, Item, PartLine};
 use super::segment::{Next, Reader};
 use super::wal;
 use crate::cli::Global;
@@ -16,8 +17,8 @@ use crate::escape::{printable, printable_lines};
 use crate::failure::Failure;
 use crate::output::json_line;
 
-/// Reads segments (.log), their indexes (.index, .timeindex, .txnindex), the write-ahead log (.wal) and its checkpoint.
-/// With --json, prints one line of JSON per batch or entry.
+/// Reads segments (.log), their indexes (.index, .timeindex, .txnindex), the write-ahead log (.wal), its checkpoint and
+/// objects of the remote store. With --json, prints one line of JSON per batch or entry.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Data files, or directories that contain them
@@ -32,6 +33,9 @@ pub(crate) struct Arguments {
     /// Stop after this many batches or entries per file
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<usize>,
+    /// The keys of encrypted objects, as in thalweg.remote.key.file
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
 }
 
 /// One line of JSON.
@@ -58,6 +62,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             Kind::OffsetIndex | Kind::TimeIndex | Kind::TransactionIndex => entries(&file, arguments, &mut out)?,
             Kind::WriteAhead => write_ahead(&file, arguments, &mut out)?,
             Kind::Checkpoint => checkpoint(&file, &mut out)?,
+            Kind::Object => remote_object(&file, arguments, &mut out)?,
         };
     }
     out.out.flush().map_err(|error| Failure::output(&error))?;
@@ -120,6 +125,28 @@ fn segment(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usiz
         out.item(file, End { position, end: &end }, |end| format!("  at {:<10} {}", end.position, end.end))?;
         break;
     }
+    Ok(damaged)
+}
+
+fn remote_object(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usize, Failure> {
+    let (mut shown, mut damaged) = (0, 0);
+    object::read(file, &object::read_keys(arguments.key_file.as_deref())?, |item| {
+        match item {
+            Item::Part(part) => out.item(file, part, PartLine::text)?,
+            Item::Batch(batch) if arguments.from.is_some_and(|from| batch.header.last_offset().0 < from) => {}
+            Item::Batch(batch) => {
+                let line = BatchLine::new(&batch, arguments.records);
+                (shown, damaged) = (shown + 1, damaged + usize::from(line.is_damaged()));
+                out.item(file, line, BatchLine::text)?;
+            }
+            Item::Damaged { position, problem } => {
+                damaged += 1;
+                let end = End { position, end: &format!("DAMAGED: {problem}") };
+                out.item(file, end, |end| format!("  at {:<10} {}", end.position, end.end))?;
+            }
+        }
+        Ok(arguments.count.is_none_or(|count| shown < count))
+    })?;
     Ok(damaged)
 }
 

@@ -19,12 +19,17 @@ pub(super) enum Kind {
     /// A file of a core's write-ahead log.
     WriteAhead,
     Checkpoint,
+    /// An object of the remote store.
+    Object,
 }
 
 impl Kind {
     fn of(path: &Path) -> Option<Self> {
         if path.file_name()? == "checkpoint" {
             return Some(Self::Checkpoint);
+        }
+        if path.file_name()?.len() == 32 && path.file_name()?.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit) {
+            return Some(Self::Object);
         }
         match path.extension()?.to_str()? {
             "log" => Some(Self::Segment),
@@ -44,6 +49,7 @@ impl Kind {
             Self::TransactionIndex => "transaction index",
             Self::WriteAhead => "write-ahead log",
             Self::Checkpoint => "checkpoint",
+            Self::Object => "remote object",
         }
     }
 }
@@ -106,7 +112,8 @@ fn collect(path: &Path, depth: usize, found: &mut Vec<DataFile>) -> io::Result<(
 
 fn data_file(path: &Path, size_bytes: u64) -> Option<DataFile> {
     let kind = Kind::of(path)?;
-    let base_offset = if kind == Kind::Checkpoint { 0 } else { path.file_stem()?.to_str()?.parse().ok()? };
+    let base_offset =
+        if matches!(kind, Kind::Checkpoint | Kind::Object) { 0 } else { path.file_stem()?.to_str()?.parse().ok()? };
     Some(DataFile { kind, path: path.to_owned(), base_offset, size_bytes, newest: false })
 }
 

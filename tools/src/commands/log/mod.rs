@@ -5,6 +5,7 @@ mod dump;
 mod files;
 mod index;
 mod level;
+mod object;
 mod segment;
 mod verify;
 mod wal;

@@ -71,6 +71,11 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             Kind::OffsetIndex | Kind::TimeIndex | Kind::TransactionIndex => verify_index(file, &mut report)?,
             Kind::WriteAhead => {}
             Kind::Checkpoint => verify_checkpoint(file, &mut report),
+            Kind::Object => {
+                let problem = format!("{} is an object of the remote store", file.path.display());
+                return Err(Failure::new(problem)
+                    .hint("`thalweg backup verify` checks those, and `thalweg log dump` reads one"));
+            }
         }
         done_bytes += file.size_bytes;
     }

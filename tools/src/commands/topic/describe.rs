@@ -1,5 +1,7 @@
 //! `thalweg topic describe`
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::sizes::Sizes;
@@ -10,6 +12,7 @@ use thalweg_protocol::ErrorCode;
 use crate::cli::Global;
 use crate::cluster::{Cluster, offset_or_warn, wait};
 use crate::commands::config::{Entry, Resource, describe};
+use crate::commands::remote;
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
 use crate::progress;
@@ -48,6 +51,16 @@ struct DescribedPartition {
     end_offset: Option<i64>,
     /// On the leader's disk.
     size_bytes: Option<u64>,
+    /// Present if the cluster has a remote store, and the user may describe the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote: Option<Remote>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct Remote {
+    local_start_offset: i64,
+    end_offset: i64,
+    size_bytes: u64,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -74,6 +87,18 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         }
         described => Some(described?.into_iter().filter(Entry::is_set_on_topic).collect()),
     };
+    // Other brokers lack the request.
+    let nodes = remote::status_of(cluster, Some(name)).map(|status| status.nodes).unwrap_or_default();
+    let remote: BTreeMap<_, _> = nodes
+        .iter()
+        .flat_map(|node| &node.partitions)
+        .map(|it| {
+            (
+                it.partition,
+                Remote { local_start_offset: it.local_start, end_offset: it.remote_end, size_bytes: it.remote_bytes },
+            )
+        })
+        .collect();
     let partition = |partition: &Partition| DescribedPartition {
         partition: partition.index,
         leader: partition.leader,
@@ -84,6 +109,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         start_offset: starts.get(partition.index).ok(),
         end_offset: offset_or_warn(&ends, name, partition.index),
         size_bytes: sizes.on_leader(name, partition),
+        remote: remote.get(&partition.index).copied(),
     };
     Ok(DescribedTopic {
         replication_factor: topic.replication_factor(),
@@ -107,20 +133,30 @@ fn text_of(topic: &DescribedTopic) -> String {
     for entry in topic.config.iter().flatten() {
         text.push_str(&format!("config {}={}\n", entry.key, entry.value.as_deref().unwrap_or("(hidden)")));
     }
-    let mut table =
-        Table::new(["partition", "leader", "epoch", "replicas", "in sync", "offline", "start", "end", "size"]);
+    let has_remote = topic.partitions.iter().any(|partition| partition.remote.is_some());
+    let headings = ["partition", "leader", "epoch", "replicas", "in sync", "offline", "start", "end", "size"];
+    let remote_headings = ["local start", "remote size"].into_iter().filter(|_| has_remote);
+    let mut table = Table::with_headings(headings.into_iter().chain(remote_headings).map(str::to_owned));
     for partition in &topic.partitions {
-        table.row([
-            partition.partition.to_string(),
-            or_dash(partition.leader),
-            or_dash(partition.leader_epoch),
-            commas(&partition.replicas),
-            commas(&partition.in_sync),
-            or_dash((!partition.offline.is_empty()).then(|| commas(&partition.offline))),
-            or_dash(partition.start_offset),
-            or_dash(partition.end_offset),
-            or_dash(partition.size_bytes.map(bytes)),
-        ]);
+        let remote = [
+            partition.remote.map(|it| it.local_start_offset.to_string()),
+            partition.remote.map(|it| bytes(it.size_bytes)),
+        ];
+        table.row(
+            [
+                partition.partition.to_string(),
+                or_dash(partition.leader),
+                or_dash(partition.leader_epoch),
+                commas(&partition.replicas),
+                commas(&partition.in_sync),
+                or_dash((!partition.offline.is_empty()).then(|| commas(&partition.offline))),
+                or_dash(partition.start_offset),
+                or_dash(partition.end_offset),
+                or_dash(partition.size_bytes.map(bytes)),
+            ]
+            .into_iter()
+            .chain(remote.map(or_dash).into_iter().filter(|_| has_remote)),
+        );
     }
     text + &table.render()
 }

@@ -28,6 +28,8 @@ pub(crate) enum Command {
     /// Delete topics and their records
     #[command(visible_alias = "rm")]
     Delete(delete::Arguments),
+    /// Bring a deleted topic back from a cut or a backup in the remote store
+    Restore(super::remote::restore::Topic),
     /// Add partitions to a topic
     AddPartitions(add_partitions::Arguments),
     /// Delete the records before an offset or a time
@@ -48,6 +50,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Describe(arguments) => describe::run(global, &arguments),
         Command::Alter(arguments) => alter::run(global, &arguments),
         Command::Delete(arguments) => delete::run(global, &arguments),
+        Command::Restore(arguments) => super::remote::restore::topic(global, &arguments),
         Command::Trim(arguments) => trim::run(global, &arguments),
         Command::Produce(arguments) => produce::run(global, &arguments),
         Command::Consume(arguments) => consume::run(global, &arguments),

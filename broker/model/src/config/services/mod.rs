@@ -2,9 +2,11 @@
 
 mod console;
 mod registry;
+mod remote;
 
 pub use self::console::{ConsoleSettings, Mask, OidcSettings, PublicUrl};
 pub use self::registry::{RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy};
+pub use self::remote::{RemoteSettings, StoreUrl};
 use super::build::{Built, Reader};
 use super::listeners::{Listener, invalid};
 

@@ -7,7 +7,8 @@ use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
 
-const ALL: &str = "login,access,topic,config,acl,user,token,quota,group,partition,transaction,cluster,node,schema,link";
+const ALL: &str =
+    "login,access,topic,config,acl,user,token,quota,group,partition,transaction,cluster,node,schema,link,backup";
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.audit.categories": List = Is(ALL), OneOf(CATEGORIES), Medium, ClusterWide, Used;

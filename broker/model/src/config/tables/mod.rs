@@ -57,7 +57,7 @@ pub const BROKER_AREAS: &[Area] = &[
     Area { title: "Producers and transactions", keys: transactions::KEYS },
     Area { title: "Quotas, metrics, telemetry", keys: quotas_metrics::KEYS },
     Area { title: "Monitoring", keys: monitoring::KEYS },
-    Area { title: "Tiered storage", keys: tiered::KEYS },
+    Area { title: "Remote store and backups", keys: tiered::KEYS },
     Area { title: "SASL and delegation tokens", keys: sasl::KEYS },
     Area { title: "TLS", keys: tls::KEYS },
     Area { title: "ACLs", keys: authorizer::KEYS },

@@ -1,50 +1,83 @@
-//! Tiered storage (KIP-405), which this version does not have.
+//! The remote store: Thalweg's settings, and those of Kafka's tiered storage (KIP-405).
 
 use super::reasons;
-use crate::config::schema::Check::{Any, AtLeast, NonEmpty};
+use crate::config::schema::Check::{Any, AtLeast, NonEmpty, OneOf};
 use crate::config::schema::DefaultValue::{Is, Unset};
-use crate::config::schema::Use::{NoEffect, Refused};
+use crate::config::schema::Use::{NoEffect, Used};
 use crate::config::schema::{ConfigKey, keys};
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
-    "log.remote.copy.lag.bytes": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, NoEffect(reasons::TIER);
+    "thalweg.remote.url": String = Unset, Any, High, ReadOnly, Used;
+        "The remote store, as `s3://BUCKET/PREFIX` or `file:///DIR`. All nodes must name the same one."
+    "thalweg.remote.endpoint": String = Unset, Any, High, ReadOnly, Used;
+        "URL of an S3 server. If unset, the store is Amazon's."
+    "thalweg.remote.region": String = Is("us-east-1"), NonEmpty, Medium, ReadOnly, Used;
+        "Region of the bucket."
+    "thalweg.remote.access.key.id": String = Unset, Any, High, ReadOnly, Used;
+        "Access key for the bucket."
+    "thalweg.remote.secret.access.key": Password = Unset, Any, High, ReadOnly, Used;
+        "Secret of `thalweg.remote.access.key.id`."
+    "thalweg.remote.credentials.file": String = Unset, Any, Medium, ReadOnly, Used;
+        "File with `aws_access_key_id`, `aws_secret_access_key` and optionally `aws_session_token`, as in AWS's \
+         `credentials`. It is read again while the node runs."
+    "thalweg.remote.credentials.source": String = Is("static"), OneOf(&["static", "cloud"]), Medium, ReadOnly, Used;
+        "`static` takes the settings, the file, or `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. `cloud` also asks \
+         for a web identity, a container's role or the instance's metadata service."
+    "thalweg.remote.ca.file": String = Unset, Any, Medium, ReadOnly, Used;
+        "PEM file with the authorities of the store's certificate. If unset, the host's are trusted."
+    "thalweg.remote.key.file": String = Unset, Any, Medium, ReadOnly, Used;
+        "File with keys of 64 hexadecimal digits, one on each line. The first encrypts objects, and all decrypt. It is \
+         read again while the node runs."
+    "thalweg.remote.memory.bytes": Long = Is("536870912"), AtLeast(33_554_432), Medium, ReadOnly, Used;
+        "A node's memory for the store: half for uploads, and half for reads. An object has a sixteenth of it, and at \
+         most 256 MiB."
+    "thalweg.remote.timeout.ms": Long = Is("30000"), AtLeast(100), Low, ReadOnly, Used;
+        "Time after which a request to the store is given up, plus a second for each 4 MiB."
+    "thalweg.remote.upload.interval.ms": Long = Is("60000"), AtLeast(-1), High, ClusterWide, Used;
+        "Interval between the cuts from which the cluster can be restored. With -1, only tiered topics are uploaded, \
+         and whatever a backup needs."
+    "thalweg.backup.interval.ms": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, Used;
+        "Interval between scheduled backups; -1 makes none."
+    "thalweg.backup.keep": Int = Is("7"), AtLeast(1), Medium, ClusterWide, Used;
+        "Number of scheduled backups that are kept."
+    "log.remote.copy.lag.bytes": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, Used;
         "Default of the topic setting `remote.copy.lag.bytes`."
-    "log.remote.copy.lag.ms": Long = Is("0"), AtLeast(-1), Medium, ClusterWide, NoEffect(reasons::TIER);
+    "log.remote.copy.lag.ms": Long = Is("0"), AtLeast(-1), Medium, ClusterWide, Used;
         "Default of the topic setting `remote.copy.lag.ms`."
-    "remote.log.storage.system.enable": Boolean = Is("false"), Any, Medium, ReadOnly, Refused(reasons::TIER);
-        "Whether old segments are moved to remote storage."
+    "remote.log.storage.system.enable": Boolean = Is("false"), Any, Medium, ReadOnly, Used;
+        "Whether the cluster uses the store at `thalweg.remote.url`, for tiered topics and for backups."
     "follower.fetch.last.tiered.offset.enable": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::TIER);
         "Whether a new follower starts from the last tiered offset."
-    "log.local.retention.bytes": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
+    "log.local.retention.bytes": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, Used;
         "Retention size on local drives; -2 uses `log.retention.bytes`."
-    "log.local.retention.ms": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
+    "log.local.retention.ms": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, Used;
         "Retention time on local drives; -2 uses `log.retention.ms`."
-    "remote.fetch.max.wait.ms": Int = Is("500"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Maximum wait of a fetch for remote storage."
+    "remote.fetch.max.wait.ms": Int = Is("500"), AtLeast(1), Medium, ClusterWide, Used;
+        "The longest time for which a read from the remote store delays the other partitions of a fetch."
     "remote.list.offsets.request.timeout.ms": Long = Is("30000"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
         "Maximum wait of ListOffsets for remote storage."
     "remote.log.index.file.cache.total.size.bytes": Long = Is("1073741824"), AtLeast(1), Low, ClusterWide, NoEffect(reasons::TIER);
         "Size of the cache for remote indexes."
     "remote.log.manager.copier.thread.pool.size": Int = Is("10"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
         "Threads that copy segments to remote storage."
-    "remote.log.manager.copy.max.bytes.per.second": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Maximum bytes per second copied to remote storage."
+    "remote.log.manager.copy.max.bytes.per.second": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, Used;
+        "Limit on a node's uploads."
     "remote.log.manager.copy.quota.window.num": Int = Is("11"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::TIER);
         "Samples kept for the remote copy quota."
     "remote.log.manager.copy.quota.window.size.seconds": Int = Is("1"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::TIER);
         "Length of one sample of the remote copy quota."
     "remote.log.manager.expiration.thread.pool.size": Int = Is("10"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
         "Threads that delete expired remote segments."
-    "remote.log.manager.fetch.max.bytes.per.second": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Maximum bytes per second read from remote storage."
+    "remote.log.manager.fetch.max.bytes.per.second": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, Used;
+        "Limit on a node's reads from the remote store."
     "remote.log.manager.fetch.quota.window.num": Int = Is("11"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::TIER);
         "Samples kept for the remote fetch quota."
     "remote.log.manager.fetch.quota.window.size.seconds": Int = Is("1"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::TIER);
         "Length of one sample of the remote fetch quota."
     "remote.log.manager.follower.thread.pool.size": Int = Is("2"), AtLeast(1), Medium, ClusterWide, NoEffect(reasons::TIER);
         "Threads for the remote storage tasks of followers."
-    "remote.log.manager.task.interval.ms": Long = Is("30000"), AtLeast(1), Low, ReadOnly, NoEffect(reasons::TIER);
-        "How often remote storage tasks run."
+    "remote.log.manager.task.interval.ms": Long = Is("30000"), AtLeast(1), Low, ReadOnly, Used;
+        "Interval between collections of unused objects, while `thalweg.remote.upload.interval.ms` is -1."
     "remote.log.manager.thread.pool.size": Int = Is("2"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::TIER);
         "Threads that schedule remote storage tasks."
     "remote.log.metadata.custom.metadata.max.bytes": Int = Is("128"), AtLeast(0), Low, ReadOnly, NoEffect(reasons::TIER);

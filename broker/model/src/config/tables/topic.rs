@@ -11,7 +11,7 @@ use crate::config::InvalidValue;
 use crate::config::field::{Field, kind};
 use crate::config::schema::Check::{Any, AtLeast, Between, BetweenOr, Fraction, OneOf, ThrottledReplicas};
 use crate::config::schema::DefaultValue::{Differs, Is};
-use crate::config::schema::Use::{NoEffect, Refused, Used};
+use crate::config::schema::Use::{NoEffect, Used};
 use crate::config::schema::{ConfigKey, keys};
 use crate::config::topic::{self, CleanupPolicy, CompressionType, Lookup};
 
@@ -98,12 +98,14 @@ topic_settings! {
         "Bytes of log between two entries of the offset index."
         defaults &[same("log.index.interval.bytes")];
         field index_interval_bytes: usize;
-    "local.retention.bytes": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Retention size on local drives; -2 uses `retention.bytes`."
+    "local.retention.bytes": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, Used;
+        "Size of a tiered partition on a drive, beyond which its oldest uploaded segments are deleted there; -2 uses `retention.bytes`."
         defaults &[same("log.local.retention.bytes")];
-    "local.retention.ms": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Retention time on local drives; -2 uses `retention.ms`."
+        field local_retention_bytes: i64;
+    "local.retention.ms": Long = Is("-2"), AtLeast(-2), Medium, ClusterWide, Used;
+        "Age beyond which a tiered partition's uploaded segments are deleted from the drives; -2 uses `retention.ms`."
         defaults &[same("log.local.retention.ms")];
+        field local_retention_ms: i64;
     "max.compaction.lag.ms": Long = Is("9223372036854775807"), AtLeast(1), Medium, ClusterWide, Used;
         "Age at which a record becomes due for compaction, regardless of the dirty ratio."
         defaults &[same("log.cleaner.max.compaction.lag.ms")];
@@ -145,18 +147,23 @@ topic_settings! {
     "preallocate": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::PREALLOCATE);
         "Whether segment files are preallocated."
         defaults &[same("log.preallocate")];
-    "remote.copy.lag.bytes": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Bytes of a tiered topic that may wait before they are copied to remote storage."
+    "remote.copy.lag.bytes": Long = Is("-1"), AtLeast(-1), Medium, ClusterWide, Used;
+        "A sealed segment of a tiered topic is uploaded once this many bytes follow it; -1 uses `local.retention.bytes`."
         defaults &[same("log.remote.copy.lag.bytes")];
-    "remote.copy.lag.ms": Long = Is("0"), AtLeast(-1), Medium, ClusterWide, NoEffect(reasons::TIER);
-        "How long closed segments of a tiered topic may wait before they are copied to remote storage."
+        field remote_copy_lag_bytes: i64;
+    "remote.copy.lag.ms": Long = Is("0"), AtLeast(-1), Medium, ClusterWide, Used;
+        "A sealed segment of a tiered topic is uploaded at this age; -1 uses `local.retention.ms`. A backup's cut uploads it earlier."
         defaults &[same("log.remote.copy.lag.ms")];
-    "remote.log.copy.disable": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Whether a tiered topic stops copying to remote storage."
-    "remote.log.delete.on.disable": Boolean = Is("false"), Any, Medium, ClusterWide, NoEffect(reasons::TIER);
-        "Whether disabling tiering deletes the remote data."
-    "remote.storage.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Refused(reasons::TIER);
-        "Whether old segments of this topic are moved to remote storage."
+        field remote_copy_lag_ms: i64;
+    "remote.log.copy.disable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether a tiered topic stops uploading, for backups too. Its remote segments stay readable."
+        field remote_copy_disable: bool;
+    "remote.log.delete.on.disable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether turning `remote.storage.enable` off may delete the records that only the remote store has."
+        field remote_delete_on_disable: bool;
+    "remote.storage.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether the topic is tiered: its old records stay only in the remote store."
+        field remote_storage_enable: bool;
     "retention.bytes": Long = Is("-1"), Any, Medium, ClusterWide, Used;
         "Size of a partition beyond which its oldest segments are deleted; -1 is no limit."
         defaults &[same("log.retention.bytes")];
@@ -181,12 +188,18 @@ topic_settings! {
         "Age at which a segment is rolled even if it is not full."
         defaults &[same("log.roll.ms"), hours("log.roll.hours")];
         field segment_ms: i64;
+    "thalweg.backup.enable": Boolean = Is("true"), Any, Medium, ClusterWide, Used;
+        "Whether cuts and backups include the topic's records, if the cluster has a remote store."
+        field backup_enable: bool;
     "thalweg.leader.racks": List = Is(""), Any, Medium, ClusterWide, Used;
         "Racks whose replicas should lead, the first one preferably. Others lead only while none of those is in sync."
         field leader_racks: Vec<String>;
     "thalweg.mirror.origin": String = Is(""), Any, Low, ClusterWide, Used;
         "The id of the cluster whose topic this is a copy of, under a prefix. A link sets it, and uses it to avoid loops."
         field mirror_origin: String;
+    "thalweg.retention.paused": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether `retention.ms` and `retention.bytes` delete nothing. A restore sets it, so that old records stay."
+        field retention_paused: bool;
     "thalweg.write.caching": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a batch is acknowledged as soon as all replicas have it in memory. It is lost if most of them crash \
          before they have written it. Transactions and internal topics stay durable."

@@ -117,7 +117,7 @@ const TOPIC_REFUSED: &[(&str, bool, &str)] = &[
     (
         "+remote.storage.enable=true",
         INVALID_CONFIG,
-        "Invalid value true for configuration remote.storage.enable: there is no tiered storage in this version",
+        "remote.storage.enable needs a remote store: set remote.log.storage.system.enable=true and thalweg.remote.url on all nodes",
     ),
     (">retention.ms=5", INVALID_CONFIG, "Can't APPEND to key retention.ms because its type is not LIST."),
     ("<nope=5", INVALID_CONFIG, "Can't SUBTRACT to key nope because its type is not LIST."),

@@ -1,5 +1,7 @@
 //! Applies retention to all logs of a core. A new log start is made durable before any file is deleted.
 
+mod remote;
+
 use thalweg_protocol::TimestampMs;
 
 use super::Store;
@@ -44,6 +46,7 @@ impl Store {
 
     async fn check_retention_among(&self, mut logs: Vec<LogRef>, now: TimestampMs) -> Result<(), StorageError> {
         self.check_retention_of_all(&logs, now).await?;
+        self.check_local_retention(&logs, now).await?;
         logs.retain(|log| {
             let log = log.borrow();
             log.disk_state.doomed.iter().any(|(base, _)| log.direct.pins(*base))

@@ -1,0 +1,114 @@
+//! A core's part in the remote store: it tells the uploads about its leaders, and carries out their orders.
+
+use std::time::Duration;
+
+use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::remote::RemoteChange;
+use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_remote::{Done, Error, Holding, Inventory, Order, Result, Standing, may_be_uploaded};
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{LogRef, aborted_transactions, read};
+
+use super::{ReplicaHost, log_start};
+use crate::partition::{Partition, PartitionRef};
+
+const READ_BYTES: usize = 1 << 20;
+const COMMIT_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The open replicas of the topics that may be uploaded, in order.
+fn replicas(host: &impl ReplicaHost, image: &ClusterImage) -> Vec<PartitionRef> {
+    let is_wanted = |it: &Partition| {
+        image.groups.get(&it.group).and_then(|(name, _)| image.topic(name)).is_some_and(|topic| may_be_uploaded(topic))
+    };
+    host.replicas().groups_where(is_wanted).into_iter().filter_map(|group| host.replicas().get(group)).collect()
+}
+
+fn standing(host: &impl ReplicaHost, image: &ClusterImage, partition: &Partition) -> Option<Standing> {
+    partition.standing(&image.remote.lost, host.timestamp()).filter(|_| !host.is_stopping())
+}
+
+pub fn scan(host: &impl ReplicaHost) -> Vec<Standing> {
+    let image = host.metadata();
+    replicas(host, &image).iter().filter_map(|partition| standing(host, &image, &partition.borrow())).collect()
+}
+
+pub fn inventory(host: &impl ReplicaHost) -> Inventory {
+    let (image, mut inventory) = (host.metadata(), Inventory::default());
+    for partition in replicas(host, &image) {
+        let partition = partition.borrow();
+        let (log, status) = (partition.log.borrow(), host.replicas().raft.borrow().status(partition.group));
+        // A replica that has lost its log may also have forgotten a later term.
+        let Some(status) = status.filter(|_| log.commit_index() >= log.descriptor().votes_from) else { continue };
+        // A fenced replica's terms say nothing about the current incarnation.
+        if image.partition_of_group(partition.group).is_none_or(|it| it.recovery.incarnation != partition.incarnation())
+        {
+            continue;
+        }
+        inventory.terms.push((partition.group.0, status.term.0));
+        let Some(standing) = standing(host, &image, &partition).filter(|it| it.term == status.term) else { continue };
+        let pending =
+            (log.commit_index().0 + 1..=log.last_index().0).filter_map(|it| log.entry_in_memory(RaftIndex(it)));
+        let changes = pending.filter(|it| it.kind == EntryKind::Remote).filter_map(|it| RemoteChange::decode(&it.data));
+        let proposed =
+            changes.flat_map(|it| if let RemoteChange::Add(added) = it { added } else { Vec::new() }).collect();
+        let segments = log.remote().segments().iter().copied().collect();
+        inventory.led.push(Holding { standing, epochs: log.epochs(), segments, proposed });
+    }
+    inventory
+}
+
+/// # Errors
+/// [`Error::Moved`] unless the replica leads in this term, before the order and after it.
+pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order: Order) -> Result<Done> {
+    let partition = host.replicas().get(group).ok_or(Error::Moved)?;
+    let check = || Some(&partition.borrow()).filter(|it| it.uploads_in() == Some(term)).map(drop).ok_or(Error::Moved);
+    check()?;
+    let log = LogRef::clone(&partition.borrow().log);
+    let index = match order {
+        Order::Look => RaftIndex::ZERO,
+        Order::Read { from, up_to } => {
+            if log.borrow().config().compact_enabled && log.borrow().is_compacted_beyond(from) {
+                log.borrow_mut().hold_compaction();
+            }
+            let found = read(&log, from, up_to, READ_BYTES).await.map_err(failed)?;
+            return check().and(if found.out_of_range { Err(Error::Moved) } else { Ok(Done::Batches(found.batches)) });
+        }
+        Order::Aborts { from, up_to } => {
+            let stable = log.borrow().last_stable_offset().min(up_to);
+            let mut aborted = aborted_transactions(&log, from, up_to).await.map_err(failed)?;
+            let later = aborted.extract_if(.., |it| it.last_offset >= up_to).map(|it| it.first_offset);
+            let stable = later.fold(stable, KafkaOffset::min);
+            return check().map(|()| Done::Aborts(aborted, stable));
+        }
+        Order::Record(change) => propose(host, group, &change)?,
+        Order::MoveStart(offset) => log_start::propose(host, group, offset).map_err(|_| Error::Moved)?,
+    };
+    let committed = async {
+        let progress = &host.replicas().progress;
+        while check().is_ok() && log.borrow().commit_index() < index {
+            progress.wait(progress.count()).await;
+        }
+    };
+    let late = || Error::Unavailable("the partition's followers do not acknowledge".to_owned());
+    host.within(COMMIT_TIME_MAX, committed).await.ok_or_else(late)?;
+    check()?;
+    let standing = standing(host, &host.metadata(), &partition.borrow()).ok_or(Error::Moved)?;
+    Ok(Done::Standing(Box::new(standing)))
+}
+
+fn failed(error: StorageError) -> Error {
+    match error {
+        StorageError::LogReplaced { .. } => Error::Moved,
+        error => Error::Unavailable(error.to_string()),
+    }
+}
+
+/// Like a batch, the entry goes into the log at once.
+fn propose(host: &impl ReplicaHost, group: GroupId, change: &RemoteChange) -> Result<RaftIndex> {
+    let (replicas, data) = (host.replicas(), change.encode());
+    let (index, term) = replicas.raft.borrow_mut().propose_remote(group, data.clone()).map_err(|_| Error::Moved)?;
+    host.store().persist_entry(group, LogEntry { index, term, kind: EntryKind::Remote, data });
+    replicas.turn.raise();
+    Ok(index)
+}

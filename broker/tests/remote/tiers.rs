@@ -1,0 +1,150 @@
+//! Tiered topics, as their clients see them.
+
+use thalweg_testkit::{ObjectStore, Server, eventually, scratch_dir};
+
+use super::*;
+use crate::links::site::{send, transact};
+
+const FOREVER: &str = "-c retention.ms=-1";
+
+#[test]
+fn old_records_are_read_from_the_store_and_expire_there() {
+    let dir = scratch_dir();
+    let (mut node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create orders {TIERED} {FOREVER}"));
+    fill(&site, "orders", 0..200);
+    node.restart();
+    fill(&site, "orders", 200..400);
+    await_local_start(&site, "orders", 370);
+    becomes(true, || local_bytes(&node, "orders") <= 40_000);
+    node.kill9();
+    node.restart();
+    assert_eq!(site.read("orders", 0), values(0..400));
+    let (local, latest) = (lookup(&site, "orders", EARLIEST_LOCAL).0, lookup(&site, "orders", LATEST).1);
+    assert_eq!([-5, -6].map(|it| lookup(&site, "orders", it).0), [local - 1, local]);
+    assert_eq!([EARLIEST, 1123, 1321, -3].map(|it| lookup(&site, "orders", it).0), [0, 123, 321, 399]);
+    let epochs = [EARLIEST, 1321].map(|it| lookup(&site, "orders", it).1);
+    assert!(epochs[0] < epochs[1] && epochs[1] < latest, "{epochs:?} {latest}");
+    assert!(site.run("topic describe orders").contains("REMOTE SIZE"));
+    site.commit("late", "orders", 7);
+    site.says("group describe late", "393");
+    let objects = stored(dir.path(), "objects");
+    let dumped = site.run(&format!("log dump --json {}", objects[0].parent().unwrap().display()));
+    assert!(dumped.contains("\"base_offset\":0,"), "{dumped:.600}");
+
+    site.run("topic trim orders:0 --before 101");
+    assert_eq!((site.read("orders", 0), lookup(&site, "orders", 1050).0), (values(101..400), 101));
+    site.run("topic alter orders --set retention.bytes=100000");
+    becomes(true, || (280..=300).contains(&lookup(&site, "orders", EARLIEST).0));
+    becomes(true, || stored(dir.path(), "objects").len() <= 6);
+    assert_eq!(site.read("orders", 0), values(lookup(&site, "orders", EARLIEST).0 as usize..400));
+    site.run("topic delete orders");
+    becomes(0, || stored(dir.path(), "objects").len());
+}
+
+#[test]
+fn a_quiet_partition_leaves_the_drive_and_tiering_ends_as_in_kafka() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.refuses(&format!("topic create table {TIERED} -c cleanup.policy=compact"), "cannot be tiered");
+    site.refuses(&format!("topic create odd {TIERED} -c retention.ms=5 -c local.retention.ms=6"), "must be at most");
+    site.run(&format!("topic create orders -c remote.storage.enable=true -c local.retention.ms=1 {FOREVER}"));
+    fill(&site, "orders", 0..10);
+    await_local_start(&site, "orders", 10);
+    site.refuses("topic alter orders --set remote.log.copy.disable=true", "must equal retention.ms");
+    site.run("topic alter orders --set remote.log.copy.disable=true --unset local.retention.ms");
+    fill(&site, "orders", 10..20);
+    assert_eq!((site.read("orders", 0), lookup(&site, "orders", -6).0), (values(0..20), 10));
+    site.refuses("topic alter orders --set remote.storage.enable=false", "remote.log.delete.on.disable=true");
+    site.run("topic alter orders --set remote.storage.enable=false --set remote.log.delete.on.disable=true");
+    becomes(values(10..20), || site.read("orders", 0));
+    becomes(0, || stored(dir.path(), "objects").len());
+}
+
+/// Situation 15.
+#[test]
+fn aborted_records_are_skipped_with_the_indexes_that_have_them() {
+    let Some(store) = ObjectStore::start(Server::Minio) else { return };
+    let (mut node, site) = one_with(store.configure(options()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create orders {TIERED} {FOREVER}"));
+    let (long, short, mut expected) = (site.transactional("long"), site.transactional("short"), Vec::new());
+    transact(&long, &["orders"], "aborted much later", None).unwrap();
+    for round in 0..12 {
+        fill(&site, "orders", 30 * round..30 * round + 30);
+        transact(&short, &["orders"], &round.to_string(), Some(round % 2 == 0)).unwrap();
+        expected
+            .extend(values(30 * round..30 * round + 30).into_iter().chain((round % 2 == 0).then(|| round.to_string())));
+        if round == 2 {
+            // Its first segment stays on the drive while it is open.
+            assert_eq!(lookup(&site, "orders", EARLIEST_LOCAL).0, 0);
+            rdkafka::producer::Producer::abort_transaction(&long, PATIENCE).unwrap();
+        }
+    }
+    await_local_start(&site, "orders", 340);
+    node.restart();
+    store.take_count("GET");
+    assert_eq!(site.run("consume orders -o 0 -n 1 --isolation-level read_committed").trim(), expected[0]);
+    // The first fetches need their own objects, and those with the two aborts.
+    assert!((1..=12).contains(&store.take_count("GET")));
+    assert_eq!(site.read("orders", 0), expected);
+}
+
+/// Situations 11, 12 and 13.
+#[test]
+fn a_lagging_reader_gets_every_record_through_kills_and_a_move_to_an_empty_node() {
+    let Some(store) = ObjectStore::start(Server::Rclone) else { return };
+    let (mut cluster, site) = three_with(store.configure(options()));
+    site.run(&format!("topic create orders -r 2 {TIERED} {FOREVER}"));
+    site.run("reassign start --topic orders --replicas 1,2 --wait");
+    for (round, node) in [1, 2, 1].into_iter().enumerate() {
+        fill(&site, "orders", 200 * round..200 * round + 200);
+        assert_eq!(site.read("orders", 0), values(0..200 * round + 200));
+        cluster.node(node).kill9();
+        cluster.node(node).restart();
+    }
+    await_local_start(&site, "orders", 570);
+    let epoch = lookup(&site, "orders", EARLIEST).1;
+    eventually(|| site.try_run("reassign start --topic orders --replicas 3 --wait"));
+    assert!(cluster.get(3).log().contains("restarts at the leader's log start"));
+    assert!(local_bytes(cluster.get(3), "orders") <= 60_000);
+    cluster.node(3).kill9();
+    cluster.node(3).restart();
+    assert_eq!((site.read("orders", 0), lookup(&site, "orders", EARLIEST)), (values(0..600), (0, epoch)));
+    site.run("topic trim orders:0 --before end");
+    becomes(0, || stored(&store.root(), "objects").len());
+}
+
+/// Situation 14.
+#[test]
+fn a_topic_that_was_compacted_is_tiered_with_its_gaps_and_mirrored_from_the_store() {
+    let dir = scratch_dir();
+    let ((_node, site), (_other, mirror)) =
+        (one_with(in_dir(dir.path()).settings(&[NO_CUTS])), one_with(crate::links::options()));
+    site.run(
+        "topic create table -c cleanup.policy=compact -c internal.segment.bytes=20000 -c min.cleanable.dirty.ratio=0",
+    );
+    send(&site.producer(&[]), "table", 0, "first").unwrap();
+    fill(&site, "table", 0..200);
+    becomes(true, || site.read("table", 0).len() < 50);
+    let (before, settings) = (site.read("table", 0), TIERED.replace("-c", "--set"));
+    site.run(&format!("topic alter table --set cleanup.policy=delete --set retention.ms=-1 {settings}"));
+    fill(&site, "table", 200..300);
+    await_local_start(&site, "table", 270);
+    let after = site.read("table", 0);
+    assert!(after[0] == "first" && after.ends_with(&values(200..300)) && after.len() <= before.len() + 100);
+    mirror.mirror(&site);
+    becomes(after, || mirror.read("table", 0));
+}
+
+#[test]
+fn a_share_group_reads_from_the_store() {
+    let dir = scratch_dir();
+    let (mut node, site) =
+        one_with(in_dir(dir.path()).settings(&[NO_CUTS, "share.coordinator.state.topic.num.partitions=1"]));
+    site.run(&format!("topic create orders {TIERED} {FOREVER}"));
+    site.run("config set group queue share.auto.offset.reset=earliest");
+    fill(&site, "orders", 0..100);
+    await_local_start(&site, "orders", 70);
+    node.restart();
+    assert_eq!(site.run("consume orders --share queue -n 100").lines().collect::<Vec<_>>(), values(0..100));
+}

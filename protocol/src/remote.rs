@@ -1,0 +1,214 @@
+//! The admin API's requests for the remote store: its state, backups and restores.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StoreRequest {
+    /// With `topic`, it includes that topic's partitions.
+    Status {
+        topic: Option<String>,
+    },
+    /// The clusters that have a folder in the store.
+    Clusters,
+    /// Of this cluster, or of the one with this id or folder.
+    Backups {
+        cluster: Option<String>,
+    },
+    /// Every node tries the store out.
+    Check,
+    /// Answered with the job's number. The controller's leader runs one job at a time.
+    Start(Job),
+    Poll {
+        job: u64,
+    },
+    /// Only the cluster's nodes send it.
+    Node(NodeRequest),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Job {
+    CreateBackup {
+        name: String,
+    },
+    DeleteBackup {
+        name: String,
+    },
+    /// Without `reads_records`, only the indexes are read.
+    Verify {
+        source: Source,
+        reads_records: bool,
+    },
+    RestoreCluster {
+        source: Source,
+        is_dry: bool,
+    },
+    RestoreTopic {
+        source: Source,
+        topic: String,
+        name: String,
+        is_dry: bool,
+    },
+    /// Deletes another cluster's cuts and backups, and its objects that no restored cluster needs.
+    Forget {
+        cluster: String,
+        is_forced: bool,
+    },
+    /// Gives up this cluster's folder, and starts another.
+    Reset,
+}
+
+/// A backup, or the newest cut.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Source {
+    /// An id or a folder.
+    pub cluster: Option<String>,
+    pub backup: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeRequest {
+    /// An operator's request that another node passes to the controller's leader.
+    Lead(Box<StoreRequest>),
+    Status {
+        topic: Option<String>,
+    },
+    /// Uploads the partitions up to these ends, and then makes a catalog of the node's partitions.
+    Save {
+        round: u64,
+        ends: Vec<SavedEnd>,
+    },
+    /// A piece of that catalog.
+    Catalog {
+        round: u64,
+        position: usize,
+    },
+    /// `path` names an object that the asking node has written.
+    Probe {
+        path: String,
+    },
+}
+
+/// A partition at a cut.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SavedEnd {
+    pub group: u64,
+    pub term: u64,
+    pub end: crate::link::End,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StoreReply {
+    Status(StoreStatus),
+    Clusters(Vec<Folder>),
+    Backups(Vec<Backup>),
+    Started(u64),
+    /// The job, or the catalog, is not finished.
+    Running(String),
+    Report(Report),
+    Node(NodeStatus),
+    /// In Base64.
+    Catalog {
+        piece: String,
+        is_last: bool,
+    },
+    Probe(Probe),
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoreStatus {
+    pub url: String,
+    pub is_enabled: bool,
+    pub folder: Option<String>,
+    pub cut_interval_ms: Option<u64>,
+    /// The age of the newest cut that the cluster can be restored from.
+    pub cut_age_ms: Option<u64>,
+    pub nodes: Vec<NodeStatus>,
+    /// The topics with `thalweg.retention.paused`.
+    pub paused: Vec<String>,
+}
+
+/// Of the partitions that a node leads.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeStatus {
+    pub node: i32,
+    pub remote_bytes: u64,
+    pub segments: u64,
+    /// Committed, and not in a remote segment yet.
+    pub waiting_bytes: u64,
+    /// The restored partitions that serve, and those that do not yet.
+    pub restored: usize,
+    pub restoring: usize,
+    /// Only the controller's leader knows it.
+    pub cut_age_ms: Option<u64>,
+    pub problems: Vec<String>,
+    pub partitions: Vec<PartitionStatus>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PartitionStatus {
+    pub partition: i32,
+    pub local_start: i64,
+    pub remote_end: i64,
+    pub local_bytes: u64,
+    pub remote_bytes: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Folder {
+    pub folder: String,
+    pub cluster: String,
+    pub is_own: bool,
+    pub newest_cut_ms: Option<i64>,
+    pub backups: usize,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Backup {
+    pub name: String,
+    pub taken_ms: i64,
+}
+
+/// The outcome of a job.
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Report {
+    /// The cut that the job has made or used.
+    pub cut: Option<CutSummary>,
+    pub probes: Vec<Probe>,
+    pub remarks: Vec<String>,
+    /// The job has failed if there are any.
+    pub faults: Vec<String>,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CutSummary {
+    pub cluster: String,
+    pub backup: Option<String>,
+    pub taken_ms: i64,
+    pub groups: usize,
+    pub objects: usize,
+    /// The fingerprints of the keys that it needs.
+    pub keys: Vec<String>,
+    pub topics: Vec<TopicSummary>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TopicSummary {
+    pub name: String,
+    pub size_bytes: u64,
+    /// Each partition's log start and end.
+    pub partitions: Vec<(i64, i64)>,
+}
+
+/// One node's trial of the store.
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Probe {
+    pub node: i32,
+    /// The steps that have succeeded, with their milliseconds.
+    pub steps: Vec<(String, f64)>,
+    pub keys: Vec<String>,
+    pub fault: Option<String>,
+}

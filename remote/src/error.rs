@@ -1,0 +1,56 @@
+//! The errors of the remote store.
+
+use thalweg_protocol::ErrorCode;
+use thalweg_storage::log::RemoteError;
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Error {
+    /// An operator's request that cannot succeed as it is.
+    #[error("{0}")]
+    Invalid(String),
+    /// A later attempt may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A partition's leader or segments have changed, which needs no report.
+    #[error("a partition is changing its leader or its segments")]
+    Moved,
+    #[error("the store has no object {0}")]
+    Missing(String),
+    #[error("the object {path} cannot be used: {problem}")]
+    Unreadable { path: String, problem: String },
+}
+
+impl Error {
+    /// The code for an operator's client.
+    pub const fn code(&self) -> ErrorCode {
+        match self {
+            Self::Invalid(_) | Self::Missing(_) | Self::Unreadable { .. } => ErrorCode::InvalidRequest,
+            Self::Unavailable(_) | Self::Moved => ErrorCode::BrokerNotAvailable,
+        }
+    }
+
+    pub(crate) fn unreadable<P: ToString, E: ToString>(path: &P) -> impl Fn(E) -> Self + use<'_, P, E> {
+        move |problem| Self::Unreadable { path: path.to_string(), problem: problem.to_string() }
+    }
+
+    pub(crate) fn unexpected_reply() -> Self {
+        Self::Unavailable("the reply does not fit the request".to_owned())
+    }
+}
+
+impl From<thalweg_link::Error> for Error {
+    fn from(error: thalweg_link::Error) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}
+
+impl From<Error> for RemoteError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Missing(_) | Error::Unreadable { .. } => Self::Unreadable(error.to_string()),
+            Error::Invalid(_) | Error::Unavailable(_) | Error::Moved => Self::Unavailable(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The clusters in a store: finding their cuts and backups, and giving them up.
+
+use thalweg_link::Site as _;
+use thalweg_protocol::remote::{Backup, Folder, Report, Source};
+
+use super::Lead;
+use crate::bucket::{File, Kind, folder_name, forgotten_path, mark_path};
+use crate::node::Shared;
+use crate::{Error, Result, Site};
+
+/// A cluster with a cut of this age or less counts as running.
+const ALIVE_MS: i64 = 10 * 60_000;
+
+pub(crate) async fn all<S: Site>(shared: &Shared<S>) -> Result<Vec<Folder>> {
+    let mut folders = Vec::new();
+    for owner in shared.bucket.owners().await? {
+        let Some(cluster) = shared.bucket.get_text(&mark_path(owner)).await? else { continue };
+        folders.push(Folder {
+            folder: folder_name(owner),
+            cluster,
+            is_own: shared.owner().ok() == Some(owner),
+            newest_cut_ms: shared.bucket.files(owner, Kind::Cuts).await?.last().map(|cut| cut.round.cast_signed()),
+            backups: shared.bucket.files(owner, Kind::Backups).await?.len(),
+        });
+    }
+    Ok(folders)
+}
+
+/// The folder with this name or cluster id. Without one, it is the only other folder that has something to restore.
+pub(super) async fn find<S: Site>(shared: &Shared<S>, cluster: Option<&str>) -> Result<u64> {
+    let mut found = all(shared).await?;
+    let is_useful = |it: &Folder| !it.is_own && (it.newest_cut_ms.is_some() || it.backups > 0);
+    found.retain(|it| cluster.map_or(is_useful(it), |name| it.folder == name || it.cluster == name));
+    if found.len() > 1 {
+        // A cluster may have been set up again with its old id.
+        found.retain(is_useful);
+    }
+    let problem = match (found.as_slice(), cluster) {
+        ([only], _) => return u64::from_str_radix(&only.folder, 16).map_err(|_| Error::unexpected_reply()),
+        ([], None) => "the store has no cut of another cluster; check thalweg.remote.url".to_owned(),
+        ([], Some(name)) => format!("the store has no cluster `{name:.100}`"),
+        _ => format!("{} clusters in the store fit; name one by its folder with --cluster", found.len()),
+    };
+    Err(Error::Invalid(format!("{problem}; `thalweg remote clusters` lists them")))
+}
+
+async fn named_or_own<S: Site>(shared: &Shared<S>, cluster: Option<&str>) -> Result<u64> {
+    if cluster.is_some() { find(shared, cluster).await } else { shared.owner() }
+}
+
+pub(crate) async fn backups<S: Site>(shared: &Shared<S>, cluster: Option<&str>) -> Result<Vec<Backup>> {
+    let files = shared.bucket.files(named_or_own(shared, cluster).await?, Kind::Backups).await?;
+    Ok(files.into_iter().map(|file| Backup { name: file.label, taken_ms: file.round.cast_signed() }).collect())
+}
+
+/// The files that a source stands for, newest first: the named backup, or all cuts and backups.
+pub(super) async fn candidates<S: Site>(shared: &Shared<S>, source: &Source, is_own: bool) -> Result<Vec<File>> {
+    let cluster = source.cluster.as_deref();
+    let owner = if is_own { named_or_own(shared, cluster).await? } else { find(shared, cluster).await? };
+    let mut files = shared.bucket.files(owner, Kind::Backups).await?;
+    match &source.backup {
+        Some(name) => files.retain(|file| file.label == *name),
+        None => files.extend(shared.bucket.files(owner, Kind::Cuts).await?),
+    }
+    files.sort_by_key(|file| std::cmp::Reverse(file.round));
+    match (&source.backup, files.is_empty()) {
+        (_, false) => Ok(files),
+        (Some(name), _) => {
+            Err(Error::Invalid(format!("there is no backup `{name:.100}`; `thalweg backup list` lists them")))
+        }
+        (None, _) => Err(Error::Invalid("that cluster has no cut and no backup in the store".to_owned())),
+    }
+}
+
+impl<S: Site> Lead<S> {
+    pub(super) async fn forget(&self, cluster: &str, is_forced: bool) -> Result<Report> {
+        let (mut collector, bucket) = (self.take_turn().await?, &self.shared.bucket);
+        let owner = find(&self.shared, Some(cluster)).await?;
+        if owner == self.shared.owner()? {
+            return Err(Error::Invalid(format!("`{cluster}` is this cluster")));
+        }
+        let cuts = bucket.files(owner, Kind::Cuts).await?;
+        let age_ms = cuts.last().map(|cut| self.shared.site.date_ms() - cut.round.cast_signed());
+        if let Some(age_ms) = age_ms.filter(|age| *age < ALIVE_MS && !is_forced) {
+            let problem = format!("that cluster wrote a cut {} s ago, and may be running", age_ms / 1000);
+            return Err(Error::Invalid(format!("{problem}; if it is gone for good, repeat this with --force")));
+        }
+        // An earlier folder of this cluster has no hold for the objects that its partitions still list.
+        if self.shared.site.image().remote.lost.contains(&owner) {
+            return Err(Error::Invalid("that is an earlier folder of this cluster; delete it in the store".to_owned()));
+        }
+        bucket.put(&forgotten_path(owner), vec![self.shared.site.cluster_id().into()]).await?;
+        bucket.delete(&cuts).await?;
+        for kind in [Kind::Backups, Kind::Seeds] {
+            bucket.delete(bucket.files(owner, kind).await?).await?;
+        }
+        for other in bucket.owners().await? {
+            let holds = bucket.files(other, Kind::Holds).await?;
+            bucket.delete(holds.iter().filter(|hold| hold.label == folder_name(owner))).await?;
+        }
+        let held = self.sweep_forgotten(owner).await?;
+        collector.forget_listing();
+        let remark =
+            (held > 0).then(|| format!("{held} objects stay until the restored clusters' retention has passed them"));
+        Ok(Report { remarks: remark.into_iter().collect(), ..Report::default() })
+    }
+
+    pub(super) async fn reset(&self) -> Result<Report> {
+        let mut collector = self.take_turn().await?;
+        let path = mark_path(self.shared.owner()?);
+        if self.shared.bucket.get_text(&path).await?.is_some() {
+            return Err(Error::Invalid(format!("the store has {path}, so it is the one that this cluster has used")));
+        }
+        *collector = super::Collector::default();
+        let folder = folder_name(self.adopt().await?);
+        let remark = format!("the cluster uploads the records on its drives again, into the folder {folder}");
+        Ok(Report { remarks: vec![remark], ..Report::default() })
+    }
+}

@@ -1,0 +1,32 @@
+//! The remote store (ADR 0042): remote segments, cuts, backups and restores.
+//!
+//! | module | runs on | job |
+//! |---|---|---|
+//! | `bucket` | every node | the store's layout, and its requests with their limits |
+//! | `reader` | every node | reads blocks for the cores, and ahead of them |
+//! | `upload` | each partition's leader | uploads and records segments; saves a partition up to a cut |
+//! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
+//! | `point` | | the content of a cut's file |
+//! | [`Node`] | every node | starts those tasks, and answers requests |
+//! | [`service`] | the thread `remote` of `thalwegd` | `object_store`, credentials and the way to the cores |
+//!
+//! **Invariant:** only `service` has sockets, files and clocks. The other modules reach the cluster and the store
+//! through [`Site`], so the simulation runs them as they are.
+
+mod bucket;
+mod error;
+mod lead;
+mod limits;
+mod node;
+mod order;
+mod point;
+mod reader;
+pub mod service;
+mod site;
+mod upload;
+
+pub use self::bucket::{Counters, Operation};
+pub use self::error::{Error, Result};
+pub use self::node::Node;
+pub use self::order::{Done, Holding, Inventory, Order, Policy, Standing};
+pub use self::site::{Listing, Site, Store, may_be_uploaded};

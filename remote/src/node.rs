@@ -1,0 +1,289 @@
+//! The remote store's tasks on one node, and the state that they share.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use thalweg_link::{Site as _, Task};
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_protocol::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
+use thalweg_raft_types::remote::{ObjectId, RemoteSegment};
+use thalweg_storage::log::{AbortedTransaction, WantedBlock};
+
+use crate::bucket::{Bucket, File, folder_name};
+use crate::lead::{Lead, check, folders};
+use crate::limits::{SCAN_INTERVAL, Sizes};
+use crate::point::Point;
+use crate::reader::Reader;
+use crate::upload::Uploader;
+use crate::{Counters, Error, Result, Site, Standing};
+
+pub struct Node<S: Site> {
+    shared: Rc<Shared<S>>,
+    reader: Rc<Reader<S>>,
+    uploader: Rc<Uploader<S>>,
+    lead: RefCell<Option<(Rc<Lead<S>>, Task)>>,
+    /// The result of the last scan.
+    led: RefCell<Vec<Standing>>,
+}
+
+pub(crate) struct Shared<S> {
+    pub(crate) site: S,
+    pub(crate) bucket: Rc<Bucket<S>>,
+    pub(crate) sizes: Sizes,
+    /// The time of the newest cut in the store, as the controller's leader knows it.
+    pub(crate) cut_ms: Cell<Option<i64>>,
+    /// By subject.
+    problems: RefCell<BTreeMap<&'static str, String>>,
+    node: RefCell<std::rc::Weak<dyn Answers>>,
+}
+
+/// Lets a node's tasks ask the node itself.
+trait Answers {
+    fn answer_boxed(
+        self: Rc<Self>,
+        request: NodeRequest,
+    ) -> futures::future::LocalBoxFuture<'static, Result<StoreReply>>;
+}
+
+impl<S: Site> Answers for Node<S> {
+    fn answer_boxed(
+        self: Rc<Self>,
+        request: NodeRequest,
+    ) -> futures::future::LocalBoxFuture<'static, Result<StoreReply>> {
+        Box::pin(async move { self.answer_node(request).await })
+    }
+}
+
+impl<S: Site> Shared<S> {
+    pub(crate) fn owner(&self) -> Result<u64> {
+        let none = || Error::Unavailable("the cluster has not reached the store yet".to_owned());
+        self.site.image().remote.owner.ok_or_else(none)
+    }
+
+    pub(crate) fn new_object(&self, owner: u64) -> ObjectId {
+        ObjectId { owner, serial: self.site.unique_id().into_bytes() }
+    }
+
+    pub(crate) async fn read_point(&self, file: &File) -> Result<Point> {
+        Point::open(&self.site.keys(), &self.bucket.get(file, None).await?).map_err(Error::unreadable(file))
+    }
+
+    pub(crate) async fn write_point(&self, file: &File, point: &Point) -> Result<()> {
+        self.bucket.put(file, point.seal(&self.site.keys(), self.new_object(file.owner))).await
+    }
+
+    pub(crate) async fn ask(&self, node: i32, request: NodeRequest) -> Result<StoreReply> {
+        if node != self.site.node() {
+            return self.site.ask_peer(node, request).await;
+        }
+        let own = self.node.borrow().upgrade().ok_or(Error::Moved)?;
+        own.answer_boxed(request).await
+    }
+
+    /// The status of each node that is up.
+    pub(crate) async fn statuses(&self, topic: Option<&str>) -> Vec<NodeStatus> {
+        let ask = async |node| match self.ask(node, NodeRequest::Status { topic: topic.map(str::to_owned) }).await {
+            Ok(StoreReply::Node(status)) => status,
+            other => {
+                let problem = format!("no answer: {}", other.err().unwrap_or_else(Error::unexpected_reply));
+                NodeStatus { node, problems: vec![problem], ..NodeStatus::default() }
+            }
+        };
+        join_all(self.site.members().await.up.into_iter().map(ask)).await
+    }
+
+    /// Keeps a problem for the status until it is `None`, and logs its beginning and its end.
+    pub(crate) fn tell(&self, subject: &'static str, problem: Option<String>) {
+        let mut problems = self.problems.borrow_mut();
+        match problem {
+            Some(problem) if !problems.contains_key(subject) => {
+                tracing::warn!(problem, "the remote store has a problem with {subject}");
+                problems.insert(subject, problem);
+            }
+            Some(problem) => drop(problems.insert(subject, problem)),
+            None if problems.remove(subject).is_some() => tracing::info!("the remote store's {subject} work again"),
+            None => {}
+        }
+    }
+}
+
+impl<S: Site> Node<S> {
+    pub fn new(site: S) -> Rc<Self> {
+        let (bucket, sizes) = (Rc::new(Bucket::new(site.clone())), Sizes::of(&site.settings().remote));
+        let reader = Rc::new(Reader::new(site.clone(), Rc::clone(&bucket), sizes));
+        Rc::new_cyclic(|node: &std::rc::Weak<Self>| {
+            let (cut_ms, problems, node) = (Cell::default(), RefCell::default(), RefCell::new(node.clone() as _));
+            let shared = Rc::new(Shared { site, bucket, sizes, cut_ms, problems, node });
+            let uploader = Rc::new(Uploader::new(Rc::clone(&shared)));
+            Self { shared, reader, uploader, lead: RefCell::default(), led: RefCell::default() }
+        })
+    }
+
+    pub async fn run(&self) {
+        let site = &self.shared.site;
+        loop {
+            self.reader.tidy();
+            if self.is_active() {
+                self.reconcile(site.members().await.controller == Some(site.node()));
+                if let Ok(led) = site.scan().await {
+                    if self.shared.owner().is_ok() {
+                        self.uploader.start_due(&led);
+                    }
+                    self.led.replace(led);
+                }
+            }
+            site.sleep(SCAN_INTERVAL).await;
+        }
+    }
+
+    fn is_active(&self) -> bool {
+        let site = &self.shared.site;
+        site.settings().remote.is_enabled && site.image().level >= ClusterLevel::INCARNATIONS
+    }
+
+    fn reconcile(&self, leads: bool) {
+        let mut current = self.lead.borrow_mut();
+        if leads != current.is_some() {
+            if let Some((lead, _)) = current.take() {
+                lead.resign();
+            }
+            *current = leads.then(|| {
+                let lead = Rc::new(Lead::new(Rc::clone(&self.shared)));
+                (Rc::clone(&lead), Task::spawn(&*self.shared.site, lead.run()))
+            });
+        }
+    }
+
+    /// # Errors
+    /// When the store fails, or the object is unreadable.
+    pub async fn block(&self, wanted: WantedBlock) -> Result<Option<Bytes>> {
+        self.note_read(self.reader.block(wanted).await)
+    }
+
+    /// # Errors
+    /// As [`Self::block`].
+    pub async fn aborted(&self, segment: RemoteSegment) -> Result<Vec<AbortedTransaction>> {
+        self.note_read(self.reader.index(segment).await.map(|index| index.aborted.clone()))
+    }
+
+    fn note_read<T>(&self, outcome: Result<T>) -> Result<T> {
+        self.shared.tell("reads", outcome.as_ref().err().map(Error::to_string));
+        outcome
+    }
+
+    /// Reports a problem that the host has found.
+    pub fn tell(&self, subject: &'static str, problem: Option<String>) {
+        self.shared.tell(subject, problem);
+    }
+
+    /// By [`crate::Operation`].
+    pub fn counters(&self) -> [Counters; 4] {
+        self.shared.bucket.counters()
+    }
+
+    /// The memory of uploads, and that of reads.
+    pub fn used_bytes(&self) -> (usize, usize) {
+        (self.uploader.used_bytes(), self.reader.used_bytes())
+    }
+
+    /// The caller has checked the user's rights.
+    ///
+    /// # Errors
+    /// The reason for a refusal.
+    pub async fn answer(&self, request: StoreRequest) -> Result<StoreReply> {
+        let shared = &self.shared;
+        match request {
+            StoreRequest::Status { topic } => Ok(StoreReply::Status(self.cluster_status(topic.as_deref()).await)),
+            StoreRequest::Clusters => folders::all(shared).await.map(StoreReply::Clusters),
+            StoreRequest::Backups { cluster } => {
+                folders::backups(shared, cluster.as_deref()).await.map(StoreReply::Backups)
+            }
+            StoreRequest::Check => check::run(shared).await.map(StoreReply::Report),
+            StoreRequest::Start(_) | StoreRequest::Poll { .. } => {
+                let nobody = || Error::Unavailable("the controller has no leader".to_owned());
+                let leader = shared.site.members().await.controller.ok_or_else(nobody)?;
+                shared.ask(leader, NodeRequest::Lead(Box::new(request))).await
+            }
+            StoreRequest::Node(request) => self.answer_node(request).await,
+        }
+    }
+
+    async fn answer_node(&self, request: NodeRequest) -> Result<StoreReply> {
+        match request {
+            NodeRequest::Lead(_) if !self.shared.site.settings().remote.is_enabled => {
+                Err(Error::Invalid("set remote.log.storage.system.enable=true on all nodes first".to_owned()))
+            }
+            NodeRequest::Lead(request) => {
+                let site = &self.shared.site;
+                self.reconcile(self.is_active() && site.members().await.controller == Some(site.node()));
+                let lead = self.lead.borrow().as_ref().map(|(lead, _)| Rc::clone(lead));
+                lead.ok_or_else(|| Error::Unavailable("the controller's leader is changing".to_owned()))?
+                    .answer(*request)
+            }
+            NodeRequest::Status { topic } => {
+                self.led.replace(self.shared.site.scan().await?);
+                Ok(StoreReply::Node(self.status(topic.as_deref())))
+            }
+            NodeRequest::Save { round, ends } => {
+                self.uploader.start_save(round, ends);
+                Ok(StoreReply::Started(round))
+            }
+            NodeRequest::Catalog { round, position } => self.uploader.catalog(round, position),
+            NodeRequest::Probe { path } => Ok(StoreReply::Probe(check::probe(&self.shared, &path).await)),
+        }
+    }
+
+    /// As of the last scan.
+    pub fn status(&self, topic: Option<&str>) -> NodeStatus {
+        let (site, led) = (&self.shared.site, self.led.borrow());
+        let topic = topic.and_then(|name| site.image().topic(name).map(|topic| topic.id.into_bytes()));
+        let partitions = led.iter().filter(|it| Some(it.topic_id) == topic).map(|it| PartitionStatus {
+            partition: it.partition.0,
+            local_start: it.local_start.0,
+            remote_end: it.remote_end.0,
+            local_bytes: it.local_bytes,
+            remote_bytes: it.remote_bytes,
+        });
+        let seeded = |is_waiting| led.iter().filter(|it| it.seed.is_some_and(|(_, waits)| waits == is_waiting)).count();
+        let has_cuts = site.settings().remote.cut_interval.is_some();
+        let uploaded = led.iter().filter(|it| it.is_saved() && has_cuts || it.policy.is_tiered);
+        NodeStatus {
+            node: site.node(),
+            remote_bytes: led.iter().map(|it| it.remote_bytes).sum(),
+            segments: led.iter().map(|it| it.segments as u64).sum(),
+            waiting_bytes: uploaded.map(|it| it.waiting_bytes).sum(),
+            restored: seeded(false),
+            restoring: seeded(true),
+            cut_age_ms: self.shared.cut_ms.get().map(|at| (site.date_ms() - at).max(0).unsigned_abs()),
+            problems: self.shared.problems.borrow().iter().map(|(subject, why)| format!("{subject}: {why}")).collect(),
+            partitions: partitions.collect(),
+        }
+    }
+
+    /// On the controller's leader: the age of the newest cut, or else the time for which it has led without one.
+    pub fn unsaved_for(&self) -> Option<Duration> {
+        let (site, began) = (&self.shared.site, self.lead.borrow().as_ref()?.0.began);
+        let age = self.shared.cut_ms.get().map(|at| Duration::from_millis((site.date_ms() - at).max(0).unsigned_abs()));
+        Some(age.unwrap_or_else(|| site.now() - began))
+    }
+
+    async fn cluster_status(&self, topic: Option<&str>) -> StoreStatus {
+        let (site, nodes) = (&self.shared.site, self.shared.statuses(topic).await);
+        let (image, settings) = (site.image(), site.settings());
+        let is_paused = |configs| settings.topic_config(configs).retention_paused;
+        let paused = image.topics.values().filter(|topic| is_paused(&topic.configs));
+        StoreStatus {
+            url: settings.remote.url.as_ref().map(ToString::to_string).unwrap_or_default(),
+            is_enabled: settings.remote.is_enabled,
+            folder: image.remote.owner.map(folder_name),
+            cut_interval_ms: settings.remote.cut_interval.map(|interval| interval.as_millis() as u64),
+            cut_age_ms: nodes.iter().filter_map(|node| node.cut_age_ms).min(),
+            paused: paused.map(|topic| topic.name.to_string()).collect(),
+            nodes,
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The uploads' view of a partition's leader on their own node. `broker/src/replication/remote.rs` gives it.
+
+use bytes::Bytes;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
+use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
+use thalweg_raft_types::{GroupId, Term};
+use thalweg_storage::log::AbortedTransaction;
+
+#[derive(Debug)]
+pub enum Order {
+    Look,
+    /// Gives some committed batches. It keeps compaction away for a while if `from` is in compacted segments.
+    Read {
+        from: KafkaOffset,
+        up_to: KafkaOffset,
+    },
+    /// Gives the transactions whose abort markers are in this range.
+    Aborts {
+        from: KafkaOffset,
+        up_to: KafkaOffset,
+    },
+    /// Gives the standing after the commit.
+    Record(RemoteChange),
+    /// Like [`Self::Record`], for the log start.
+    MoveStart(KafkaOffset),
+}
+
+#[derive(Debug)]
+pub enum Done {
+    Standing(Box<Standing>),
+    Batches(Vec<Bytes>),
+    /// With [`RemoteSegment::stable_offset`].
+    Aborts(Vec<AbortedTransaction>, KafkaOffset),
+}
+
+/// The consequences of a topic's settings.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Policy {
+    pub is_tiered: bool,
+    pub is_copy_disabled: bool,
+    pub deletes_on_disable: bool,
+    pub is_backed_up: bool,
+    /// No `remote.copy.lag.*` delays an upload.
+    pub is_eager: bool,
+    pub segment_bytes: u64,
+}
+
+/// The state of a partition on its leader.
+#[derive(Clone, Default, Debug)]
+pub struct Standing {
+    pub group: GroupId,
+    pub term: Term,
+    pub topic_id: [u8; 16],
+    pub partition: PartitionIndex,
+    pub policy: Policy,
+    pub log_start: KafkaOffset,
+    /// The log start has moved on this replica, and its entry is not committed yet.
+    pub is_start_pending: bool,
+    pub local_start: KafkaOffset,
+    /// The offset after the committed records.
+    pub end: KafkaOffset,
+    pub local_bytes: u64,
+    /// The end of the remote segments, or the log start if that is higher.
+    pub remote_end: KafkaOffset,
+    pub remote_bytes: u64,
+    pub segments: usize,
+    /// The creation of the oldest remote segment.
+    pub oldest: Option<TimestampMs>,
+    /// About the size of the records from `remote_end` on.
+    pub waiting_bytes: u64,
+    /// A tiered topic's segments up to here are due for their upload.
+    pub due_end: KafkaOffset,
+    /// The end of the segments that compaction has rewritten, and a number that changes with each rewrite.
+    pub compacted_end: KafkaOffset,
+    pub rewrites: u64,
+    /// The replicas may delete what the store has.
+    pub is_tiering: bool,
+    pub may_have_sole_copies: bool,
+    /// The first local offset that the list has in a lost folder.
+    pub lost_from: Option<KafkaOffset>,
+    /// The seed of a restored partition, and whether the partition still waits for it.
+    pub seed: Option<(u64, bool)>,
+}
+
+/// A node's replicas, among those that [`crate::may_be_uploaded`].
+#[derive(Default)]
+pub struct Inventory {
+    /// The Raft group and the term of each.
+    pub terms: Vec<(u64, u64)>,
+    pub led: Vec<Holding>,
+}
+
+/// A leader's remote segments.
+pub struct Holding {
+    pub standing: Standing,
+    pub epochs: Vec<(LeaderEpoch, KafkaOffset)>,
+    pub segments: Vec<RemoteSegment>,
+    /// Those of its entries that are not committed yet.
+    pub proposed: Vec<RemoteSegment>,
+}
+
+impl Inventory {
+    pub fn add(&mut self, other: Self) {
+        self.terms.extend(other.terms);
+        self.led.extend(other.led);
+    }
+}

@@ -1,0 +1,221 @@
+//! Reads blocks for the cores, and ahead of their sequential readers.
+//!
+//! A block is kept only until a core has taken it, because the cores cache what they read. Indexes stay.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{LocalBoxFuture, Shared};
+use thalweg_link::Site as _;
+use thalweg_raft_types::GroupId;
+use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
+use thalweg_storage::log::WantedBlock;
+use thalweg_storage::object::{BLOCK_BYTES, Index};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::bucket::Bucket;
+use crate::limits::{AHEAD_TIME_MAX, BLOCKS_AHEAD_MAX, BLOCKS_PER_REQUEST, Sizes};
+use crate::{Error, Result, Site};
+
+/// An index counts as this large while it loads.
+const INDEX_BYTES_MIN: usize = 1024;
+/// The requests for indexes that are in flight together.
+const INDEX_LOADS_MAX: usize = 64;
+
+/// An object, and a position in it.
+type Key = (ObjectId, u32);
+type Load<T> = Shared<LocalBoxFuture<'static, Result<Rc<T>>>>;
+
+/// The blocks of one request, with their memory.
+struct Run {
+    blocks: Vec<Bytes>,
+    _memory: OwnedSemaphorePermit,
+}
+
+struct Pending {
+    run: Load<Run>,
+    slot: usize,
+    began: Instant,
+}
+
+struct CachedIndex {
+    load: Load<Index>,
+    used: u64,
+    size_bytes: usize,
+}
+
+#[derive(Default)]
+struct Indexes {
+    cached: BTreeMap<Key, CachedIndex>,
+    by_use: BTreeMap<u64, Key>,
+    size_bytes: usize,
+}
+
+pub(crate) struct Reader<S> {
+    site: S,
+    bucket: Rc<Bucket<S>>,
+    sizes: Sizes,
+    /// In KiB.
+    memory: Arc<Semaphore>,
+    blocks: RefCell<BTreeMap<Key, Pending>>,
+    indexes: RefCell<Indexes>,
+    index_loads: Semaphore,
+    uses: Cell<u64>,
+    /// For each partition that is read sequentially: the blocks to be ahead by, and the time of the last read.
+    streams: RefCell<BTreeMap<GroupId, (usize, Instant)>>,
+}
+
+impl Indexes {
+    fn remove(&mut self, key: Key) -> Option<CachedIndex> {
+        let cached = self.cached.remove(&key)?;
+        self.by_use.remove(&cached.used);
+        self.size_bytes -= cached.size_bytes;
+        Some(cached)
+    }
+
+    /// Drops the least recently used ones above the limit.
+    fn insert(&mut self, key: Key, cached: CachedIndex, limit_bytes: usize) {
+        while self.size_bytes + cached.size_bytes > limit_bytes
+            && let Some((_, oldest)) = self.by_use.pop_first()
+        {
+            self.remove(oldest);
+        }
+        self.size_bytes += cached.size_bytes;
+        self.by_use.insert(cached.used, key);
+        self.cached.insert(key, cached);
+    }
+}
+
+impl<S: Site> Reader<S> {
+    pub(crate) fn new(site: S, bucket: Rc<Bucket<S>>, sizes: Sizes) -> Self {
+        Self {
+            site,
+            bucket,
+            sizes,
+            memory: Arc::new(Semaphore::new(sizes.blocks_bytes >> 10)),
+            blocks: RefCell::default(),
+            indexes: RefCell::default(),
+            index_loads: Semaphore::new(INDEX_LOADS_MAX),
+            uses: Cell::default(),
+            streams: RefCell::default(),
+        }
+    }
+
+    pub(crate) fn used_bytes(&self) -> usize {
+        (((self.sizes.blocks_bytes >> 10) - self.memory.available_permits()) << 10) + self.indexes.borrow().size_bytes
+    }
+
+    /// Frees the blocks of readers that have left.
+    pub(crate) fn tidy(&self) {
+        let is_recent = |at: Instant| self.site.now() - at < AHEAD_TIME_MAX;
+        self.blocks.borrow_mut().retain(|_, pending| is_recent(pending.began) || pending.run.peek().is_none());
+        self.streams.borrow_mut().retain(|_, (_, at)| is_recent(*at));
+    }
+
+    /// Runs a load to its end, whether its readers wait for it or not.
+    fn start<T: 'static>(&self, load: impl Future<Output = Result<Rc<T>>> + 'static) -> Load<T> {
+        let load = load.boxed_local().shared();
+        self.site.spawn(load.clone().map(drop));
+        load
+    }
+
+    pub(crate) fn index(self: &Rc<Self>, segment: RemoteSegment) -> Load<Index> {
+        let (key, used) = ((segment.object, segment.index.position), self.uses.replace(self.uses.get() + 1));
+        let mut indexes = self.indexes.borrow_mut();
+        let known = indexes.remove(key).map(|cached| cached.load).filter(|load| !matches!(load.peek(), Some(Err(_))));
+        let load = known.unwrap_or_else(|| {
+            let reader = Rc::clone(self);
+            self.start(async move {
+                let _turn = reader.index_loads.acquire().await;
+                reader.bucket.index(&segment).await.map(Rc::new)
+            })
+        });
+        // Decoded, an index is about as large as stored.
+        let size_bytes = INDEX_BYTES_MIN + segment.index.len as usize;
+        indexes.insert(key, CachedIndex { load: load.clone(), used, size_bytes }, self.sizes.indexes_bytes);
+        load
+    }
+
+    pub(crate) async fn block(self: &Rc<Self>, wanted: WantedBlock) -> Result<Option<Bytes>> {
+        let WantedBlock { group, segment, from, at, following } = wanted;
+        let index = self.index(segment).await?;
+        let mut blocks = index.blocks.iter().enumerate().skip_while(|(_, block)| block.next_offset <= from);
+        let Some((number, block)) = blocks.find(|(_, block)| block.max_timestamp >= at) else { return Ok(None) };
+        let key = (segment.object, block.span.position);
+        let has_failed = |pending: &Pending| matches!(pending.run.peek(), Some(Err(_)));
+        if self.blocks.borrow().get(&key).is_none_or(has_failed) {
+            let memory = Arc::clone(&self.memory).acquire_many_owned(self.cost(&[block.span])).await;
+            if self.blocks.borrow().get(&key).is_none_or(has_failed) {
+                self.load(segment, vec![block.span], memory.map_err(|_| Error::Moved)?);
+            }
+        }
+        let found = self.blocks.borrow().get(&key).map(|pending| (pending.run.clone(), pending.slot));
+        let (run, slot) = found.ok_or(Error::Moved)?;
+        if let Some(following) = following {
+            self.read_ahead(group, (segment, number + 1), following);
+        }
+        let run = run.await;
+        self.blocks.borrow_mut().remove(&key);
+        Ok(run?.blocks.get(slot).cloned())
+    }
+
+    /// A response and its opened blocks are in memory together for a moment, which the reserve of the budget covers.
+    fn cost(&self, spans: &[Span]) -> u32 {
+        let bytes: usize = spans.iter().map(|span| span.len as usize).sum();
+        (bytes.div_ceil(1024).min(self.sizes.blocks_bytes >> 10)) as u32
+    }
+
+    fn load(&self, segment: RemoteSegment, spans: Vec<Span>, memory: OwnedSemaphorePermit) {
+        let (bucket, wanted) = (Rc::clone(&self.bucket), spans.clone());
+        let run = self
+            .start(async move { Ok(Rc::new(Run { blocks: bucket.open(&segment, &wanted).await?, _memory: memory })) });
+        for (slot, span) in spans.into_iter().enumerate() {
+            let pending = Pending { run: run.clone(), slot, began: self.site.now() };
+            self.blocks.borrow_mut().insert((segment.object, span.position), pending);
+        }
+    }
+
+    /// Each sequential read deepens the read-ahead, up to the partition's share of half the memory.
+    fn read_ahead(
+        self: &Rc<Self>,
+        group: GroupId,
+        (first, mut skip): (RemoteSegment, usize),
+        later: Vec<RemoteSegment>,
+    ) {
+        let mut streams = self.streams.borrow_mut();
+        let depth = streams.get(&group).map_or(BLOCKS_PER_REQUEST, |(depth, _)| depth * 2).min(BLOCKS_AHEAD_MAX);
+        streams.insert(group, (depth, self.site.now()));
+        let mut room = (depth * BLOCK_BYTES).min(self.sizes.blocks_bytes / 2 / streams.len());
+        let may_wait = room >= 2 * BLOCKS_PER_REQUEST * BLOCK_BYTES;
+        for segment in [first].into_iter().chain(later) {
+            let load = self.index(segment);
+            let Some(Ok(index)) = load.peek() else {
+                // A later read finds the index.
+                room = room.saturating_sub(segment.size_bytes as usize);
+                if room == 0 { return } else { continue }
+            };
+            let spans: Vec<_> = index.blocks.iter().skip(std::mem::take(&mut skip)).map(|block| block.span).collect();
+            let is_missing = |span: &Span| !self.blocks.borrow().contains_key(&(segment.object, span.position));
+            let mut rest = spans.as_slice();
+            while let Some(next) = rest.first() {
+                let missing =
+                    rest.iter().take(if may_wait { BLOCKS_PER_REQUEST } else { 1 }).take_while(|it| is_missing(it));
+                let (run, after) = rest.split_at(missing.count().max(1));
+                // Waiting until a whole run fits keeps the requests large.
+                let Some(left) = room.checked_sub(run.iter().map(|span| span.len as usize).sum()) else { return };
+                (room, rest) = (left, after);
+                if is_missing(next) {
+                    let is_spare = self.memory.available_permits() > (self.sizes.blocks_bytes >> 10) / 2;
+                    let memory = is_spare.then(|| Arc::clone(&self.memory).try_acquire_many_owned(self.cost(run)));
+                    let Some(Ok(memory)) = memory else { return };
+                    self.load(segment, run.to_vec(), memory);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The remote store of a node in `thalwegd`. Its tasks run on the thread `remote`, and its requests on `remote-io`.
+
+mod site;
+mod store;
+
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{LocalBoxFuture, join3};
+use thalweg_link::Site as _;
+use thalweg_protocol::remote::{NodeStatus, StoreReply, StoreRequest};
+use thalweg_raft_types::remote::RemoteSegment;
+use thalweg_raft_types::{GroupId, Term};
+use thalweg_service::Broker;
+use thalweg_storage::log::{AbortedTransaction, RemoteError, RemoteReader, WantedBlock};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{LocalSet, spawn_local};
+
+use self::site::{Local, read_keys};
+use self::store::Objects;
+use crate::{Counters, Done, Error, Inventory, Node, Order, Result, Standing};
+
+/// The client id, and the name in the audit log.
+const NAME: &str = "remote";
+const IO_THREADS: usize = 2;
+/// The threads for the files of a directory store.
+const BLOCKING_THREADS_MAX: usize = 16;
+/// The store's threads yield a shared CPU to the cores.
+const NICENESS: i32 = 10;
+/// Operators' further requests are refused.
+const REQUESTS_IN_PROGRESS_MAX: usize = 64;
+const FIGURES_INTERVAL: Duration = Duration::from_secs(1);
+
+type Reply<T> = oneshot::Sender<T>;
+
+/// The store's requests of the cores. Each task has one in flight at most.
+pub enum Job {
+    Order { group: GroupId, term: Term, order: Order, reply: Reply<Result<Done>> },
+    Scan { reply: Reply<Result<Vec<Standing>>> },
+    Inventory { reply: Reply<Result<Inventory>> },
+}
+
+/// A log warms up a bounded number of offsets, and every other read has a client waiting for it.
+enum Message {
+    Block(Box<WantedBlock>, Reply<Result<Option<Bytes>>>),
+    Aborted(RemoteSegment, Reply<Result<Vec<AbortedTransaction>>>),
+    Request(StoreRequest, Reply<Result<StoreReply>>),
+}
+
+/// The broker's handle to the thread.
+#[derive(Clone)]
+pub struct Remote {
+    messages: mpsc::UnboundedSender<Message>,
+    figures: Arc<Mutex<Figures>>,
+}
+
+/// This node's part, for metrics.
+#[derive(Clone, Default)]
+pub struct Figures {
+    pub status: NodeStatus,
+    /// Only the controller's leader has it.
+    pub unsaved_for: Option<Duration>,
+    /// By [`crate::Operation`].
+    pub counters: [Counters; 4],
+    pub upload_memory_bytes: usize,
+    pub read_memory_bytes: usize,
+}
+
+fn be_nice() {
+    // Without it, only the latency on a busy host suffers.
+    let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS);
+}
+
+impl Remote {
+    /// Does not contact the store. `links` takes the jobs that the store shares with links.
+    ///
+    /// # Errors
+    /// When a setting or a file that it names is wrong, or a thread cannot start.
+    pub fn start(
+        broker: Broker,
+        jobs: mpsc::UnboundedSender<Job>,
+        links: mpsc::UnboundedSender<thalweg_link::service::Job>,
+    ) -> Result<Self, String> {
+        let no_thread = |error| format!("cannot start the threads of the remote store: {error}");
+        let mut io = tokio::runtime::Builder::new_multi_thread();
+        io.worker_threads(IO_THREADS).max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("remote-io");
+        let io = io.on_thread_start(be_nice).enable_io().enable_time().build().map_err(no_thread)?;
+        let settings = broker.host().config().remote.clone();
+        let (store, keys) = (Objects::open(&settings, io.handle().clone())?, read_keys(&settings)?);
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build().map_err(no_thread)?;
+        let ((messages, queued), figures) = (mpsc::unbounded_channel(), Arc::default());
+        let published = Arc::clone(&figures);
+        let thread = move || {
+            be_nice();
+            let start = async { run(Local::new(broker, (jobs, links), store, keys), queued, &published).await };
+            LocalSet::new().block_on(&runtime, start);
+            drop(io);
+        };
+        std::thread::Builder::new().name(NAME.to_owned()).spawn(thread).map_err(no_thread)?;
+        Ok(Self { messages, figures })
+    }
+
+    fn send<T: 'static>(
+        &self,
+        message: impl FnOnce(Reply<Result<T>>) -> Message,
+    ) -> LocalBoxFuture<'static, Result<T>> {
+        let (reply, replied) = oneshot::channel();
+        // The reply is then dropped.
+        let _ = self.messages.send(message(reply));
+        replied.map(|reply| reply.unwrap_or_else(|_| Err(stopping()))).boxed_local()
+    }
+
+    /// The caller has checked the user's rights.
+    ///
+    /// # Errors
+    /// The reason for a refusal.
+    pub async fn ask(&self, request: StoreRequest) -> Result<StoreReply> {
+        self.send(|reply| Message::Request(request, reply)).await
+    }
+
+    pub fn figures(&self) -> Figures {
+        self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl RemoteReader for Remote {
+    fn block(&self, wanted: WantedBlock) -> LocalBoxFuture<'static, Result<Option<Bytes>, RemoteError>> {
+        self.send(|reply| Message::Block(Box::new(wanted), reply)).map(|read| Ok(read?)).boxed_local()
+    }
+
+    fn aborted(&self, segment: RemoteSegment) -> LocalBoxFuture<'static, Result<Vec<AbortedTransaction>, RemoteError>> {
+        self.send(|reply| Message::Aborted(segment, reply)).map(|read| Ok(read?)).boxed_local()
+    }
+}
+
+fn stopping() -> Error {
+    Error::Unavailable("this node is shutting down".to_owned())
+}
+
+async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figures: &Mutex<Figures>) {
+    let (node, in_progress) = (Node::new(site.clone()), Rc::new(()));
+    let serve = async {
+        while let Some(message) = messages.recv().await {
+            let node = Rc::clone(&node);
+            match message {
+                Message::Block(wanted, reply) => {
+                    spawn_local(async move { drop(reply.send(node.block(*wanted).await)) })
+                }
+                Message::Aborted(segment, reply) => {
+                    spawn_local(async move { drop(reply.send(node.aborted(segment).await)) })
+                }
+                // An operator's request waits for those between nodes, so those are never refused.
+                Message::Request(request, reply)
+                    if Rc::strong_count(&in_progress) > REQUESTS_IN_PROGRESS_MAX
+                        && !matches!(request, StoreRequest::Node(_)) =>
+                {
+                    let _ =
+                        reply.send(Err(Error::Unavailable("this node has too many requests for the store".to_owned())));
+                    continue;
+                }
+                Message::Request(request, reply) => {
+                    let place = Rc::clone(&in_progress);
+                    spawn_local(async move { drop((reply.send(node.answer(request).await), place)) })
+                }
+            };
+        }
+    };
+    let work = async {
+        while !site.is_ready() {
+            site.sleep(Duration::from_millis(50)).await;
+        }
+        node.run().await;
+    };
+    let upkeep = async {
+        loop {
+            node.tell("keys and credentials", site.renew().err());
+            let ((upload_memory_bytes, read_memory_bytes), counters) = (node.used_bytes(), node.counters());
+            let (status, unsaved_for) = (node.status(None), node.unsaved_for());
+            *figures.lock().unwrap_or_else(PoisonError::into_inner) =
+                Figures { status, unsaved_for, counters, upload_memory_bytes, read_memory_bytes };
+            site.sleep(FIGURES_INTERVAL).await;
+        }
+    };
+    join3(serve, work, upkeep).await;
+}

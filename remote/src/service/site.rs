@@ -1,0 +1,117 @@
+//! This cluster, as its remote store reaches it: the cores through jobs, and other nodes as a Kafka client.
+
+use std::cell::RefCell;
+use std::ops::Deref;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use thalweg_client::driver::Client;
+use thalweg_client::{Brokers as _, To};
+use thalweg_link::Site as _;
+use thalweg_model::config::RemoteSettings;
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::remote::{NodeRequest, StoreReply, StoreRequest};
+use thalweg_raft_types::{GroupId, Term};
+use thalweg_service::Broker;
+use thalweg_storage::object::Keys;
+use tokio::sync::{mpsc, oneshot};
+
+use super::store::Objects;
+use super::{Job, NAME, Reply, stopping};
+use crate::{Done, Error, Inventory, Order, Result, Site, Standing};
+
+const PEER_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone)]
+pub(super) struct Local(Rc<State>);
+
+struct State {
+    cluster: thalweg_link::service::Local,
+    broker: Broker,
+    peers: Client,
+    jobs: mpsc::UnboundedSender<Job>,
+    store: Objects,
+    keys: RefCell<Arc<Keys>>,
+}
+
+pub(super) fn read_keys(settings: &RemoteSettings) -> Result<Keys, String> {
+    let Some(path) = &settings.key_file else { return Ok(Keys::default()) };
+    let keys = std::fs::read_to_string(path).map_err(|error| error.to_string()).and_then(|text| Keys::parse(&text));
+    keys.map_err(|why| format!("cannot use thalweg.remote.key.file {}: {why}", path.display()))
+}
+
+impl Deref for Local {
+    type Target = thalweg_link::service::Local;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0.cluster
+    }
+}
+
+impl Local {
+    pub(super) fn new(
+        broker: Broker,
+        (jobs, links): (mpsc::UnboundedSender<Job>, mpsc::UnboundedSender<thalweg_link::service::Job>),
+        store: Objects,
+        keys: Keys,
+    ) -> Self {
+        let cluster = thalweg_link::service::Local::of_service(NAME, broker.clone(), links);
+        let (peers, keys) = (broker.own_client(NAME, PEER_TIMEOUT), RefCell::new(Arc::new(keys)));
+        Self(Rc::new(State { cluster, broker, peers, jobs, store, keys }))
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.0.broker.host().is_ready()
+    }
+
+    /// Reads the files of keys and credentials again. After a failure the earlier ones stay in use.
+    pub(super) fn renew(&self) -> Result<(), String> {
+        let keys = read_keys(&self.settings().remote).map(|keys| drop(self.0.keys.replace(Arc::new(keys))));
+        self.0.store.renew().and(keys)
+    }
+
+    async fn job<T>(&self, job: impl FnOnce(Reply<Result<T>>) -> Job) -> Result<T> {
+        let (reply, replied) = oneshot::channel();
+        self.0.jobs.send(job(reply)).map_err(|_| stopping())?;
+        replied.await.map_err(|_| stopping())?
+    }
+}
+
+impl Site for Local {
+    type Store = Objects;
+
+    fn store(&self) -> &Objects {
+        &self.0.store
+    }
+
+    fn keys(&self) -> Arc<Keys> {
+        Arc::clone(&self.0.keys.borrow())
+    }
+
+    async fn scan(&self) -> Result<Vec<Standing>> {
+        self.job(|reply| Job::Scan { reply }).await
+    }
+
+    async fn inventory(&self) -> Result<Inventory> {
+        self.job(|reply| Job::Inventory { reply }).await
+    }
+
+    async fn ask_leader(&self, group: GroupId, term: Term, order: Order) -> Result<Done> {
+        self.job(|reply| Job::Order { group, term, order, reply }).await
+    }
+
+    async fn ask_peer(&self, node: i32, request: NodeRequest) -> Result<StoreReply> {
+        let request = AdminRequest::Store(Box::new(StoreRequest::Node(request)));
+        let reply = self.0.peers.clone().call_admin(To::Node(node), &request).await;
+        match reply.map_err(|error| Error::Unavailable(error.to_string()))? {
+            Some(AdminReply::Store(reply)) => Ok(*reply),
+            Some(AdminReply::Refused { code, message }) if code == ErrorCode::InvalidRequest.code() => {
+                Err(Error::Invalid(message))
+            }
+            Some(AdminReply::Refused { message, .. }) => Err(Error::Unavailable(message)),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! A node's uploads, for the partitions that it leads.
+//!
+//! - **Invariant:** an object is recorded only in the term in which its upload began.
+//! - **Invariant:** from before its upload until after its entry is proposed, an object is in [`Uploader::in_flight`].
+//!
+//! So an object that a listing has shown, and that no current leader reports afterwards, is never used again.
+
+mod plan;
+mod save;
+mod segments;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use thalweg_link::Site as _;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
+use thalweg_raft_types::GroupId;
+use thalweg_raft_types::remote::{ObjectId, RemoteChange};
+use tokio::sync::{Mutex, Semaphore};
+
+use self::plan::{Step, next_step};
+use crate::bucket::{File, Kind};
+use crate::limits::{RETRY_MAX, RETRY_MIN, SEGMENTS_PER_ENTRY_MAX};
+use crate::node::Shared;
+use crate::point::Point;
+use crate::{Done, Error, Order, Result, Site, Standing};
+
+pub(crate) struct Uploader<S> {
+    shared: Rc<Shared<S>>,
+    in_flight: RefCell<BTreeSet<ObjectId>>,
+    /// The partitions whose lists a task is changing.
+    busy: RefCell<BTreeSet<GroupId>>,
+    /// After a failure: the time of the next attempt, the pause before it, and the reason.
+    failed: RefCell<BTreeMap<GroupId, (Instant, Duration, String)>>,
+    /// One permit for each object in memory.
+    objects: Semaphore,
+    /// The folder whose mark this node has seen.
+    checked: Cell<Option<u64>>,
+    seed: Mutex<Option<(u64, Rc<Point>)>>,
+    saves: save::Saves,
+}
+
+/// Removes an item from its set.
+struct Member<'a, T: Ord>(&'a RefCell<BTreeSet<T>>, T);
+
+impl<T: Ord> Drop for Member<'_, T> {
+    fn drop(&mut self) {
+        self.0.borrow_mut().remove(&self.1);
+    }
+}
+
+impl<S: Site> Uploader<S> {
+    pub(crate) fn new(shared: Rc<Shared<S>>) -> Self {
+        Self {
+            objects: Semaphore::new(shared.sizes.uploads),
+            shared,
+            in_flight: RefCell::default(),
+            busy: RefCell::default(),
+            failed: RefCell::default(),
+            checked: Cell::default(),
+            seed: Mutex::default(),
+            saves: save::Saves::default(),
+        }
+    }
+
+    pub(crate) fn used_bytes(&self) -> usize {
+        (self.shared.sizes.uploads - self.objects.available_permits()) * self.shared.sizes.object_bytes
+    }
+
+    /// Starts a task for each of these partitions that has work and no task.
+    pub(crate) fn start_due(self: &Rc<Self>, led: &[Standing]) {
+        let (site, groups) = (&self.shared.site, led.iter().map(|it| it.group).collect::<BTreeSet<_>>());
+        let due: Vec<_> = led.iter().filter(|it| self.step(it).is_some()).collect();
+        let due_groups: BTreeSet<_> = due.iter().map(|it| it.group).collect();
+        self.failed.borrow_mut().retain(|group, _| due_groups.contains(group));
+        self.saves.keep_only(&groups);
+        if led.iter().all(|it| !matches!(it.seed, Some((_, true)))) {
+            self.seed.try_lock().into_iter().for_each(|mut seed| *seed = None);
+        }
+        for standing in due {
+            let is_paused = self.failed.borrow().get(&standing.group).is_some_and(|(at, ..)| site.now() < *at);
+            if !is_paused && !self.busy.borrow().contains(&standing.group) {
+                site.spawn(Rc::clone(self).work_on(standing.clone()));
+            }
+        }
+        let failed = self.failed.borrow();
+        let problem = failed.values().next().map(|(.., why)| format!("{} partitions wait: {why}", failed.len()));
+        self.shared.tell("uploads", problem);
+    }
+
+    fn step(&self, standing: &Standing) -> Option<Step> {
+        let (site, sizes) = (&self.shared.site, &self.shared.sizes);
+        next_step(standing, sizes, site.settings().remote.cut_interval.is_some(), TimestampMs(site.date_ms()))
+    }
+
+    fn lock(&self, group: GroupId) -> Option<Member<'_, GroupId>> {
+        let is_free = self.busy.borrow_mut().insert(group);
+        is_free.then(|| Member(&self.busy, group))
+    }
+
+    async fn work_on(self: Rc<Self>, seen: Standing) {
+        let Some(_lock) = self.lock(seen.group) else { return };
+        let work = async {
+            let mut standing = self.ask(&seen, Order::Look).await?;
+            while let Some(step) = self.step(&standing) {
+                let is_upload = matches!(step, Step::Upload { .. } | Step::Replace);
+                self.take(&standing, step).await?;
+                // A round may be waiting for the partition.
+                if is_upload {
+                    break;
+                }
+                standing = self.ask(&seen, Order::Look).await?;
+            }
+            Ok(())
+        };
+        let outcome = work.await;
+        let mut failed = self.failed.borrow_mut();
+        let pause = failed.remove(&seen.group).map_or(RETRY_MIN, |(_, pause, _)| (2 * pause).min(RETRY_MAX));
+        if let Err(error @ (Error::Invalid(_) | Error::Unavailable(_) | Error::Missing(_) | Error::Unreadable { .. })) =
+            outcome
+        {
+            failed.insert(seen.group, (self.shared.site.now() + pause, pause, error.to_string()));
+        }
+    }
+
+    async fn take(&self, standing: &Standing, step: Step) -> Result<()> {
+        match step {
+            Step::Seed(seed) => self.plant(standing, seed).await,
+            Step::Record(change) => self.record(standing, change).await,
+            Step::EndTiering => {
+                self.ask(standing, Order::MoveStart(standing.local_start)).await?;
+                self.record(standing, RemoteChange::Tiering(false)).await
+            }
+            Step::Upload { up_to, objects } => self.upload(standing, up_to, objects).await,
+            Step::Replace => self.replace(standing).await,
+        }
+    }
+
+    async fn ask(&self, leader: &Standing, order: Order) -> Result<Standing> {
+        match self.shared.site.ask_leader(leader.group, leader.term, order).await? {
+            Done::Standing(standing) => Ok(*standing),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+
+    async fn record(&self, leader: &Standing, change: RemoteChange) -> Result<()> {
+        self.ask(leader, Order::Record(change)).await.map(drop)
+    }
+
+    /// Gives a restored partition its remote segments.
+    async fn plant(&self, standing: &Standing, seed: u64) -> Result<()> {
+        let mut cached = self.seed.lock().await;
+        let point = match cached.as_ref().filter(|(number, _)| *number == seed) {
+            Some((_, point)) => Rc::clone(point),
+            None => Rc::new(self.shared.read_point(&File::new(self.shared.owner()?, Kind::Seeds, seed)).await?),
+        };
+        *cached = Some((seed, Rc::clone(&point)));
+        drop(cached);
+        let image = self.shared.site.image();
+        let (name, index) = image.groups.get(&standing.group).ok_or(Error::Moved)?;
+        let topic = point.topics.iter().find(|topic| topic.name == **name);
+        let lacks = || Error::Invalid(format!("the seed lacks {name}-{index}"));
+        let saved = topic.and_then(|topic| topic.partitions.get(index.0 as usize)).ok_or_else(lacks)?;
+        for segments in saved.segments.chunks(SEGMENTS_PER_ENTRY_MAX) {
+            self.record(standing, RemoteChange::Add(segments.to_vec())).await?;
+        }
+        let epochs = saved.epochs.iter().map(|(epoch, offset)| (LeaderEpoch(*epoch), KafkaOffset(*offset))).collect();
+        self.record(standing, RemoteChange::Restored { log_start: KafkaOffset(saved.start), epochs }).await
+    }
+}

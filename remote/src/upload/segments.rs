@@ -1,0 +1,145 @@
+//! Turns a range of a log into objects of its own, and records them.
+
+use std::pin::pin;
+
+use bytes::Bytes;
+use futures::{TryStreamExt as _, stream};
+use thalweg_link::Site as _;
+use thalweg_protocol::records::batches;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::remote::{ObjectId, RemoteChange, RemoteSegment};
+use thalweg_storage::object::{ObjectWriter, Part};
+use tokio::sync::SemaphorePermit;
+
+use super::{Member, Uploader};
+use crate::limits::UPLOADS_PER_PARTITION_MAX;
+use crate::{Done, Error, Order, Result, Site, Standing};
+
+/// An object that is being written.
+pub(super) struct Draft<'a> {
+    pub(super) writer: ObjectWriter,
+    in_flight: Member<'a, ObjectId>,
+    memory: SemaphorePermit<'a>,
+}
+
+impl<S: Site> Uploader<S> {
+    pub(super) async fn draft(&self) -> Result<Draft<'_>> {
+        let owner = self.shared.owner()?;
+        if self.checked.get() != Some(owner) {
+            self.shared.bucket.check_mark(owner).await?;
+            self.checked.set(Some(owner));
+        }
+        let memory = self.objects.acquire().await.map_err(|_| Error::Moved)?;
+        let id = self.shared.new_object(owner);
+        self.in_flight.borrow_mut().insert(id);
+        let writer = ObjectWriter::new(id, &self.shared.site.keys());
+        Ok(Draft { writer, in_flight: Member(&self.in_flight, id), memory })
+    }
+
+    /// The object counts as in flight until the result is dropped.
+    pub(super) async fn put<'a>(&self, Draft { writer, in_flight, memory }: Draft<'a>) -> Result<Member<'a, ObjectId>> {
+        self.shared.bucket.put_object(writer).await?;
+        drop(memory);
+        Ok(in_flight)
+    }
+
+    /// Empty if the rest of the range is a gap.
+    pub(super) async fn read(&self, leader: &Standing, from: KafkaOffset, up_to: KafkaOffset) -> Result<Vec<Bytes>> {
+        match self.shared.site.ask_leader(leader.group, leader.term, Order::Read { from, up_to }).await? {
+            Done::Batches(chunks) => Ok(chunks),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+
+    /// The facts about a range that has been read. Fails if compaction has rewritten it since `leader` was seen.
+    pub(super) async fn part(&self, leader: &Standing, from: KafkaOffset, up_to: KafkaOffset) -> Result<Part> {
+        let site = &self.shared.site;
+        let Done::Aborts(aborted, stable_offset) =
+            site.ask_leader(leader.group, leader.term, Order::Aborts { from, up_to }).await?
+        else {
+            return Err(Error::unexpected_reply());
+        };
+        let now = self.ask(leader, Order::Look).await?;
+        if now.rewrites != leader.rewrites && now.compacted_end > from || now.log_start > from.max(leader.log_start) {
+            return Err(Error::Moved);
+        }
+        let (topic_id, partition, created) = (leader.topic_id, leader.partition, TimestampMs(site.date_ms()));
+        Ok(Part { topic_id, partition, offsets: from..up_to, aborted, stable_offset, created })
+    }
+
+    /// Fills an object as a log fills a segment.
+    async fn fill(
+        &self,
+        leader: &Standing,
+        from: KafkaOffset,
+        up_to: KafkaOffset,
+    ) -> Result<(Draft<'_>, RemoteSegment)> {
+        let mut limit_bytes = self.shared.sizes.object_bytes;
+        if leader.policy.is_tiered {
+            // Retention deletes whole objects.
+            limit_bytes = limit_bytes.min(leader.policy.segment_bytes as usize);
+        }
+        let (mut draft, mut next) = (self.draft().await?, from);
+        'filling: while next < up_to {
+            let chunks = self.read(leader, next, up_to).await?;
+            if chunks.is_empty() {
+                next = up_to;
+            }
+            for batch in chunks.iter().flat_map(|chunk| batches(chunk)) {
+                let batch = batch.map_err(|error| Error::Unavailable(error.to_string()))?;
+                if draft.writer.part_bytes() + batch.bytes.len() > limit_bytes && next > from {
+                    break 'filling;
+                }
+                draft.writer.push(&batch.header, batch.bytes);
+                next = batch.header.next_offset();
+            }
+        }
+        let segment = draft.writer.end_part(self.part(leader, from, next).await?);
+        Ok((draft, segment))
+    }
+
+    /// The uploaded segments in order. Later ones are read and sent while earlier ones are in flight.
+    fn uploads<'a>(
+        &'a self,
+        leader: &'a Standing,
+        (from, up_to): (KafkaOffset, KafkaOffset),
+        objects: usize,
+    ) -> impl futures::TryStream<
+        Ok = (RemoteSegment, Member<'a, ObjectId>),
+        Error = Error,
+        Item = Result<(RemoteSegment, Member<'a, ObjectId>)>,
+    > {
+        let drafts = stream::try_unfold((from, objects), move |(from, left)| async move {
+            if from >= up_to || left == 0 {
+                return Ok(None);
+            }
+            let (draft, segment) = self.fill(leader, from, up_to).await?;
+            Ok(Some(((draft, segment), (segment.next_offset, left - 1))))
+        });
+        let puts = drafts.map_ok(move |(draft, segment)| async move { Ok((segment, self.put(draft).await?)) });
+        puts.try_buffered(UPLOADS_PER_PARTITION_MAX)
+    }
+
+    /// The caller holds the partition's lock.
+    pub(super) async fn upload(&self, leader: &Standing, up_to: KafkaOffset, objects: usize) -> Result<()> {
+        if leader.must_replace(leader.remote_end) {
+            return self.replace(leader).await;
+        }
+        let mut uploads = pin!(self.uploads(leader, (leader.remote_end, up_to), objects));
+        while let Some((segment, _in_flight)) = uploads.try_next().await? {
+            self.record(leader, RemoteChange::Add(vec![segment])).await?;
+        }
+        Ok(())
+    }
+
+    /// Uploads a compacted log, and swaps its whole list in one entry.
+    pub(super) async fn replace(&self, leader: &Standing) -> Result<()> {
+        let uploads = self.uploads(leader, (leader.log_start, leader.end), usize::MAX);
+        let (segments, _in_flight): (Vec<_>, Vec<_>) = uploads.try_collect().await?;
+        // A rewrite of a later part may have relied on one of an earlier part.
+        if self.ask(leader, Order::Look).await?.rewrites != leader.rewrites {
+            return Err(Error::Moved);
+        }
+        self.record(leader, RemoteChange::Add(segments)).await
+    }
+}

@@ -1,0 +1,97 @@
+//! The part of a log that is in the remote store (docs/adr/0042-remote-store.md).
+//!
+//! The list of remote segments is replicated state. The *local start* is the first offset on this replica's drive. It
+//! is the replica's own, and reads before it go to the store.
+//!
+//! - **Invariant:** the list covers the offsets from the log start to the local start.
+//! - **Invariant:** only committed entries change the list.
+
+mod download;
+mod list;
+mod local;
+pub(super) mod read;
+mod upload;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
+
+pub(crate) use self::download::{download, install_download};
+pub use self::list::{RemoteList, Tiering};
+pub(crate) use self::local::drop_uploaded;
+use super::PartitionLog;
+use crate::types::RaftIndex;
+
+/// The state about the store that a log keeps in memory only.
+#[derive(Default)]
+pub(super) struct Transient {
+    /// The offsets that [`read::warm_up`] is reading.
+    warming: BTreeSet<KafkaOffset>,
+    /// The offsets that it has read, or found damaged, and that no reader has asked for since.
+    warmed: VecDeque<KafkaOffset>,
+    /// Compaction waits for an upload until then.
+    pub(super) is_held_until: Option<TimestampMs>,
+}
+
+impl PartitionLog {
+    pub fn remote(&self) -> &RemoteList {
+        &self.remote
+    }
+
+    /// The offset at which this replica's segments begin. It may be before the log start.
+    fn first_local_offset(&self) -> KafkaOffset {
+        self.segments.front().map_or(self.flushed.next_offset, |first| first.base_offset)
+    }
+
+    /// The first readable offset on this replica's drive.
+    pub fn local_start_offset(&self) -> KafkaOffset {
+        if self.remote.is_empty() { self.log_start } else { self.first_local_offset().max(self.log_start) }
+    }
+
+    /// The remote segments that hold readable offsets before the local start, oldest first.
+    pub(super) fn remote_only(&self) -> impl Iterator<Item = RemoteSegment> {
+        let end = self.first_local_offset();
+        let before = self.remote.from(self.log_start).map_while(move |it| it.within(KafkaOffset::ZERO, end));
+        before.filter(|segment| segment.next_offset > self.log_start)
+    }
+
+    /// The remote segment that holds `offset`, or the first one after it, if the drive lacks that offset.
+    pub fn remote_segment_for(&self, offset: KafkaOffset) -> Option<&RemoteSegment> {
+        let local = self.first_local_offset();
+        self.remote.from(offset).next().filter(|segment| offset.max(segment.base_offset) < local)
+    }
+
+    pub(super) fn commit_remote(&mut self, index: RaftIndex, change: RemoteChange) {
+        // A checkpoint's list, or a snapshot's, may include entries that follow it.
+        if index <= self.remote.applied {
+            return;
+        }
+        if let RemoteChange::Restored { log_start, .. } = change {
+            self.log_start = log_start.min(self.high_watermark);
+            self.replicated_start = self.log_start;
+        }
+        self.remote.apply(index, change);
+        self.remote.forget_before(self.replicated_start);
+        if self.remote.tiering == Tiering::On {
+            self.shared.want_retention(self.group);
+        }
+    }
+
+    /// The list and the log start for a replica whose log begins at `start`. `None` if it needs neither.
+    pub fn remote_at(&self, start: KafkaOffset) -> Option<(RemoteList, KafkaOffset)> {
+        let mut list = (!self.remote.is_unused()).then(|| self.remote.clone())?;
+        let log_start = if list.is_empty() { start } else { self.log_start.min(start) };
+        list.epochs = self.epochs_before(start);
+        Some((list, log_start))
+    }
+
+    /// Gives an empty log the result of [`Self::remote_at`].
+    pub(crate) fn inherit_remote(&mut self, (list, log_start): (RemoteList, KafkaOffset)) {
+        (self.remote, self.log_start) = (list, log_start.min(self.log_start));
+    }
+
+    fn epochs_before(&self, offset: KafkaOffset) -> Vec<(thalweg_protocol::LeaderEpoch, KafkaOffset)> {
+        self.epochs().into_iter().filter(|(_, first)| *first < offset).collect()
+    }
+}

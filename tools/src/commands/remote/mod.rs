@@ -1,0 +1,139 @@
+//! `thalweg remote`: the object store, and the requests that backups and restores share.
+
+pub(crate) mod backup;
+pub(crate) mod restore;
+mod status;
+
+use std::thread;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
+use thalweg_text::escape::printable;
+use thalweg_text::time::format_ms;
+
+use super::config::{Change, Resource, alter};
+use super::link::{connect, lines, unexpected};
+use crate::cli::Global;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::output::{Table, count, or_dash};
+use crate::progress;
+use crate::repeat::Repeat;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const PAUSED: &str = "thalweg.retention.paused";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show the store, the age of the newest cut, and each node's uploads
+    Status(Repeat),
+    /// Have every node write, read, list and delete in the store
+    Check,
+    /// List the clusters that have data in the store
+    Clusters,
+    /// Let the old records of restored topics expire
+    ResumeRetention(Topics),
+    /// Delete a lost cluster's cuts and backups, and its objects that no restored cluster needs
+    Forget(Forget),
+    /// Start over in a store that has lost this cluster's objects
+    Reset,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Topics {
+    /// [default: all topics whose retention is paused]
+    #[arg(value_name = "TOPIC")]
+    topics: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Forget {
+    /// The cluster's id or folder, as `thalweg remote clusters` shows them
+    cluster: String,
+    /// Even if it has written a cut in the last 10 minutes
+    #[arg(long)]
+    force: bool,
+}
+
+#[derive(Serialize)]
+struct Resumed {
+    topics: Vec<String>,
+}
+
+pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Status(repeat) => status::run(global, *repeat),
+        Command::Check => status::check(global),
+        Command::Clusters => clusters(global),
+        Command::ResumeRetention(Topics { topics }) => resume_retention(global, topics),
+        Command::Forget(Forget { cluster, force }) => {
+            let job = Job::Forget { cluster: cluster.clone(), is_forced: *force };
+            run_job(global, job, |_| "deleted that cluster's cuts and backups\n".to_owned())
+        }
+        Command::Reset => run_job(global, Job::Reset, |_| String::new()),
+    }
+}
+
+fn ask(cluster: &mut Cluster, request: StoreRequest) -> Result<StoreReply, Failure> {
+    match cluster.admin(&AdminRequest::Store(Box::new(request)))? {
+        AdminReply::Store(reply) => Ok(*reply),
+        _ => Err(unexpected()),
+    }
+}
+
+/// With `topic`, it has that topic's partitions.
+pub(crate) fn status_of(cluster: &mut Cluster, topic: Option<&str>) -> Result<StoreStatus, Failure> {
+    match ask(cluster, StoreRequest::Status { topic: topic.map(str::to_owned) })? {
+        StoreReply::Status(status) => Ok(status),
+        _ => Err(unexpected()),
+    }
+}
+
+/// Waits for the job's end, and prints its report after `text`.
+fn run_job(global: &Global, job: Job, text: impl FnOnce(&Report) -> String) -> Result<(), Failure> {
+    let mut cluster = connect(global)?;
+    let StoreReply::Started(job) = ask(&mut cluster, StoreRequest::Start(job))? else { return Err(unexpected()) };
+    loop {
+        match ask(&mut cluster, StoreRequest::Poll { job })? {
+            StoreReply::Running(doing) => progress::show(printable(&doing)),
+            StoreReply::Report(report) => return emit(global, &report, text),
+            _ => return Err(unexpected()),
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn emit(global: &Global, report: &Report, text: impl FnOnce(&Report) -> String) -> Result<(), Failure> {
+    global.output().emit(report, |it| [text(it), lines("", &it.remarks), lines("! ", &it.faults)].concat())?;
+    match report.faults.first() {
+        Some(fault) => Err(Failure::new(format!("the store cannot be relied on: {}", printable(fault)))),
+        None => Ok(()),
+    }
+}
+
+fn clusters(global: &Global) -> Result<(), Failure> {
+    let StoreReply::Clusters(folders) = ask(&mut connect(global)?, StoreRequest::Clusters)? else {
+        return Err(unexpected());
+    };
+    global.output().emit(&folders, |folders| {
+        let mut table = Table::new(["cluster", "folder", "newest cut", "backups", ""]);
+        for it in folders {
+            let (cut, own) = (or_dash(it.newest_cut_ms.map(format_ms)), if it.is_own { "this cluster" } else { "" });
+            table.row([it.cluster.clone(), it.folder.clone(), cut, it.backups.to_string(), own.to_owned()]);
+        }
+        table.render()
+    })
+}
+
+fn resume_retention(global: &Global, named: &[String]) -> Result<(), Failure> {
+    let mut cluster = Cluster::connect(global)?;
+    let topics = if named.is_empty() { status_of(&mut cluster, None)?.paused } else { named.to_vec() };
+    for topic in &topics {
+        alter(&mut cluster, &Resource::Topic(topic.clone()), &[Change::unset(PAUSED)], false)?;
+    }
+    let text = |it: &Resumed| format!("retention applies again to {}\n", count(it.topics.len() as u64, "topic"));
+    global.output().emit(&Resumed { topics }, text)
+}
