@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
-use crate::pages::{access, groups, links, nodes, overview, schemas, topics};
+use crate::pages::{access, groups, links, nodes, overview, schemas, store, topics};
 use crate::problem::Result;
 use crate::visit::Visit;
 use crate::{login, params, records};
@@ -75,6 +75,7 @@ const ROUTES: &[Route] = routes! {
 
     "links" Page links::list,
     "links/*" Page links::show,
+    "store" Page store::show,
     "schemas" Page schemas::list,
     "schemas/*" Page schemas::show,
     "register-schema" Change schemas::register,

@@ -31,6 +31,8 @@ SETTINGS = {
     "transaction.state.log.num.partitions": 1,
     "share.coordinator.state.topic.num.partitions": 1,
     "thalweg.balance.enable": "false",
+    "remote.log.storage.system.enable": "true",
+    "thalweg.remote.upload.interval.ms": -1,
 }
 OWN_SETTINGS = {
     1: {},
@@ -126,8 +128,10 @@ def member(folder, number):
         "thalweg.admin.listener": f"127.0.0.1:{19640 + number}",
         "thalweg.console.listener": f"127.0.0.1:{18080 + number}",
         "thalweg.registry.listener": f"127.0.0.1:{18180 + number}",
+        "thalweg.remote.url": f"file://{folder / 'store'}",
         "thalweg.cores": 1,
     }
+    (folder / "store").mkdir(exist_ok=True)
     return Node(folder / f"node-{number}", SETTINGS | own | OWN_SETTINGS[number])
 
 

@@ -144,4 +144,40 @@ DASHBOARD = board(
             },
         ),
     ],
+    "Remote store",
+    [
+        graph(
+            "Age of the newest cut",
+            "A restore from the store would lose this much.",
+            Unit.SECONDS,
+            {"age": CLUSTER.max("remote_cut_age_seconds"), "interval": CLUSTER.max("remote_cut_interval_seconds")},
+        ),
+        graph(
+            "Waiting for the store",
+            "Committed records that are in no remote segment yet.",
+            Unit.BYTES,
+            {"node {{node_id}}": with_node_id(NODES.sum("remote_waiting_bytes", "instance"))},
+        ),
+        graph("In the store", "The partitions' remote segments.", Unit.BYTES, {"size": NODES.sum("remote_bytes")}),
+    ],
+    [
+        graph(
+            "Traffic of the store",
+            "Uploads, and reads of old records.",
+            Unit.BYTES_PER_SECOND,
+            {"{{operation}}": NODES.rate("remote_transferred_bytes_total", "operation")},
+        ),
+        graph(
+            "Requests to the store",
+            "A cloud bills them.",
+            Unit.PER_SECOND,
+            {"{{operation}}": NODES.rate("remote_requests_total", "operation")},
+        ),
+        graph(
+            "Failed requests to the store",
+            "They are repeated.",
+            Unit.PER_SECOND,
+            {"{{operation}}": NODES.rate("remote_failed_requests_total", "operation")},
+        ),
+    ],
 )

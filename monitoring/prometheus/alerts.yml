@@ -295,6 +295,25 @@ groups:
           summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} is promoted, and its source has {{ $value }} further offsets.
           runbook: monitoring/runbooks.md#thalweglinkforgottenwriter
 
+  - name: thalweg-remote
+    rules:
+      - alert: ThalwegRemoteCutOld
+        expr: |
+          max by (cluster) (thalweg_remote_cut_age_seconds - 3 * thalweg_remote_cut_interval_seconds) > 5 * 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The newest cut that cluster {{ $labels.cluster }} can be restored from is overdue by {{ $value | humanizeDuration }}.
+          runbook: monitoring/runbooks.md#thalwegremotecutold
+
+      - alert: ThalwegRemoteStoreFailing
+        expr: max by (cluster) (thalweg_remote_problems) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.cluster }} cannot write to its remote store, or read from it.
+          runbook: monitoring/runbooks.md#thalwegremotestorefailing
+
   - name: thalweg-security
     rules:
       - alert: ThalwegCertificateExpiring

@@ -11,6 +11,7 @@ from .support import PATIENCE_SECONDS, WORK, eventually, run, spawn
 
 BOOTSTRAP = "127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093"
 AUDIT = WORK / "audit"
+STORE = WORK / "store"
 
 SETTINGS = {
     "controller.quorum.bootstrap.servers": "127.0.0.1:9191,127.0.0.1:9192,127.0.0.1:9193",
@@ -18,6 +19,10 @@ SETTINGS = {
     "sasl.enabled.mechanisms": "SCRAM-SHA-256",
     "thalweg.registry.security.listener": "PLAINTEXT",
     "auto.create.topics.enable": "false",
+    "remote.log.storage.system.enable": "true",
+    "thalweg.remote.url": f"file://{STORE}",
+    # Only the scenario of the store takes cuts.
+    "thalweg.remote.upload.interval.ms": -1,
     # Replicas stay where the scenarios put them, and leaders return there quickly.
     "thalweg.balance.enable": "false",
     "leader.imbalance.check.interval.seconds": 1,
@@ -47,6 +52,7 @@ class Node:
         self.registry = f"127.0.0.1:{8080 + number}"
         self.drives = [Drive(f"{number}{letter}") for letter in drives]
         self.keystore = WORK / f"node-{number}.pem"
+        STORE.mkdir(exist_ok=True)
         self.issue_certificate(days=365)
         self.start()
 

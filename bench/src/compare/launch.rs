@@ -312,7 +312,7 @@ pub(super) fn tool(programs: &Programs, dir: &Path, class: &str) -> Result<Comma
     Ok(java)
 }
 
-fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
+pub(super) fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
     let count = PORTS.end - PORTS.start;
     // Concurrent runs start their search at different ports.
     let first = u16::try_from(std::process::id().wrapping_mul(31) % u32::from(count))?;

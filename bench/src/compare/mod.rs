@@ -6,6 +6,7 @@ mod args;
 mod broker;
 mod device;
 mod disk;
+mod distance;
 mod goals;
 mod interrupt;
 mod launch;

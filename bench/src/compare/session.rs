@@ -233,6 +233,14 @@ impl<'a> Session<'a> {
         outcome.map_err(|error| self.deployment.broker.check().err().unwrap_or(error))
     }
 
+    /// Runs `thalweg` against the measured broker.
+    pub(super) fn operate(&self, line: &str) -> Result<String> {
+        let Bench { programs, out, interrupt, .. } = &*self.bench;
+        let mut command = Command::new(programs.thalwegd.with_file_name("thalweg"));
+        command.args(line.split(' ')).args(["-b", &self.deployment.broker.bootstrap]);
+        super::process::output(&mut command, "thalweg", out, Duration::from_secs(TRANSFER_LIMIT_S), interrupt)
+    }
+
     pub(super) fn restart(&mut self) -> Result<()> {
         self.deployment.broker.stop()?;
         self.deployment.broker.start_again(&self.bench.programs, &self.bench.interrupt)

@@ -12,6 +12,10 @@ use crate::BENCH;
 /// The limit of every wait.
 const LIMIT: Duration = Duration::from_secs(240);
 
+fn stores() -> PathBuf {
+    thalweg_testkit::cache_dir().join("stores/bin")
+}
+
 struct Run {
     dir: tempfile::TempDir,
 }
@@ -31,6 +35,7 @@ impl Run {
         command.args(["compare", "--systems", "thalweg", "--scale", "quick", "--quiet", "0"]);
         command.arg("--thalwegd").arg(thalwegd);
         command.arg("--out").arg(self.path("out")).arg("--work").arg(self.dir.path());
+        command.env("PATH", format!("{}:{}", stores().display(), std::env::var("PATH").unwrap()));
         command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
 
@@ -126,6 +131,23 @@ fn a_link_is_measured() {
     let rows = run.rows("link");
     assert_eq!(rows.len(), 4, "{}", text(&done.stderr));
     for (row, figure) in rows.iter().zip(["copy_mb_s", "lag_p99_us", "beside_p99_us", "failover_s"]) {
+        assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
+    }
+    run.assert_clean();
+}
+
+#[test]
+fn the_remote_store_is_measured() {
+    if !stores().join("minio").exists() {
+        return thalweg_testkit::skip("remote", "without MinIO, which .ci/toolchains.sh installs");
+    }
+    assert_eq!(Program::CommandLine.path().parent(), Program::Broker.path().parent());
+    let run = Run::new();
+    let done = wait(run.start(Program::Broker.path(), &["remote", "--measure", "1"]));
+    assert!(done.status.success(), "{}", text(&done.stderr));
+    let rows = run.rows("remote");
+    assert_eq!(rows.len(), 3, "{}", text(&done.stderr));
+    for (row, figure) in rows.iter().zip(["read_mb_s", "first_record_ms", "restore_s"]) {
         assert!(row["metrics"][figure].as_f64().unwrap() > 0.0, "{row}");
     }
     run.assert_clean();

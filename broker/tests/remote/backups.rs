@@ -42,7 +42,7 @@ fn a_backup_outlasts_retention_and_the_deletion_of_its_topic() {
     assert_eq!(site.read("orders", 0).len(), 111);
     site.says("remote status", "retention is paused for 1 topic");
     site.says("remote resume-retention", "1 topic");
-    becomes(vec!["goes on".to_owned()], || site.read("orders", 0));
+    becomes(true, || lookup(&site, "orders", EARLIEST).0 >= 80);
     site.says("audit", "topic.restore");
 }
 

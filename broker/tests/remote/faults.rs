@@ -72,7 +72,10 @@ fn a_slow_or_lying_store_delays_only_its_own_partitions() {
     store.set_fault(StoreFault::Slow(Duration::from_millis(700)));
     eventually(|| Some(fetch(1 << 20)).filter(|it| it.iter().all(|(_, len)| *len > 0)).ok_or("not all".to_owned()));
     assert!(fetch(9000).iter().map(|(_, len)| len).sum::<usize>() <= 9000);
-    assert_eq!(node.metric("thalweg_damaged_replicas"), 0);
+    assert_eq!(
+        node.metric("thalweg_damaged_partitions{core=\"0\"}") + node.metric("thalweg_damaged_partitions{core=\"1\"}"),
+        0
+    );
 }
 
 #[test]
@@ -103,13 +106,7 @@ fn wrong_settings_are_refused_or_found_by_the_check() {
     }
     let own = |node| vec![format!("thalweg.remote.url=file://{}/{node}", dir.path().display())];
     let cluster = Cluster::start_with::<2>(options().cores(1), own);
-    eventually(|| {
-        Site::at(&cluster.bootstrap())
-            .try_run("remote check")
-            .err()
-            .filter(|it| it.contains("same store"))
-            .ok_or(String::new())
-    });
+    Site::at(&cluster.bootstrap()).refuses("remote check", "cannot be relied on");
     one_with(crate::links::options()).1.refuses("backup list", "has no remote store");
 }
 

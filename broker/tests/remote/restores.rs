@@ -62,7 +62,7 @@ fn three_nodes_lose_all_drives_under_transactions() {
 }
 
 fn table(site: &Site) -> BTreeMap<String, String> {
-    let said = site.run("consume table -o start -e --json");
+    let said = site.run("consume table --from start -e --json");
     let records = said.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
     let mut table: BTreeMap<_, _> = records.map(|it| (it["key"].to_string(), it["value"].to_string())).collect();
     table.retain(|_, value| value != "null");
@@ -84,7 +84,7 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     let schema = old_node.dir().join("schema.avsc");
     std::fs::write(&schema, r#"{"type":"record","name":"Order","fields":[]}"#).unwrap();
     old.says(&format!("schema create orders-value {} --registry http://{}", schema.display(), old_node.registry()), "");
-    old.run("user create alice --password sesame-sesame");
+    old.run("user create alice --generate");
     old.run("acl grant alice --topic orders --produce");
     old.run("quota set --user alice --produce 123kB");
     old.run("config set broker default log.cleaner.delete.retention.ms=1");
@@ -123,9 +123,7 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     // Compaction goes on over the restored records, so a tombstone removes one of them for good.
     write(&site, "later", None);
     fill(&site, "table", 200..300);
-    becomes(false, || {
-        site.run("consume table -o start -e --json").contains("\"old\"") && site.read("table", 0)[1] == "old"
-    });
+    becomes(false, || site.run("consume table --from start -e --json").contains("\"later\""));
     node.kill9();
     node.restart();
     assert_eq!(table(&site).keys().collect::<Vec<_>>(), ["\"kept\"", "\"key\""]);

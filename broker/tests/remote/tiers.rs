@@ -4,6 +4,7 @@ use thalweg_testkit::{ObjectStore, Server, eventually, scratch_dir};
 
 use super::*;
 use crate::links::site::{send, transact};
+use crate::share_member::{Member, create_group, create_topic};
 
 const FOREVER: &str = "-c retention.ms=-1";
 
@@ -27,7 +28,7 @@ fn old_records_are_read_from_the_store_and_expire_there() {
     assert!(epochs[0] < epochs[1] && epochs[1] < latest, "{epochs:?} {latest}");
     assert!(site.run("topic describe orders").contains("REMOTE SIZE"));
     site.commit("late", "orders", 7);
-    site.says("group describe late", "393");
+    site.says("group lag late", "393");
     let objects = stored(dir.path(), "objects");
     let dumped = site.run(&format!("log dump --json {}", objects[0].parent().unwrap().display()));
     assert!(dumped.contains("\"base_offset\":0,"), "{dumped:.600}");
@@ -83,7 +84,7 @@ fn aborted_records_are_skipped_with_the_indexes_that_have_them() {
     await_local_start(&site, "orders", 340);
     node.restart();
     store.take_count("GET");
-    assert_eq!(site.run("consume orders -o 0 -n 1 --isolation-level read_committed").trim(), expected[0]);
+    assert_eq!(site.run("consume orders --from 0 -n 1").trim(), expected[0]);
     // The first fetches need their own objects, and those with the two aborts.
     assert!((1..=12).contains(&store.take_count("GET")));
     assert_eq!(site.read("orders", 0), expected);
@@ -95,7 +96,7 @@ fn a_lagging_reader_gets_every_record_through_kills_and_a_move_to_an_empty_node(
     let Some(store) = ObjectStore::start(Server::Rclone) else { return };
     let (mut cluster, site) = three_with(store.configure(options()));
     site.run(&format!("topic create orders -r 2 {TIERED} {FOREVER}"));
-    site.run("reassign start --topic orders --replicas 1,2 --wait");
+    site.run("reassign start --topic orders --replicas 1,2");
     for (round, node) in [1, 2, 1].into_iter().enumerate() {
         fill(&site, "orders", 200 * round..200 * round + 200);
         assert_eq!(site.read("orders", 0), values(0..200 * round + 200));
@@ -104,7 +105,7 @@ fn a_lagging_reader_gets_every_record_through_kills_and_a_move_to_an_empty_node(
     }
     await_local_start(&site, "orders", 570);
     let epoch = lookup(&site, "orders", EARLIEST).1;
-    eventually(|| site.try_run("reassign start --topic orders --replicas 3 --wait"));
+    eventually(|| site.try_run("reassign start --topic orders --replicas 3"));
     assert!(cluster.get(3).log().contains("restarts at the leader's log start"));
     assert!(local_bytes(cluster.get(3), "orders") <= 60_000);
     cluster.node(3).kill9();
@@ -141,10 +142,15 @@ fn a_share_group_reads_from_the_store() {
     let dir = scratch_dir();
     let (mut node, site) =
         one_with(in_dir(dir.path()).settings(&[NO_CUTS, "share.coordinator.state.topic.num.partitions=1"]));
-    site.run(&format!("topic create orders {TIERED} {FOREVER}"));
-    site.run("config set group queue share.auto.offset.reset=earliest");
+    let topic = create_topic(&site.bootstrap, "orders", 1);
+    site.run(&format!("config set topic orders {}", format!("{TIERED} {FOREVER}").replace("-c ", "")));
     fill(&site, "orders", 0..100);
     await_local_start(&site, "orders", 70);
     node.restart();
-    assert_eq!(site.run("consume orders --share queue -n 100").lines().collect::<Vec<_>>(), values(0..100));
+    create_group(&site.bootstrap, "queue", "orders");
+    let (mut member, mut offsets) = (Member::connect(&site.bootstrap, "queue", 2, (topic, 1)).unwrap(), Vec::new());
+    becomes((0..100).collect::<Vec<_>>(), || {
+        offsets.extend(member.fetch(500, 500, &[]).into_iter().flat_map(|it| it.delivered).map(|it| it.offset));
+        offsets.clone()
+    });
 }

@@ -7,4 +7,5 @@ pub(crate) mod nodes;
 pub(crate) mod overview;
 mod runbooks;
 pub(crate) mod schemas;
+pub(crate) mod store;
 pub(crate) mod topics;

@@ -12,13 +12,14 @@ use crate::problem::{Problem, Result};
 use crate::visit::{On, Visit};
 
 /// The first segment of their paths, their labels, and whether they describe the cluster itself.
-const SECTIONS: [(&str, &str, bool); 7] = [
+const SECTIONS: [(&str, &str, bool); 8] = [
     ("", "Overview", true),
     ("nodes", "Nodes", true),
     ("topics", "Topics", false),
     ("groups", "Groups", false),
     ("schemas", "Schemas", false),
     ("links", "Links", true),
+    ("store", "Store", true),
     ("access", "Access", true),
 ];
 

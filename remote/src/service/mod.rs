@@ -1,5 +1,6 @@
 //! The remote store of a node in `thalwegd`. Its tasks run on the thread `remote`, and its requests on `remote-io`.
 
+mod ranges;
 mod site;
 mod store;
 

@@ -114,6 +114,7 @@ fn open(settings: &RemoteSettings, credentials: Option<Credentials>) -> Result<A
     let builder = builder.with_bucket_name(bucket).with_region(&settings.region).with_retry(retry);
     let store = builder
         .with_client_options(options)
+        .with_http_connector(super::ranges::Connector)
         .build()
         .map_err(|error| format!("cannot use the remote store: {error}"))?;
     Ok(Arc::new(PrefixStore::new(store, prefix.as_str())))

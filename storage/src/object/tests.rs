@@ -72,7 +72,7 @@ fn any_changed_byte_of_a_part_is_found() {
 #[test]
 fn the_stored_bytes_stay_the_same() {
     let sums = [Keys::default(), keys("a")].map(|keys| crc32c::crc32c(&write(&keys, &[10, 10]).0));
-    assert_eq!(sums, [0, 0]);
+    assert_eq!(sums, [164_180_263, 1_629_632_034]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ thalweg_registry_security_listener: ""
 thalweg_console: false
 thalweg_console_port: 8080
 thalweg_console_security_listener: ""
+thalweg_remote_url: ""
 thalweg_data_dirs: [/var/lib/thalweg]
 # The broker's own default is false, for hosts that do other work, too.
 thalweg_cpu_pin: true

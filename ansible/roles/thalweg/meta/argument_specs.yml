@@ -50,6 +50,9 @@ argument_specs:
       thalweg_console_security_listener:
         type: str
         description: Name of the listener whose TLS and users the console shares
+      thalweg_remote_url:
+        type: str
+        description: The remote store, as s3://BUCKET/PREFIX or file:///DIR
       thalweg_rack:
         type: str
         description: Rack of this host

@@ -17,6 +17,7 @@ mod partitions;
 pub(super) mod rates;
 mod recovery;
 mod registry;
+mod remote;
 mod retention;
 pub(super) mod sessions;
 pub(super) mod small;
@@ -88,6 +89,8 @@ pub(crate) enum Phase {
     Console,
     /// A link beside MirrorMaker 2: catching up, lag, CPU time and failover
     Link,
+    /// Thalweg's remote store, against MinIO: cold reads, their effect on producers, and a restore
+    Remote,
     /// Three brokers, 100 partitions, four producers, four consumers and a backlog
     #[value(name = "openmessaging")]
     OpenMessaging,
@@ -112,13 +115,14 @@ impl Phase {
             Self::Registry => Stage::Registry,
             Self::Console => Stage::Console,
             Self::Link => Stage::Link,
+            Self::Remote => Stage::Remote,
             Self::OpenMessaging | Self::Cluster => Stage::Cluster,
             _ => Stage::Shared,
         }
     }
 
     fn applies_to(self, system: &System) -> bool {
-        if matches!(self, Self::Registry | Self::Console) {
+        if matches!(self, Self::Registry | Self::Console | Self::Remote) {
             return system.side() == Side::Ours;
         }
         let needs_start =
@@ -143,10 +147,8 @@ impl Phase {
     }
 
     fn run(self, session: &mut Session<'_>) -> Result<()> {
-        if !matches!(
-            self,
-            Self::Start | Self::Idle | Self::Retention | Self::Recovery | Self::Registry | Self::Console | Self::Link
-        ) {
+        let has_own_start = matches!(self.stage(), Stage::Registry | Stage::Console | Stage::Link | Stage::Remote);
+        if !has_own_start && !matches!(self, Self::Start | Self::Idle | Self::Retention | Self::Recovery) {
             session.warm_up()?;
         }
         match self {
@@ -175,6 +177,7 @@ impl Phase {
             Self::Registry => registry::run(session),
             Self::Console => console::run(session),
             Self::Link => link::run(session),
+            Self::Remote => remote::run(session),
             Self::OpenMessaging => cluster::open_messaging::run(session),
             Self::Cluster => cluster::run(session),
         }
@@ -194,6 +197,7 @@ pub(super) enum Stage {
     Registry,
     Console,
     Link,
+    Remote,
     Cluster,
 }
 
@@ -211,6 +215,7 @@ impl Stage {
             Self::Registry => Ok(Setup { service: Some("registry"), ..Setup::single("one broker, for the registry") }),
             Self::Console => Ok(Setup { service: Some("console"), ..Setup::single("one broker, for the console") }),
             Self::Link => Ok(Setup::single("one broker, as a link's target")),
+            Self::Remote => remote::setup(bench),
             Self::Cluster => Ok(cluster::setup()),
         }
     }

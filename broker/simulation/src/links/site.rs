@@ -210,6 +210,10 @@ impl Site for SimSite {
     }
 
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+        // The other groups are in use at both sites.
+        if !group.starts_with("linked-") {
+            return Ok(false);
+        }
         let topics = offsets.iter().map(|(topic, offsets)| {
             let partitions = offsets.iter().map(|(index, at)| {
                 OffsetCommitRequestPartition::default().with_partition_index(*index).with_committed_offset(at.offset)

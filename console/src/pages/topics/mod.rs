@@ -15,7 +15,7 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 
 pub(crate) use self::changes::{add_partitions, create, delete, trim};
 pub(crate) use self::settings::{alter, show as settings};
-use super::groups;
+use super::{groups, store};
 use crate::figures::Row;
 use crate::http::Reply;
 use crate::params;
@@ -149,6 +149,8 @@ async fn partitions(visit: &Visit, topic: &Topic) -> Result<Vec<Html>> {
     let named: Vec<_> = described.partitions.iter().map(|partition| (&*topic.name, partition)).collect();
     let has_sizes = offsets.is_ok() && visit.may_see(On::Cluster);
     let sizes = if has_sizes { Sizes::of_leaders(&mut client, &named).await.ok() } else { None };
+    let remote = if has_sizes { store::partitions(visit, &topic.name).await } else { Vec::new() };
+    let in_store = |it: &Partition| remote.iter().find(|remote| remote.partition == it.index);
     let extent = |it: &Partition| {
         offsets.as_ref().ok().and_then(|(starts, ends)| starts.get(it.index).ok().zip(ends.get(it.index).ok()))
     };
@@ -165,6 +167,11 @@ async fn partitions(visit: &Visit, topic: &Topic) -> Result<Vec<Html>> {
         .number("End offset", |it| Cell::id(extent(it).map(|(_, end)| end)));
     if let Some(sizes) = &sizes {
         table = table.number("Size", |it| Cell::bytes(sizes.on_leader(&topic.name, it).map(|size| size as f64)));
+    }
+    if !remote.is_empty() {
+        table = table
+            .number("In the store", |it| Cell::bytes(in_store(it).map(|it| it.remote_bytes as f64)))
+            .number("First local offset", |it| Cell::id(in_store(it).map(|it| it.local_start)));
     }
     let failure = offsets.as_ref().err().map(|problem| Notice::from(problem).html());
     Ok(failure.into_iter().chain([table.sorted("partition").html(visit)]).collect())

@@ -47,7 +47,7 @@ fn text_of(status: &StoreStatus) -> String {
 pub(super) fn check(global: &Global) -> Result<(), Failure> {
     let StoreReply::Report(report) = ask(&mut connect(global)?, StoreRequest::Check)? else { return Err(unexpected()) };
     emit(global, &report, |report| {
-        let mut table = Table::with_headings(["node"].into_iter().chain(STEPS).chain(["keys"]).map(str::to_owned));
+        let mut table = Table::with_headings(["node"].into_iter().chain(STEPS).chain(["keys"]).map(str::to_uppercase));
         for probe in &report.probes {
             let took = |step| or_dash(probe.steps.iter().find(|it| it.0 == step).map(|(_, ms)| format!("{ms:.0} ms")));
             let keys = or_dash((!probe.keys.is_empty()).then(|| probe.keys.join(",")));

@@ -136,7 +136,7 @@ fn text_of(topic: &DescribedTopic) -> String {
     let has_remote = topic.partitions.iter().any(|partition| partition.remote.is_some());
     let headings = ["partition", "leader", "epoch", "replicas", "in sync", "offline", "start", "end", "size"];
     let remote_headings = ["local start", "remote size"].into_iter().filter(|_| has_remote);
-    let mut table = Table::with_headings(headings.into_iter().chain(remote_headings).map(str::to_owned));
+    let mut table = Table::with_headings(headings.into_iter().chain(remote_headings).map(str::to_uppercase));
     for partition in &topic.partitions {
         let remote = [
             partition.remote.map(|it| it.local_start_offset.to_string()),

@@ -1,30 +1,18 @@
 //! The copier of the source's topics: the measured broker's own link, or MirrorMaker 2 for Kafka.
 
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::compare::launch::{TOOLS_LOG, java};
 use crate::compare::meter;
-use crate::compare::process::{Process, output};
+use crate::compare::process::Process;
 use crate::compare::session::Session;
-
-const COMMAND_LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) struct Copier {
     mirror_maker: Option<Process>,
     target: u32,
-}
-
-/// Runs `thalweg` against the measured broker.
-pub(super) fn thalweg(session: &Session<'_>, line: &str) -> Result<String> {
-    let bench = &*session.bench;
-    let mut command = Command::new(bench.programs.thalwegd.with_file_name("thalweg"));
-    command.args(line.split(' ')).args(["-b", &session.deployment.broker.bootstrap]);
-    output(&mut command, "thalweg", &bench.out, COMMAND_LIMIT, &bench.interrupt)
 }
 
 impl Copier {
@@ -32,7 +20,7 @@ impl Copier {
     pub(super) fn start(session: &Session<'_>, name: &str, from: &str, dir: &Path) -> Result<Self> {
         let target = session.pid()?;
         if session.deployment.system.is_thalweg() {
-            thalweg(session, &format!("link create {name} --from {from} --topics {name}.*"))?;
+            session.operate(&format!("link create {name} --from {from} --topics {name}.*"))?;
             return Ok(Self { mirror_maker: None, target });
         }
         let internal = ["", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic."];

@@ -3,17 +3,16 @@
 #![expect(clippy::cast_precision_loss, reason = "approximate figures")]
 
 mod copier;
-mod distance;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
-use self::copier::{Copier, thalweg};
-use self::distance::Distance;
+use self::copier::Copier;
 use super::first_read;
 use crate::client::{Access, Target};
 use crate::compare::broker::Broker;
+use crate::compare::distance::Distance;
 use crate::compare::launch::{Launch, Setup};
 use crate::compare::process::Process;
 use crate::compare::results::{Metrics, metrics};
@@ -146,9 +145,9 @@ fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
     let scenario =
         Scenario { warmup_s: 1, duration_s: 3, ..session.scenario("link-own", "own", plain(1024, Some(RATE))) };
     let mut figures = session.load(&scenario)?.latency(Role::Produce, "latency", "alone_");
-    thalweg(session, &format!("link create again --from {} --topics .* --prefix again.", source.broker.bootstrap))?;
+    session.operate(&format!("link create again --from {} --topics .* --prefix again.", source.broker.bootstrap))?;
     figures.extend(load::run(session, &scenario)?.latency(Role::Produce, "latency", "beside_"));
-    thalweg(session, "link delete again --with-mirrors")?;
+    session.operate("link delete again --with-mirrors")?;
     session.row(PHASE, &format!("{RATE} records/s to another topic, alone and while a link catches up"), figures)
 }
 
@@ -156,18 +155,18 @@ fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
 fn fail_over(session: &mut Session<'_>, source: &mut Source) -> Result<()> {
     let partitions = session.bench.sizes.failover_partitions;
     source.create(session, "wide", partitions)?;
-    thalweg(session, &format!("link create wide --from {} --topics wide.*", source.broker.bootstrap))?;
+    session.operate(&format!("link create wide --from {} --topics wide.*", source.broker.bootstrap))?;
     let writes = source.writes(session, "link-wide", "wide", super::transactions::produce(RATE));
     let _producer = source.start_load(session, &Scenario { duration_s: COPY_LIMIT.as_secs(), ..writes })?;
     session.bench.interrupt.sleep(Duration::from_secs(session.bench.sizes.measure_s))?;
     let deadline = Instant::now() + COPY_LIMIT;
-    while !thalweg(session, "link status wide")?.contains("cut from") {
+    while !session.operate("link status wide")?.contains("cut from") {
         ensure!(Instant::now() < deadline, "the link has no cut");
         session.bench.interrupt.sleep(10 * POLL)?;
     }
     source.broker.kill()?;
     let began = Instant::now();
-    let said = thalweg(session, "link failover wide --json")?;
+    let said = session.operate("link failover wide --json")?;
     let seconds = began.elapsed().as_secs_f64();
     let said: serde_json::Value = serde_json::from_str(&said)?;
     let aside = said.get("set_aside").and_then(|topics| topics.as_object()?.values().next()?.as_f64());
