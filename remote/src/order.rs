@@ -73,6 +73,8 @@ pub struct Standing {
     /// The end of the segments that compaction has rewritten, and a number that changes with each rewrite.
     pub compacted_end: KafkaOffset,
     pub rewrites: u64,
+    /// In this term, only records before this offset have replaced earlier ones.
+    pub compaction_reach: KafkaOffset,
     /// The replicas may delete what the store has.
     pub is_tiering: bool,
     pub may_have_sole_copies: bool,

@@ -76,6 +76,7 @@ impl Partition {
             waiting_bytes: log.bytes_from(remote_end),
             due_end: if policy.is_tiered { due() } else { KafkaOffset::ZERO },
             compacted_end: log.rewritten_up_to().filter(|_| config.cleanup_policy.compact).unwrap_or_default(),
+            compaction_reach: log.compaction_reach(),
             rewrites: log.rewrites(),
             is_tiering: list.tiering == Tiering::On,
             may_have_sole_copies: list.may_have_sole_copies(),

@@ -68,7 +68,7 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
     let index = match order {
         Order::Look => RaftIndex::ZERO,
         Order::Read { from, up_to } => {
-            if log.borrow().config().compact_enabled && log.borrow().is_compacted_beyond(from) {
+            if log.borrow().config().compact_enabled && log.borrow().rewritten_up_to() > Some(from) {
                 log.borrow_mut().hold_compaction();
             }
             let found = read(&log, from, up_to, READ_BYTES).await.map_err(failed)?;

@@ -122,8 +122,11 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
 
     // Compaction goes on over the restored records, so a tombstone removes one of them for good.
     write(&site, "later", None);
-    fill(&site, "table", 200..300);
-    becomes(false, || site.run("consume table --from start -e --json").contains("\"later\""));
+    becomes(false, || {
+        // The tombstone goes in a later pass, which needs more records.
+        fill(&site, "table", 200..250);
+        site.run("consume table --from start -e --json").contains("\"later\"")
+    });
     node.kill9();
     node.restart();
     assert_eq!(table(&site).keys().collect::<Vec<_>>(), ["\"kept\"", "\"key\""]);

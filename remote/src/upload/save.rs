@@ -226,7 +226,7 @@ fn saved(
         return Err(Error::Unavailable("a partition is being restored".to_owned()));
     }
     // Compaction has then removed records in favour of some that the cut lacks.
-    if end.is_some_and(|end| standing.compacted_end.0 > end.stable) {
+    if end.is_some_and(|end| standing.compaction_reach.0 > end.stable) {
         return Err(Error::Moved);
     }
     let settled = segments.last().filter(|_| standing.policy.is_tiered).map(|last| last.stable_offset);

@@ -76,7 +76,7 @@ impl PartitionLog {
 
     /// Whether compaction may have removed records in favour of those from `offset` on.
     pub fn is_compacted_beyond(&self, offset: KafkaOffset) -> bool {
-        self.rewritten_up_to().is_some_and(|end| end > offset)
+        self.compacted_up_to() > offset
     }
 
     /// `kept` is the rest of the last segment that stays, if that is cut.
@@ -110,6 +110,8 @@ impl PartitionLog {
         self.compacted = self.flushed;
         self.forget_raft_only_before(self.flushed.index.next());
         (self.high_watermark, self.exposed, self.expired_end) = (offset, KafkaOffset::ZERO, KafkaOffset::ZERO);
+        self.compaction.reach = self.compaction.reach.min(rewind.stable_offset());
+        self.compaction.earlier_reach = self.compaction.earlier_reach.min(rewind.stable_offset());
         self.log_start = self.log_start.min(offset);
         self.replicated_start = self.replicated_start.min(offset);
 

@@ -132,8 +132,10 @@ impl Sites {
     fn check_restored(&mut self, ends: [i64; 2]) -> Verdict {
         let mut restored = Vec::new();
         for ((topic, end), is_compacted) in TOPICS.into_iter().zip(ends).zip([false, true]) {
-            let (read, original) = (self.read_restored(topic)?, self.records(EAST, topic).before(end));
+            let read = self.read_restored(topic)?;
             let records = Records::of(&read.batches);
+            // The restore's markers follow the cut.
+            let original = self.records(EAST, topic).continued(end, &records);
             let checked =
                 records.before(end).mirrors(&original, 0, is_compacted).and_then(|()| records.check(&read, true));
             checked.map_err(|what| format!("the restored {topic} has {what}"))?;

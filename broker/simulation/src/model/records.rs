@@ -79,6 +79,11 @@ impl Records {
         Self(self.0.range(..end).map(|(offset, batch)| (*offset, batch.clone())).collect())
     }
 
+    /// These records before `end`, and the other's from there on.
+    pub(crate) fn continued(&self, end: i64, other: &Self) -> Self {
+        Self(self.0.range(..end).chain(other.0.range(end..)).map(|(offset, batch)| (*offset, batch.clone())).collect())
+    }
+
     pub(super) fn contains(&self, batch: &[u8]) -> bool {
         let header = BatchHeader::parse(batch);
         header.is_ok_and(|header| self.0.get(&header.base_offset.0).is_some_and(|committed| committed == batch))

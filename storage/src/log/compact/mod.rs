@@ -166,6 +166,8 @@ pub(crate) async fn compact(
         return Ok(None);
     }
     let groups = log.borrow().groups_before(keys.up_to());
+    let reach = log.borrow().compaction.reach.max(keys.up_to());
+    log.borrow_mut().compaction.reach = reach;
     let mut done = Compacted::default();
     for group in groups {
         if !rewrite(log, &group, &mut filter, budget, &mut pace, &mut done).await? {

@@ -61,6 +61,18 @@ impl PartitionLog {
         Some(last.content.next_offset)
     }
 
+    /// Since the log was opened, only records before this offset have replaced earlier ones.
+    pub fn compaction_reach(&self) -> KafkaOffset {
+        self.compaction.reach
+    }
+
+    /// Only records before this offset have ever replaced earlier ones. A pass that ends early has used the keys of
+    /// segments that it has not rewritten.
+    pub fn compacted_up_to(&self) -> KafkaOffset {
+        let reach = self.compaction.reach.max(self.compaction.earlier_reach);
+        self.rewritten_up_to().map_or(KafkaOffset::ZERO, |end| end.max(reach))
+    }
+
     /// The highest [`crate::log::segment::Rewritten::purged_up_to`] of the segments that start in `offsets`.
     pub(in crate::log) fn purged_in(&self, offsets: Range<KafkaOffset>) -> KafkaOffset {
         let within = self.segments.iter().filter(|segment| offsets.contains(&segment.base_offset));

@@ -24,6 +24,9 @@ use crate::types::Term;
 pub(crate) struct CompactionState {
     /// The offset in the first dirty segment at which the last pass filled its key map.
     pub(super) mapped_up_to: KafkaOffset,
+    /// The end of the keys that passes have used since the log was opened, and the most that it can have been before.
+    pub(in crate::log) reach: KafkaOffset,
+    pub(in crate::log) earlier_reach: KafkaOffset,
     /// Segments that were merged into others or are uploaded, and whose files a checkpoint may still refer to.
     merged: Vec<KafkaOffset>,
     /// Counts the replacements.

@@ -222,7 +222,10 @@ impl Delivery {
         fresh.members = Members::default();
         fresh.note_members(end.index, members);
         fresh.hard_state = HardState { commit: old.hard_state.commit.max(end.index), ..old.hard_state };
-        fresh.log_start = fresh.log_start.max(old.log_start.min(end.next_offset));
+        // Until it has its remote segments, a restored log starts at its end.
+        if old.remote.is_restored || !fresh.remote.is_restored {
+            fresh.log_start = fresh.log_start.max(old.log_start.min(end.next_offset));
+        }
         old.pass_directory_to(&mut fresh);
         fresh
     }

@@ -71,14 +71,14 @@ impl Reader<'_> {
     pub(in crate::config) fn remote(&self) -> Built<RemoteSettings> {
         let (is_enabled, text) = (self.boolean(ENABLE)?, self.optional_text(URL)?);
         let url = text.as_deref().and_then(StoreUrl::parse);
-        if url.is_none() && (is_enabled || text.is_some()) {
+        let expected = "must name the remote store: s3://BUCKET/PREFIX or file:///DIR";
+        match text.as_deref() {
+            None if is_enabled => return Err(invalid(ENABLE, "true", format!("{URL} {expected}"))),
             // A URL of another form may hold a password.
-            let given = text.as_deref().map_or("(unset)", |text| if text.contains('@') { "[hidden]" } else { text });
-            return Err(invalid(
-                URL,
-                given,
-                "must name the remote store: s3://BUCKET/PREFIX or file:///DIR".to_owned(),
-            ));
+            Some(text) if url.is_none() => {
+                return Err(invalid(URL, if text.contains('@') { "[hidden]" } else { text }, expected.to_owned()));
+            }
+            _ => {}
         }
         let access_key = match (self.optional_text(KEY_ID)?, self.optional_text(SECRET)?) {
             (Some(id), Some(secret)) => Some((id, Secret::new(secret))),
