@@ -107,6 +107,10 @@ pub(super) fn follow_notice(host: &impl ReplicaHost, group: GroupId, start: Kafk
 
 /// Adopts the announced log start, as soon as this replica knows the records before it to be committed.
 pub(super) fn follow(host: &impl ReplicaHost, group: GroupId) {
+    // A leader announces its start until it has seen the cluster's level, and a rewind may have lowered it meanwhile.
+    if host.replicas().has_incarnations() {
+        return;
+    }
     if let Some(start) = host.replicas().with(group, |partition| partition.log_start_to_follow()).flatten() {
         // The offset is at or below the high watermark, so it is in range.
         let _ = host.store().persist_log_start(group, start);

@@ -36,13 +36,15 @@ impl LeaderNotice {
         if let Some(LeaderEpoch(epoch)) = partition.resigned() {
             return Some(Self { group, incarnation, leader: NO_LEADER, epoch, in_sync: Vec::new(), log_start: 0 });
         }
+        // Until it is seeded, a restored log starts at its end.
+        let announces_start = !replicas.has_incarnations() && !partition.awaits_seed();
         partition.leads().then(|| Self {
             group,
             incarnation,
             leader: replicas.node.0,
             epoch: partition.leader_epoch().0,
             in_sync: partition.in_sync(),
-            log_start: if replicas.has_incarnations() { 0 } else { partition.log_start_offset().0 },
+            log_start: if announces_start { partition.log_start_offset().0 } else { 0 },
         })
     }
 

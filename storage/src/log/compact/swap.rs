@@ -15,6 +15,7 @@ use std::rc::Rc;
 use thalweg_protocol::KafkaOffset;
 
 use crate::error::StorageError;
+use crate::log::remote::read::NO_SEGMENT;
 use crate::log::segment::{Files, cleaned_path};
 use crate::log::{FileKind, LogPoint, LogRef, PartitionLog, Segment, file_path};
 use crate::types::Term;
@@ -100,7 +101,7 @@ impl PartitionLog {
             self.segments.insert(at, Segment { active: None, ..segment });
         }
         let is_gone = |base| gone.iter().any(|segment| segment.base_offset == base);
-        self.shared.windows.forget(self.group, is_gone);
+        self.shared.windows.forget(self.group, |base| base == NO_SEGMENT || is_gone(base));
         self.shared.indexes.forget(self.group, is_gone);
         self.disk_state.incomplete = true;
         self.forget_entries_before(last, next_offset);

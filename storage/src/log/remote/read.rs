@@ -16,7 +16,7 @@ use crate::log::{AbortedTransaction, LogRef, PartitionLog};
 use crate::types::GroupId;
 
 /// Stands for the base offset of a local segment in the windows of remote ones.
-const NO_SEGMENT: KafkaOffset = KafkaOffset(-1);
+pub(in crate::log) const NO_SEGMENT: KafkaOffset = KafkaOffset(-1);
 /// The most segments that a read-ahead reaches into.
 const FOLLOWING_MAX: usize = 16;
 /// The most offsets of one log that are warmed up at once.
@@ -113,6 +113,10 @@ pub(in crate::log) async fn load_window(
     let Some((bytes, up_to)) = block(log, segment, from, TimestampMs::NONE, is_sequential).await? else {
         return Ok(None);
     };
+    // The drive may have these offsets by now, and compaction may have removed some of them.
+    if log.borrow().remote_segment_for(from).is_none() {
+        return Err(StorageError::SegmentReplaced { file: segment.object.to_string().into() });
+    }
     // The slice keeps the start of its block allocated.
     let held_bytes = bytes.len().max((segment.size_bytes as usize).min(crate::object::BLOCK_BYTES));
     let window = Window { held_bytes, ..Window::packed(group, NO_SEGMENT, from..up_to, bytes) };

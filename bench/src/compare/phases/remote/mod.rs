@@ -120,7 +120,7 @@ fn await_local_start(session: &Session<'_>) -> Result<i64> {
     let (deadline, least) = (Instant::now() + LIMIT, session.bench.sizes.remote_mib * 1024 * 85 / 100);
     loop {
         let said = session.operate(&format!("topic describe {} --json", session.topic("cold")))?;
-        let start = said.split_once("\"local_start\":").and_then(|(_, rest)| rest.split([',', '}']).next());
+        let start = said.split_once("\"local_start_offset\":").and_then(|(_, rest)| rest.split([',', '}']).next());
         if let Some(start) = start.and_then(|it| it.trim().parse::<u64>().ok()).filter(|start| *start >= least) {
             return Ok(start.try_into()?);
         }
