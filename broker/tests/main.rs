@@ -18,7 +18,6 @@ mod metrics;
 mod placement;
 mod probe;
 mod quotas;
-mod recompression;
 mod registry;
 mod remote;
 mod sasl;

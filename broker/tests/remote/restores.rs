@@ -137,11 +137,12 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     node.restart();
     assert_eq!(site.read("orders", 0), values(0..100));
     let clusters: serde_json::Value = serde_json::from_str(&site.run("remote clusters --json")).unwrap();
+    assert_eq!(clusters.as_array().unwrap().len(), 2, "{clusters}");
     let folder =
         clusters.as_array().unwrap().iter().find(|it| it["is_own"] == false).unwrap()["folder"].as_str().unwrap();
     old_node.stop();
     site.refuses(&format!("remote forget {folder}"), "may be running");
-    site.says(&format!("remote forget {folder} --force"), "objects stay");
+    site.says(&format!("remote forget {folder} --force"), "objects will stay");
     site.says("backup create checked", "created");
     site.says("backup verify checked", "verified");
 }

@@ -11,7 +11,7 @@ mod prepare;
 mod restore;
 mod round;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use thalweg_link::{Site as _, Task, unless};
@@ -34,6 +34,8 @@ pub(crate) struct Lead<S> {
     /// Ends a periodic round, because a job needs its turn.
     job_waits: Notify,
     job: RefCell<Option<Running>>,
+    /// The folder of the last attempt to adopt one. An interrupted attempt may have marked it in the store.
+    candidate: Cell<Option<u64>>,
 }
 
 struct Running {
@@ -59,6 +61,7 @@ impl<S: Site> Lead<S> {
             collector: Mutex::default(),
             job_waits: Notify::new(),
             job: RefCell::default(),
+            candidate: Cell::default(),
         }
     }
 
@@ -128,9 +131,11 @@ impl<S: Site> Lead<S> {
     /// Gives the cluster a folder, instead of its present one if it has any.
     async fn adopt(&self) -> Result<u64> {
         let (site, bucket) = (&self.shared.site, &self.shared.bucket);
-        let (replaces, (high, low)) = (site.image().remote.owner, site.unique_id().as_u64_pair());
+        let (remote, (high, low)) = (site.image().remote.clone(), site.unique_id().as_u64_pair());
+        let unused = self.candidate.get().filter(|it| remote.owner != Some(*it) && !remote.lost.contains(it));
         // It fits a JSON number.
-        let owner = (high.rotate_left(20) ^ low) & ((1 << 53) - 1);
+        let (owner, replaces) = (unused.unwrap_or((high.rotate_left(20) ^ low) & ((1 << 53) - 1)), remote.owner);
+        self.candidate.set(Some(owner));
         bucket.put(&mark_path(owner), vec![site.cluster_id().into()]).await?;
         site.submit(vec![RemoteCommand::Adopt { owner, replaces }.into()]).await?;
         self.shared.cut_ms.set(None);

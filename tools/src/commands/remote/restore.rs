@@ -24,6 +24,7 @@ pub(crate) struct From {
 
 #[derive(Debug, Args)]
 pub(crate) struct Topic {
+    /// The topic's name in the cut
     topic: String,
     /// Restore it under this name
     #[arg(long = "as", value_name = "NAME")]
