@@ -1,10 +1,10 @@
 //! What a hostile or broken client, and a mistaken operator, meet: Kafka's error code, or a closed connection with one
 //! line in the log; and everybody else is served meanwhile.
 
-mod recompression;
 mod frames;
 mod nodes;
 mod random;
+mod recompression;
 mod startup;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

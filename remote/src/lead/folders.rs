@@ -100,7 +100,8 @@ impl<S: Site> Lead<S> {
         }
         let held = self.sweep_forgotten(owner).await?;
         collector.forget_listing();
-        let remark = (held > 0).then(|| format!("{held} of its objects will stay for as long as restored topics use them"));
+        let remark =
+            (held > 0).then(|| format!("{held} of its objects will stay for as long as restored topics use them"));
         Ok(Report { remarks: remark.into_iter().collect(), ..Report::default() })
     }
 
