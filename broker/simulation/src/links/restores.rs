@@ -218,7 +218,7 @@ fn the_checks_find_planted_bugs_of_the_store() {
 }
 
 #[test]
-#[ignore = "long form: .ci/full slow"]
+#[ignore = "long form: .ci/full links"]
 fn an_hour_without_the_store_costs_only_local_space() {
     let mut sites = start(1, StoreBug::None).unwrap();
     sites.stormy_stretch().unwrap();
