@@ -22,6 +22,13 @@ export DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1
 
 address() { echo "10.20.0.1$1"; }
 
+# Puts small copies of the programs into $work/release.
+strip_programs() {
+  local name
+  mkdir "$work/release"
+  for name in thalwegd thalweg thalweg-bench; do strip -o "$work/release/$name" "$binaries/$name"; done
+}
+
 make_network() {
   mount --make-rprivate /
   # What programs leave in /run is for here alone.

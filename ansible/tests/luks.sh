@@ -76,8 +76,7 @@ openssl rand -hex 32 > "$root/root/drive-key"
 mkfs.ext4 -q -d "$root" "$work/root.image" 3G > /dev/null
 mkfs.ext4 -q "$work/used.image" 64M > /dev/null
 truncate --size 2G "$work/data.image"
-mkdir "$work/release"
-for name in thalwegd thalweg thalweg-bench; do strip -o "$work/release/$name" "$binaries/$name"; done
+strip_programs
 cat > "$work/hosts.yml" << EOF
 thalweg:
   hosts:

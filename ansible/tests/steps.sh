@@ -62,8 +62,7 @@ if [ -z "$SHORT" ]; then
   mount --mkdir --options loop "$work/vault.image" "$work/host-3/vault"
 fi
 for host in 1 2 3 4; do make_host "$host"; done
-mkdir "$work/release"
-for name in thalwegd thalweg thalweg-bench; do strip -o "$work/release/$name" "$binaries/$name"; done
+strip_programs
 tar --directory "$work/release" --create --use-compress-program='gzip -1' --file "$work/first.tar.gz" thalwegd thalweg thalweg-bench
 # The same programs as two packages.
 first=$("$here/../../packaging/build.sh" deb "$work/release" "$work")
