@@ -35,8 +35,12 @@ pub fn one_with(options: Options) -> (Broker, Site) {
 }
 
 fn three() -> (Cluster, Site) {
+    three_with(|node| vec![format!("broker.rack=rack-{node}")])
+}
+
+fn three_with(settings: impl Fn(usize) -> Vec<String>) -> (Cluster, Site) {
     let options = options().cores(1).property("default.replication.factor", 3);
-    let cluster = Cluster::start_with::<3>(options, |node| vec![format!("broker.rack=rack-{node}")]);
+    let cluster = Cluster::start_with::<3>(options, settings);
     (1..=3).for_each(|node| cluster.get(node).await_brokers(3));
     let site = Site::at(&cluster.bootstrap());
     (cluster, site)

@@ -46,12 +46,7 @@ pub async fn take_of(
             return Err(Error::Unavailable(format!("a partition of `{name}` has no leader")));
         }
     }
-    let ask_all = async |step: CutStep| {
-        let ask = |node: &i32| unless(site.sleep(NODE_ANSWER_TIME_MAX), site.survey_of(*node, step.clone()));
-        let mut all = Survey::default();
-        join_all(up.iter().map(ask)).await.into_iter().flatten().flatten().for_each(|survey| all.add(survey));
-        all
-    };
+    let ask_all = |step| survey(site, &up, step);
     let id = site.unique_id().as_u64_pair().1;
     let held = ask_all(CutStep::Hold { id }).await;
     let read = match Findings::of(&held).current(image, TRANSACTIONS_TOPIC) {
@@ -61,6 +56,14 @@ pub async fn take_of(
     let released = ask_all(CutStep::Release { id }).await;
     let mut read = read?;
     Ok((assemble(image, &names, groups.is_some(), &mut read, &released)?, read))
+}
+
+/// The answers of those of these nodes that give one in time.
+pub(crate) async fn survey(site: &impl Site, nodes: &[i32], step: CutStep) -> Survey {
+    let ask = |node: &i32| unless(site.sleep(NODE_ANSWER_TIME_MAX), site.survey_of(*node, step.clone()));
+    let mut all = Survey::default();
+    join_all(nodes.iter().map(ask)).await.into_iter().flatten().flatten().for_each(|survey| all.add(survey));
+    all
 }
 
 fn partitions<'a>(image: &'a ClusterImage, topic: &str) -> impl Iterator<Item = &'a PartitionInfo> + use<'a> {

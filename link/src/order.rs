@@ -47,6 +47,6 @@ pub struct Position {
     pub end: End,
     /// The batch before the end. Only [`Order::Follow`] reads it.
     pub last: Option<BatchHeader>,
-    /// `None` unless the topic is compacted. Records before this offset may have replaced earlier ones, on any replica.
+    /// `None` unless the topic is compacted. Records before this offset may have replaced earlier ones.
     pub compacted_end: Option<i64>,
 }

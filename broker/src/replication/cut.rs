@@ -8,8 +8,10 @@ use thalweg_coordinator::transaction::{STATE_TOPIC, TransactionShard};
 use thalweg_link::{HOLD_TIME_MAX, Selection};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::link::{Bounds, CutStep, End, Survey};
+use thalweg_protocol::link::{Bounds, CutStep, End, Stage, Survey};
 use thalweg_raft_types::GroupId;
+use thalweg_storage::StorageError;
+use thalweg_storage::log::{FlushMode, flush};
 
 use super::ReplicaHost;
 use crate::shards::Hosted;
@@ -66,8 +68,28 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                 report(host, group, has_lasted, &mut survey);
             }
         }
+        CutStep::Compaction { group, end } => {
+            survey.compacted_end = compacted_end(host, GroupId(*group), *end).await;
+            if survey.compacted_end.is_some() {
+                report(host, GroupId(*group), false, &mut survey);
+            }
+        }
     }
     survey
+}
+
+/// `None` while the answer could still grow: before the replica has all records in its segments, and holds compaction.
+async fn compacted_end(host: &impl ReplicaHost, group: GroupId, end: i64) -> Option<i64> {
+    let log = host.replicas().with(group, |it| {
+        (it.stage() == Some(Stage::Returning) && it.committed_offset().0 >= end).then(|| Rc::clone(&it.log))
+    })??;
+    match flush(&log, FlushMode::FullBlocks).await {
+        Ok(()) => return Some(log.borrow().compactable_up_to().0),
+        Err(error @ StorageError::SyncFailed { .. }) => host.fail_storage(error),
+        // The store's own flushes meet the same failure, and handle it.
+        Err(_) => {}
+    }
+    None
 }
 
 fn replicas_of(host: &impl ReplicaHost, image: &ClusterImage, topic: &str) -> Vec<GroupId> {

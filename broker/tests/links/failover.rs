@@ -8,7 +8,7 @@ use rdkafka::error::KafkaResult;
 use rdkafka::producer::{FutureProducer, Producer as _};
 
 use super::site::{send, transact};
-use super::{PATIENCE, Site, becomes, eventually, numbers, one, three};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, three, three_with};
 
 #[test]
 fn a_transaction_that_has_arrived_in_part_is_set_aside_and_the_old_site_follows_afterwards() {
@@ -72,6 +72,37 @@ fn a_failover_before_the_first_cut_needs_force() {
     west.refuses("link failover east", "--force");
     assert!(west.run("link failover east --force").contains("there is no cut"));
     west.write("orders", &numbers(0..1));
+}
+
+#[test]
+fn a_failback_costs_no_follower_its_log_if_only_the_followers_have_compacted() {
+    let (easts, east) = three_with(|node| {
+        let eager = ["log.roll.ms=1", "log.cleaner.backoff.ms=100", "thalweg.segment.flush.bytes=4096"];
+        let eager = eager.into_iter().filter(|_| node != 1).map(str::to_owned);
+        eager.chain([format!("broker.rack=rack-{node}")]).collect()
+    });
+    let (_west, west) = one();
+    east.run("topic create table -c cleanup.policy=compact -c thalweg.leader.racks=rack-1");
+    becomes(Some(vec![1]), || east.leaders("table"));
+    let shared = ["k".repeat(5000)];
+    east.write("table", &shared);
+    west.run(&format!("link create east --from {} --topics table -r 1", east.bootstrap));
+    west.await_cut();
+    west.run("link failover east");
+    // The shared record is replaced.
+    becomes([true; 2], || {
+        east.write("table", &shared);
+        let bytes = |node, kind| easts.get(node).metric(&format!("thalweg_compaction_{kind}_bytes_total"));
+        [2, 3].map(|node| bytes(node, "read") > bytes(node, "written"))
+    });
+    becomes(Some(vec![1]), || east.leaders("table"));
+
+    west.run("link failback east");
+    east.await_equal(&west, "table", 0);
+    assert_eq!(east.read("table", 0), shared);
+    for node in 1..=3 {
+        assert!(!easts.get(node).log().contains("rebuilding a damaged replica"), "node {node}");
+    }
 }
 
 const PLACES: [(&str, i32); 4] = [("left", 0), ("left", 1), ("right", 0), ("right", 1)];

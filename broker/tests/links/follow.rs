@@ -131,10 +131,7 @@ fn the_copy_goes_on_through_kills_and_moves_at_both_sites() {
 fn a_topic_prefers_leaders_in_its_racks() {
     let (mut cluster, site) = three();
     site.run("topic create near -p 3 -c thalweg.leader.racks=rack-2,rack-3");
-    let leaders = || {
-        let topics: serde_json::Value = serde_json::from_str(&site.try_run("topic describe near --json").ok()?).ok()?;
-        topics["topics"][0]["partitions"].as_array()?.iter().map(|it| it["leader"].as_i64()).collect::<Option<Vec<_>>>()
-    };
+    let leaders = || site.leaders("near");
     becomes(Some(vec![2; 3]), leaders);
     cluster.node(2).kill9();
     becomes(Some(vec![3; 3]), leaders);

@@ -66,6 +66,12 @@ impl Site {
         });
     }
 
+    pub fn leaders(&self, topic: &str) -> Option<Vec<i64>> {
+        let said = self.try_run(&format!("topic describe {topic} --json")).ok()?;
+        let topics: serde_json::Value = serde_json::from_str(&said).ok()?;
+        topics["topics"][0]["partitions"].as_array()?.iter().map(|it| it["leader"].as_i64()).collect()
+    }
+
     pub fn config(&self, settings: &[(&str, &str)]) -> ClientConfig {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", &self.bootstrap).set("reconnect.backoff.max.ms", "500");

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use thalweg_model::metadata::Command;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::link::{End, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use thalweg_raft_types::Rewind;
 
 use super::Replica;
 use super::scan::Scan;
+use crate::cut::{Terms, survey};
 use crate::{Done, Error, Order, Placing, Result, Site};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
@@ -21,6 +22,10 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end:
         return Ok(());
     }
     let is_returning = stage == Stage::Returning;
+    let compacted_end = match position.compacted_end.filter(|_| is_returning) {
+        Some(own) => Some(own.max(compacted_end(site, replica, position.end.offset).await?)),
+        None => None,
+    };
     let offsets = (end.stable.max(position.log_start), position.end.offset);
     let mut scan = Scan::new(KafkaOffset(end.offset), !is_returning);
     let mut reader = Reader::new(offsets);
@@ -40,18 +45,27 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end:
             site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
         }
     }
-    let may_be_compacted = is_returning && position.compacted_end.is_some();
-    let mut rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
-    let is_replaced = may_be_compacted && position.compacted_end > Some(rewind.stable_offset().0);
+    let mut rewind = Rewind { offset, may_be_compacted: compacted_end.is_some(), open: open.into_iter().collect() };
+    let is_replaced = compacted_end > Some(rewind.stable_offset().0);
     if is_returning && (is_replaced || position.log_start > offset.0) {
-        // The shared records may be incomplete, so all are copied again. A follower that finds this out only by itself
-        // must discard its log, and several could do so at once.
+        // The shared records may be incomplete, so all are copied again.
         rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     }
     let (topic, partition) = (&*replica.topic, replica.index);
     tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
     replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;
     Err(Error::Moved)
+}
+
+/// The furthest compaction among a majority of the replicas, which seal their segments at different offsets.
+/// A replica that is further than the rewind must discard its log, and only a minority may do that.
+async fn compacted_end(site: &impl Site, replica: &Replica, end: i64) -> Result<i64> {
+    let (image, mut nodes) = (site.image(), site.members().await.up);
+    let info = image.partition_of_group(replica.group).ok_or(Error::Moved)?;
+    nodes.retain(|node| info.replicas.contains(node));
+    let answers = survey(site, &nodes, CutStep::Compaction { group: replica.group.0, end }).await;
+    let too_few = || Error::Unavailable("the rewind waits for a majority of the replicas".to_owned());
+    Terms::of(&answers.terms).current(info).and(answers.compacted_end).ok_or_else(too_few)
 }
 
 /// Reads the batches between two offsets.

@@ -49,7 +49,7 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
-/// The three rounds of a cut, which go to every node.
+/// The three rounds of a cut, which go to every node, and the question before a rewind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CutStep {
@@ -64,6 +64,12 @@ pub enum CutStep {
     },
     Release {
         id: u64,
+    },
+    /// Before a failback rewinds a compacted partition: each replica that has the records up to `end` reports how far
+    /// it may have compacted.
+    Compaction {
+        group: u64,
+        end: i64,
     },
 }
 
@@ -80,6 +86,9 @@ pub struct Survey {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub open: Vec<(u64, u64, i64, i64)>,
     pub groups: GroupOffsets,
+    /// Only records before this offset have replaced earlier ones, on the replicas in `terms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compacted_end: Option<i64>,
 }
 
 impl Survey {
@@ -89,5 +98,6 @@ impl Survey {
         self.led.extend(other.led);
         self.open.extend(other.open);
         self.groups.extend(other.groups);
+        self.compacted_end = self.compacted_end.max(other.compacted_end);
     }
 }

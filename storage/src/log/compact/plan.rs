@@ -73,7 +73,7 @@ impl PartitionLog {
         self.rewritten_up_to().map_or(KafkaOffset::ZERO, |end| end.max(reach))
     }
 
-    /// Like [`Self::compacted_up_to`], for any replica that seals its segments at the same offsets.
+    /// The most that [`Self::compacted_up_to`] can become without a flush: through a pass in progress, or a restart.
     pub fn compactable_up_to(&self) -> KafkaOffset {
         let sealed = self.segments.iter().rev().find(|segment| segment.active.is_none());
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
