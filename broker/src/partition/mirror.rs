@@ -42,6 +42,7 @@ impl Partition {
     pub(super) fn held_for_link(&self, mut config: LogConfig) -> LogConfig {
         if let Some(mirror) = self.mirror.as_ref().filter(|_| self.is_mirror()) {
             let settled_end = mirror.partitions.get(self.index() as usize).map_or(0, |known| known.settled_end);
+            config.has_bulk_appends = true;
             config.delete_enabled &= !mirror.follows_start && mirror.stage.is_copying();
             if mirror.has_cuts || mirror.stage == Stage::Returning {
                 config.compact_before = settled_end;

@@ -27,6 +27,8 @@ pub struct LogConfig {
     pub compact_enabled: bool,
     /// Compaction leaves the segments alone that end after this offset. A mirror may still be rewound to it.
     pub compact_before: i64,
+    /// Batches arrive many at a time, as a mirror's do. The first of them then already gather for a direct append.
+    pub has_bulk_appends: bool,
     /// `min.cleanable.dirty.ratio`
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`
@@ -62,6 +64,7 @@ impl Default for LogConfig {
             delete_enabled: true,
             compact_enabled: false,
             compact_before: i64::MAX,
+            has_bulk_appends: false,
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,

@@ -36,7 +36,8 @@ impl Inner {
     pub(super) fn gathers(&self, log: &mut PartitionLog, bytes: usize) -> bool {
         let Some(min_bytes) = self.config.direct_min_bytes else { return false };
         let pending_bytes = log.unlogged.bytes_in_wal(self.wal.durable()) + bytes;
-        (bytes >= min_bytes || pending_bytes >= GATHER_FACTOR * min_bytes) && self.takes_run(log)
+        let is_busy = log.config().has_bulk_appends || pending_bytes >= GATHER_FACTOR * min_bytes;
+        (bytes >= min_bytes || is_busy) && self.takes_run(log)
     }
 
     /// Whether the log's waiting entries become a direct append.

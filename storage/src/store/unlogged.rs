@@ -3,7 +3,7 @@
 //! | entry | goes to |
 //! |---|---|
 //! | one of few bytes in flight | the write-ahead log, at once |
-//! | large, or one of many bytes in flight | its log's unlogged entries, which are written when the previous write has finished |
+//! | large, one of many bytes in flight, or a mirror's | its log's unlogged entries, which are written when the previous write has finished |
 //! | deferred by write caching | the unlogged entries too, until they fill a run or reach their deadline |
 //!
 //! Enough unlogged bytes become a direct append (`direct.rs`), and fewer go to the write-ahead log. Either way they hold

@@ -50,6 +50,20 @@ fn many_small_batches_in_flight_become_a_direct_append() {
 }
 
 #[test]
+fn a_bulk_append_is_direct_from_its_first_batch_unless_it_is_small() {
+    let sim = SimDisk::new(1);
+    let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
+    log.borrow_mut().set_config(LogConfig { has_bulk_appends: true, ..direct_config().log_config });
+    for (count, is_direct) in [(1, false), (direct_config().direct_min_bytes.unwrap() * 3 / 2000, true)] {
+        (0..count).for_each(|_| running.store.persist_entry(GROUP, batch(&log, 1, 1, 1000)));
+        running.store.await_durable(&log, 1);
+        running.begin(200, async {});
+        assert_eq!(take_all_durable(&running.store), [(GROUP, 1)]);
+        assert_eq!(running.store.direct_bytes() > 0, is_direct, "{count} batches");
+    }
+}
+
+#[test]
 fn a_deferred_entry_is_written_at_its_deadline_or_with_an_urgent_one() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
