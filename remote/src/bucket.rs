@@ -11,7 +11,7 @@ use thalweg_link::{Site as _, unless};
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
 use thalweg_storage::object::{Index, ObjectWriter};
 
-use crate::{Error, Listing, Result, Site, Store as _};
+use crate::{Error, Listing, Parts, Result, Site, Store as _};
 
 /// A request gets a second more for this many bytes.
 const BYTES_PER_SECOND_MIN: usize = 4 << 20;
@@ -199,17 +199,16 @@ impl<S: Site> Bucket<S> {
 
     /// Reads adjacent spans of a segment's object in one request, and checks and decrypts them.
     pub(crate) async fn open(&self, segment: &RemoteSegment, spans: &[Span]) -> Result<Vec<Bytes>> {
-        let Some((first, last)) = spans.first().zip(spans.last()) else { return Ok(Vec::new()) };
-        let (range, unreadable) = (first.range().start..last.range().end, Error::unreadable(&segment.object));
+        let (parts, unreadable) = (Parts::new(spans), Error::unreadable(&segment.object));
+        let (path, bytes) = (segment.object.to_string(), parts.range().count());
+        if bytes == 0 {
+            return Ok(Vec::new());
+        }
         let cipher = self.site.keys().for_reading(segment.object, segment.key).map_err(&unreadable)?;
-        let rate = self.site.settings().remote.read_bytes_per_second;
-        self.await_turn(&self.reads, range.end.saturating_sub(range.start) as usize, rate).await;
-        let stored = self.get(&segment.object, Some(range)).await?;
-        let open = |span: &Span| {
-            let from = span.position.saturating_sub(first.position) as usize;
-            cipher.open(*span, stored.get(from..from + span.len as usize).unwrap_or_default()).map_err(&unreadable)
-        };
-        spans.iter().map(open).collect()
+        self.await_turn(&self.reads, bytes, self.site.settings().remote.read_bytes_per_second).await;
+        let parts = self.request(Operation::Get, bytes, self.site.store().get_parts(&path, parts)).await?;
+        self.count(Operation::Get, |counters| counters.bytes += bytes as u64);
+        parts.finish().into_iter().map(|(span, stored)| cipher.open(span, stored).map_err(&unreadable)).collect()
     }
 
     pub(crate) async fn index(&self, segment: &RemoteSegment) -> Result<Index> {

@@ -3,7 +3,7 @@
 //! | module | runs on | job |
 //! |---|---|---|
 //! | `bucket` | every node | the store's layout, and its requests with their limits |
-//! | `reader` | every node | reads blocks for the cores, and ahead of them |
+//! | `reader`, `depth`, `parts` | every node | read blocks for the cores, and ahead of them |
 //! | `upload` | each partition's leader | uploads and records segments; saves a partition up to a cut |
 //! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
 //! | `point` | | the content of a cut's file |
@@ -14,11 +14,13 @@
 //! through [`Site`], so the simulation runs them as they are.
 
 mod bucket;
+mod depth;
 mod error;
 mod lead;
 mod limits;
 mod node;
 mod order;
+mod parts;
 mod point;
 mod reader;
 pub mod service;
@@ -29,4 +31,5 @@ pub use self::bucket::{Counters, Operation};
 pub use self::error::{Error, Result};
 pub use self::node::Node;
 pub use self::order::{Done, Holding, Inventory, Order, Policy, Standing};
+pub use self::parts::Parts;
 pub use self::site::{Listing, Site, Store, may_be_uploaded};

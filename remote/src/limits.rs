@@ -27,9 +27,12 @@ pub(crate) const SEGMENTS_PER_ENTRY_MAX: usize = 4096;
 /// A job repeats a failed round for this long.
 pub(crate) const JOB_PATIENCE: Duration = Duration::from_secs(60);
 
-/// A sequential reader's blocks are fetched this many in one request, and at most this far ahead.
-pub(crate) const BLOCKS_PER_REQUEST: usize = 4;
-pub(crate) const BLOCKS_AHEAD_MAX: usize = 48;
+/// A sequential reader's blocks are fetched this far ahead.
+pub(crate) const BLOCKS_AHEAD_MIN: usize = 4;
+pub(crate) const BLOCKS_AHEAD_MAX: usize = 128;
+/// They are divided among this many requests, unless those would be smaller than the minimum.
+pub(crate) const REQUESTS_AHEAD: usize = 8;
+pub(crate) const BLOCKS_PER_REQUEST_MIN: usize = 4;
 /// A block that was read ahead and not asked for is dropped after this time.
 pub(crate) const AHEAD_TIME_MAX: Duration = Duration::from_secs(10);
 

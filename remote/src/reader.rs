@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -19,7 +19,8 @@ use thalweg_storage::object::{BLOCK_BYTES, Index};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::bucket::Bucket;
-use crate::limits::{AHEAD_TIME_MAX, BLOCKS_AHEAD_MAX, BLOCKS_PER_REQUEST, Sizes};
+use crate::depth::{blocks_per_request, next_depth};
+use crate::limits::{AHEAD_TIME_MAX, Sizes};
 use crate::{Error, Result, Site};
 
 /// An index counts as this large while it loads.
@@ -37,6 +38,7 @@ struct Run {
     _memory: OwnedSemaphorePermit,
 }
 
+#[derive(Clone)]
 struct Pending {
     run: Load<Run>,
     slot: usize,
@@ -154,10 +156,10 @@ impl<S: Site> Reader<S> {
                 self.load(segment, vec![block.span], memory.map_err(|_| Error::Moved)?);
             }
         }
-        let found = self.blocks.borrow().get(&key).map(|pending| (pending.run.clone(), pending.slot));
-        let (run, slot) = found.ok_or(Error::Moved)?;
+        let Pending { run, slot, began } = self.blocks.borrow().get(&key).cloned().ok_or(Error::Moved)?;
         if let Some(following) = following {
-            self.read_ahead(group, (segment, number + 1), following);
+            let room = self.room_ahead(group, run.peek().map(|_| self.site.now() - began));
+            self.read_ahead(room, (segment, number + 1), following);
         }
         let run = run.await;
         self.blocks.borrow_mut().remove(&key);
@@ -180,18 +182,21 @@ impl<S: Site> Reader<S> {
         }
     }
 
-    /// Each sequential read deepens the read-ahead, up to the partition's share of half the memory.
+    /// Notes a sequential read. Returns the bytes to be ahead by, up to the partition's share of half the memory.
+    fn room_ahead(&self, group: GroupId, ready_age: Option<Duration>) -> usize {
+        let mut streams = self.streams.borrow_mut();
+        let depth = next_depth(streams.get(&group).map_or(0, |(depth, _)| *depth), ready_age);
+        streams.insert(group, (depth, self.site.now()));
+        (depth * BLOCK_BYTES).min(self.sizes.blocks_bytes / 2 / streams.len())
+    }
+
     fn read_ahead(
         self: &Rc<Self>,
-        group: GroupId,
+        mut room: usize,
         (first, mut skip): (RemoteSegment, usize),
         later: Vec<RemoteSegment>,
     ) {
-        let mut streams = self.streams.borrow_mut();
-        let depth = streams.get(&group).map_or(BLOCKS_PER_REQUEST, |(depth, _)| depth * 2).min(BLOCKS_AHEAD_MAX);
-        streams.insert(group, (depth, self.site.now()));
-        let mut room = (depth * BLOCK_BYTES).min(self.sizes.blocks_bytes / 2 / streams.len());
-        let may_wait = room >= 2 * BLOCKS_PER_REQUEST * BLOCK_BYTES;
+        let per_request = blocks_per_request(room / BLOCK_BYTES);
         for segment in [first].into_iter().chain(later) {
             let load = self.index(segment);
             let Some(Ok(index)) = load.peek() else {
@@ -203,8 +208,7 @@ impl<S: Site> Reader<S> {
             let is_missing = |span: &Span| !self.blocks.borrow().contains_key(&(segment.object, span.position));
             let mut rest = spans.as_slice();
             while let Some(next) = rest.first() {
-                let missing =
-                    rest.iter().take(if may_wait { BLOCKS_PER_REQUEST } else { 1 }).take_while(|it| is_missing(it));
+                let missing = rest.iter().take(per_request).take_while(|it| is_missing(it));
                 let (run, after) = rest.split_at(missing.count().max(1));
                 // Waiting until a whole run fits keeps the requests large.
                 let Some(left) = room.checked_sub(run.iter().map(|span| span.len as usize).sum()) else { return };

@@ -11,7 +11,7 @@ use thalweg_protocol::remote::{NodeRequest, StoreReply};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::object::Keys;
 
-use crate::{Done, Inventory, Order, Result, Standing};
+use crate::{Done, Inventory, Order, Parts, Result, Standing};
 
 /// Implemented by the service in `thalwegd`, and by the simulation. It derefs to the cluster, as links see it.
 pub trait Site: Clone + Deref<Target: thalweg_link::Site> + 'static {
@@ -34,6 +34,11 @@ pub trait Store {
     async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<()>;
     /// Fails with [`crate::Error::Missing`] if there is no such object.
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes>;
+    /// Fills the parts with one request.
+    async fn get_parts(&self, path: &str, mut parts: Parts) -> Result<Parts> {
+        parts.fill(&self.get(path, Some(parts.range())).await?);
+        Ok(parts)
+    }
     async fn list(&self, folder: &str) -> Result<Listing>;
     /// A missing object is no error.
     async fn delete(&self, paths: Vec<String>) -> Result<()>;

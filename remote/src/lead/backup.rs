@@ -9,7 +9,7 @@ use thalweg_raft_types::remote::RemoteSegment;
 use super::collect::Collector;
 use super::{Lead, folders};
 use crate::bucket::{File, Kind};
-use crate::limits::{BACKUPS_MAX, BLOCKS_PER_REQUEST, CONCURRENCY};
+use crate::limits::{BACKUPS_MAX, BLOCKS_PER_REQUEST_MIN, CONCURRENCY};
 use crate::point::Point;
 use crate::{Error, Result, Site};
 
@@ -127,7 +127,7 @@ impl<S: Site> Lead<S> {
 
     async fn verify_segment(&self, segment: &RemoteSegment, reads_records: bool) -> Result<()> {
         let spans: Vec<_> = self.shared.bucket.index(segment).await?.blocks.iter().map(|block| block.span).collect();
-        for run in spans.chunks(BLOCKS_PER_REQUEST).filter(|_| reads_records) {
+        for run in spans.chunks(BLOCKS_PER_REQUEST_MIN).filter(|_| reads_records) {
             for block in self.shared.bucket.open(segment, run).await? {
                 batches(&block).try_for_each(|batch| batch?.check_crc()).map_err(Error::unreadable(&segment.object))?;
             }

@@ -11,11 +11,13 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{Certificate, ClientOptions, GetOptions, ObjectStore, ObjectStoreExt as _, PutPayload, RetryConfig};
+use object_store::{
+    Certificate, ClientOptions, GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt as _, PutPayload, RetryConfig,
+};
 use thalweg_model::config::{RemoteSettings, StoreUrl};
 use tokio::runtime::Handle;
 
-use crate::{Error, Listing, Result, Store};
+use crate::{Error, Listing, Parts, Result, Store};
 
 /// The tasks repeat what fails after that.
 const RETRIES_MAX: usize = 2;
@@ -181,6 +183,23 @@ impl Store for Objects {
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes> {
         let options = GetOptions::new().with_range(range);
         self.run(path, |store, path| async move { store.get_opts(&path, options).await?.bytes().await }).await
+    }
+
+    async fn get_parts(&self, path: &str, mut parts: Parts) -> Result<Parts> {
+        let get = |store: Arc<dyn ObjectStore>, path: Path| async move {
+            let response = store.get_opts(&path, GetOptions::new().with_range(Some(parts.range()))).await?;
+            match response.payload {
+                GetResultPayload::Stream(mut chunks) => {
+                    while let Some(chunk) = chunks.next().await {
+                        parts.fill(&chunk?);
+                    }
+                }
+                // As a stream, a file would take a blocking call for each 8 KiB.
+                GetResultPayload::File(..) => parts.fill(&response.bytes().await?),
+            }
+            Ok(parts)
+        };
+        self.run(path, get).await
     }
 
     async fn list(&self, folder: &str) -> Result<Listing> {

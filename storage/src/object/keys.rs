@@ -89,15 +89,15 @@ impl Cipher {
         (Span { position, len: bytes.len() as u32, crc: crc32c::crc32c(&bytes) }, bytes.into())
     }
 
-    /// Checks and decrypts a span. The result has an allocation of its own.
+    /// Checks and decrypts a span. The result has an allocation of its own, so a slice is copied.
     ///
     /// # Errors
     /// When `stored` differs from what was sealed.
-    pub fn open(&self, span: Span, stored: &[u8]) -> Result<Bytes, ObjectError> {
-        if stored.len() != span.len as usize || crc32c::crc32c(stored) != span.crc {
+    pub fn open(&self, span: Span, stored: impl Into<Vec<u8>>) -> Result<Bytes, ObjectError> {
+        let mut bytes = stored.into();
+        if bytes.len() != span.len as usize || crc32c::crc32c(&bytes) != span.crc {
             return Err(ObjectError::Damaged("its bytes differ from their checksum"));
         }
-        let mut bytes = stored.to_vec();
         if let Some(key) = &self.key {
             let opened = key.open_in_place(Self::nonce(span.position), Aad::empty(), &mut bytes);
             let len = opened.map_err(|_| ObjectError::Damaged("its bytes were not encrypted with their key"))?.len();
