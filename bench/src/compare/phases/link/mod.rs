@@ -12,11 +12,11 @@ use self::copier::Copier;
 use super::first_read;
 use crate::client::{Access, Target};
 use crate::compare::broker::Broker;
-use crate::compare::distance::{Distance, GIGABIT};
+use crate::compare::distance::Distance;
 use crate::compare::launch::{Launch, Setup};
 use crate::compare::process::Process;
 use crate::compare::results::{Metrics, metrics};
-use crate::compare::scenario::{one_consumer, plain};
+use crate::compare::scenario::{large, one_consumer, plain};
 use crate::compare::session::{Scratch, Session, TRANSFER_LIMIT_S};
 use crate::compare::systems::{Kind, System};
 use crate::compare::{admin, load};
@@ -57,6 +57,9 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         let mut figures = catch_up(session, &source, &mut copier, name)?;
         figures.extend(metrics(&[("consumer_mb_s", read.bytes(Role::CatchUp) / 1e6 / read.seconds)]));
         figures.extend(lag(session, &source, name)?);
+        if round_trip.is_zero() {
+            figures.extend(write_limit(session)?);
+        }
         let (mib, round_trip) = (session.bench.sizes.link_mib, round_trip.as_millis());
         session.row(
             PHASE,
@@ -139,19 +142,23 @@ fn lag(session: &mut Session<'_>, source: &Source, topic: &str) -> Result<Metric
     Ok(done.latency(Role::Tail, "end_to_end", "lag_"))
 }
 
-/// A producer of the target's own topic, alone and while a link copies both backlogs again: at 1 Gbit/s, and freely.
+/// A copy is durable, so it cannot be faster than the target's drive. Tuned producers show that limit.
+fn write_limit(session: &mut Session<'_>) -> Result<Metrics> {
+    session.create("limit", PARTITIONS, &[])?;
+    session.settle()?;
+    let done = session.fill("limit", session.bench.sizes.link_mib * 1024, &large(None))?;
+    Ok(done.throughput(Role::Produce, "producer_"))
+}
+
+/// A producer of the target's own topic, alone and while a link copies both backlogs again.
 fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
     session.create("own", PARTITIONS, &[])?;
-    let scenario =
-        Scenario { warmup_s: 1, duration_s: 3, ..session.scenario("link-own", "own", plain(1024, Some(RATE))) };
+    let scenario = Scenario { warmup_s: 1, ..session.scenario("link-own", "own", plain(1024, Some(RATE))) };
     let mut figures = session.load(&scenario)?.latency(Role::Produce, "latency", "alone_");
-    for (name, limit) in [("limited", format!(" --bandwidth {GIGABIT}")), ("beside", String::new())] {
-        let from = &source.broker.bootstrap;
-        session.operate(&format!("link create {name} --from {from} --topics .* --prefix {name}.{limit}"))?;
-        figures.extend(load::run(session, &scenario)?.latency(Role::Produce, "latency", &format!("{name}_")));
-        session.operate(&format!("link delete {name} --with-mirrors"))?;
-        session.settle()?;
-    }
+    session.operate(&format!("link create again --from {} --topics .* --prefix again.", source.broker.bootstrap))?;
+    figures.extend(load::run(session, &scenario)?.latency(Role::Produce, "latency", "beside_"));
+    session.operate("link delete again --with-mirrors")?;
+    session.settle()?;
     session.row(PHASE, &format!("{RATE} records/s to another topic, alone and while a link catches up"), figures)
 }
 
