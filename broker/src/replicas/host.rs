@@ -46,6 +46,7 @@ impl Host for Core {
 
     fn note_produced(&self, group: GroupId, bytes: u64, records: u64) {
         self.recorder.note_produced(group, bytes, records);
+        self.replicas.pace.note_appended(bytes);
     }
 
     fn has_room_for_producer(&self) -> bool {

@@ -14,7 +14,7 @@
 //! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
 //!
 //! A host spawns the `run` tasks of `members`, `repair`, `recovery` and `rewind`, and calls [`tick`].
-//! `mirror` and `cut` carry out what the crate `thalweg-link` decides, and `pace` makes mirrors yield to producers.
+//! `mirror` and `cut` carry out what the crate `thalweg-link` decides, and `pace` makes bulk copies yield to producers.
 //! `remote` does the same for `thalweg-remote`.
 
 pub mod cut;
