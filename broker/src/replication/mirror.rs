@@ -188,8 +188,8 @@ impl<H: ReplicaHost> Leading<'_, H> {
     /// Returns the size of the next slice. A switch does not yield, because producers wait for it.
     async fn yield_to_producers(&self) -> Result<usize> {
         let is_following = self.with(Stage::is_copying, |partition| Ok(partition.stage() == Some(Stage::Following)))?;
-        let turn =
-            is_following.then(|| self.host.replicas().pace.take_turn(pace::SLICE_BYTES, self.host.instant())).flatten();
+        let (pace, rate) = (&self.host.replicas().pace, self.host.settings().bulk_bytes_per_second);
+        let turn = is_following.then(|| pace.take_turn(pace::SLICE_BYTES, rate, self.host.instant())).flatten();
         let Some(wait) = turn else { return Ok(SLICE_BYTES) };
         self.host.sleep(wait).await;
         Ok(pace::SLICE_BYTES)

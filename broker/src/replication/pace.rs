@@ -5,8 +5,6 @@ use std::time::{Duration, Instant};
 
 /// A paced mirror appends this much at once, so a producer's write waits behind little.
 pub(super) const SLICE_BYTES: usize = 128 << 10;
-/// For all of a core's copies together.
-const BYTES_PER_SECOND: u32 = 48 << 20;
 /// A core counts as serving producers for this long after a write.
 const PRODUCERS_TIME: Duration = Duration::from_secs(1);
 /// Uploads that pause for this long have caught up, or wait for the store. Their credit then expires.
@@ -34,23 +32,23 @@ impl Pace {
     }
 
     /// Takes the next turn for these bytes, and returns the time until then. `None` while there are no producers.
-    pub(super) fn take_turn(&self, bytes: usize, now: Instant) -> Option<Duration> {
+    pub(super) fn take_turn(&self, bytes: usize, per_second: f64, now: Instant) -> Option<Duration> {
         if self.is_produced.take() {
             self.produced_at.set(Some(now));
         }
         self.produced_at.get().filter(|at| now < *at + PRODUCERS_TIME)?;
         let turn = self.next_turn_at.get().map_or(now, |next| next.max(now));
-        self.next_turn_at.set(Some(turn + Duration::from_secs(bytes as u64) / BYTES_PER_SECOND));
+        self.next_turn_at.set(Some(turn + Duration::from_secs_f64(bytes as f64 / per_second)));
         Some(turn - now)
     }
 
     /// Like [`Self::take_turn`], for the part of an upload's bytes that its credit does not cover.
-    pub(super) fn take_upload_turn(&self, bytes: usize, now: Instant) -> Option<Duration> {
+    pub(super) fn take_upload_turn(&self, bytes: usize, per_second: f64, now: Instant) -> Option<Duration> {
         let goes_on = self.uploaded_at.replace(Some(now)).is_some_and(|at| now < at + CREDIT_TIME);
         let credit = if goes_on { self.credit_bytes.get() } else { 0 };
         let covered = credit.min(bytes as u64);
         self.credit_bytes.set(credit - covered);
-        Some(bytes - covered as usize).filter(|rest| *rest > 0).and_then(|rest| self.take_turn(rest, now))
+        Some(bytes - covered as usize).filter(|rest| *rest > 0).and_then(|rest| self.take_turn(rest, per_second, now))
     }
 }
 
@@ -58,18 +56,19 @@ impl Pace {
 mod tests {
     use super::*;
 
+    const RATE: f64 = 64_000.0;
     /// The bytes of one turn, and its length.
-    const BYTES: usize = BYTES_PER_SECOND as usize / 64;
+    const BYTES: usize = 1000;
     const TURN: Duration = Duration::from_micros(15_625);
 
     #[test]
     fn slices_take_turns_only_beside_producers() {
         let (pace, now) = (Pace::default(), Instant::now());
-        assert_eq!(pace.take_turn(BYTES, now), None);
+        assert_eq!(pace.take_turn(BYTES, RATE, now), None);
         pace.note_producer();
-        assert_eq!([0, 1, 2].map(|_| pace.take_turn(BYTES, now)), [0, 1, 2].map(|turn| Some(turn * TURN)));
-        assert_eq!(pace.take_turn(BYTES, now + PRODUCERS_TIME / 2), Some(Duration::ZERO));
-        assert_eq!(pace.take_turn(BYTES, now + PRODUCERS_TIME), None);
+        assert_eq!([0, 1, 2].map(|_| pace.take_turn(BYTES, RATE, now)), [0, 1, 2].map(|turn| Some(turn * TURN)));
+        assert_eq!(pace.take_turn(BYTES, RATE, now + PRODUCERS_TIME / 2), Some(Duration::ZERO));
+        assert_eq!(pace.take_turn(BYTES, RATE, now + PRODUCERS_TIME), None);
     }
 
     #[test]
@@ -78,9 +77,12 @@ mod tests {
         for now in [start, start + CREDIT_TIME] {
             pace.note_producer();
             pace.note_appended(1 << 30);
-            assert_eq!(pace.take_upload_turn(BYTES, now), Some(Duration::ZERO), "a backlog is no credit");
+            assert_eq!(pace.take_upload_turn(BYTES, RATE, now), Some(Duration::ZERO), "a backlog is no credit");
             pace.note_appended(BYTES as u64);
-            assert_eq!([(); 4].map(|()| pace.take_upload_turn(BYTES, now)), [None, None, Some(TURN), Some(2 * TURN)]);
+            assert_eq!(
+                [(); 4].map(|()| pace.take_upload_turn(BYTES, RATE, now)),
+                [None, None, Some(TURN), Some(2 * TURN)]
+            );
         }
     }
 }

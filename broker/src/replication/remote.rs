@@ -72,7 +72,8 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
                 log.borrow_mut().hold_compaction();
             }
             let found = read(&log, from, up_to, READ_BYTES).await.map_err(failed)?;
-            if let Some(wait) = host.replicas().pace.take_upload_turn(found.size_bytes(), host.instant()) {
+            let rate = host.settings().bulk_bytes_per_second;
+            if let Some(wait) = host.replicas().pace.take_upload_turn(found.size_bytes(), rate, host.instant()) {
                 host.sleep(wait).await;
             }
             return check().and(if found.out_of_range { Err(Error::Moved) } else { Ok(Done::Batches(found.batches)) });

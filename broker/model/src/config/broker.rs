@@ -141,6 +141,8 @@ pub struct Config {
     pub scrub_interval: Duration,
     /// `thalweg.scrub.io.max.bytes.per.second`
     pub scrub_bytes_per_second_max: f64,
+    /// `thalweg.bulk.core.bytes.per.second`
+    pub bulk_bytes_per_second: f64,
     /// `thalweg.recovery.bytes.per.second`
     pub recovery_bytes_per_second: f64,
     /// `leader.replication.throttled.rate`

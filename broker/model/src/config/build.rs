@@ -113,6 +113,7 @@ impl Config {
             move_bytes_per_second_max: from.integer("replica.alter.log.dirs.io.max.bytes.per.second")? as f64,
             scrub_interval: from.millis("thalweg.scrub.interval.ms")?,
             scrub_bytes_per_second_max: from.integer("thalweg.scrub.io.max.bytes.per.second")? as f64,
+            bulk_bytes_per_second: from.integer("thalweg.bulk.core.bytes.per.second")? as f64,
             recovery_bytes_per_second: from.integer("thalweg.recovery.bytes.per.second")? as f64,
             leader_throttled_bytes_per_second: from.integer("leader.replication.throttled.rate")? as f64,
             follower_throttled_bytes_per_second: from.integer("follower.replication.throttled.rate")? as f64,

@@ -110,6 +110,9 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.scrub.io.max.bytes.per.second": Long = Is("52428800"), AtLeast(1_048_576), Medium, ClusterWide, Used;
         "Maximum bytes per second that scrubbing reads, across all cores. If it is too low, a pass takes longer \
          than `thalweg.scrub.interval.ms`."
+    "thalweg.bulk.core.bytes.per.second": Long = Is("50331648"), AtLeast(4_194_304), Medium, ClusterWide, Used;
+        "Bytes per second that links which catch up and uploads to the remote store share on each core, while that core \
+         serves producers. They exceed it where they would otherwise not gain on their backlog."
     "thalweg.request.receive.max.ms": Long = Is("30000"), Between(1, 86_400_000), Medium, ReadOnly, Used;
         "Maximum time between the first and the last byte of a request, after which the connection is closed. \
          Time in which the broker stops reading for lack of memory does not count."
