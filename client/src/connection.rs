@@ -241,7 +241,7 @@ impl Connection {
             match step {
                 Step::Send(request, exchange) => step = exchange.handle(&self.call(&request)?)?,
                 Step::Done { session_lifetime } => {
-                    self.reauthenticate_at = renewal_time(started, session_lifetime);
+                    self.reauthenticate_at = renewal_time(started..Instant::now(), session_lifetime);
                     return Ok(());
                 }
             }

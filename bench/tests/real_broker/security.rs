@@ -34,7 +34,7 @@ fn every_load_runs_over_tls_with_scram() {
 fn runs_outlast_their_sasl_sessions() {
     let secured = Secured::new();
     let options = small_files().protocol("SASL_SSL").settings(&secured.settings);
-    let broker = Broker::start(options.property("connections.max.reauth.ms", 1500));
+    let broker = Broker::start(options.property("connections.max.reauth.ms", 2000));
     let login = secured.scram_login(broker.bootstrap());
     let begin = |line: &str| {
         start(

@@ -204,7 +204,7 @@ impl Writer<'_> {
         loop {
             match step {
                 Step::Send(request, exchange) => step = exchange.handle(&self.call(&request, versions).await?)?,
-                Step::Done { session_lifetime } => return Ok(renewal_time(started, session_lifetime)),
+                Step::Done { session_lifetime } => return Ok(renewal_time(started..Instant::now(), session_lifetime)),
             }
         }
     }

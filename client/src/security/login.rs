@@ -1,6 +1,7 @@
 //! SASL authentication with PLAIN, SCRAM, OAUTHBEARER or GSSAPI. Sans-IO, but for [`Login::ticket`].
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -21,6 +22,8 @@ const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256, SCRAM-SHA-512,
 /// The part of a SASL session after which the connection authenticates again (KIP-368). A request that is held up for
 /// the rest of the session ends the connection.
 const SESSION_USED_MAX: f64 = 0.5;
+/// Brokers refuse two renewals within this time (`KafkaChannel.maybeBeginServerReauthentication`).
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// A name and a password, a delegation token's id and secret, a bearer token, or a source of Kerberos tickets.
 #[derive(Clone, PartialEq, Eq)]
@@ -130,7 +133,11 @@ impl Login {
         now: SystemTime,
     ) -> Result<Step<'_>> {
         let offered: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
-        check(&format!("the broker takes no {}, but {}", self.mechanism(), offered.join(", ")), response.error_code)?;
+        let refusal = match offered.is_empty() {
+            true => format!("cannot log in with {}", self.mechanism()),
+            false => format!("the broker takes no {}, but {}", self.mechanism(), offered.join(", ")),
+        };
+        check(&refusal, response.error_code)?;
         Ok(match &self.method {
             Method::Plain => self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict),
             Method::Bearer(token) => self.send(token.first_message(now), Awaiting::TokenVerdict),
@@ -211,9 +218,12 @@ pub fn nonce() -> String {
     uuid_text(uuid::Uuid::new_v4().as_bytes())
 }
 
-/// The time to authenticate again, after an authentication that began at `started`.
-pub fn renewal_time(started: Instant, session_lifetime: Option<Duration>) -> Option<Instant> {
-    started.checked_add(session_lifetime?.mul_f64(SESSION_USED_MAX))
+/// The time to authenticate again, after an authentication that took the time `login`.
+pub fn renewal_time(login: Range<Instant>, session_lifetime: Option<Duration>) -> Option<Instant> {
+    let due = login.start.checked_add(session_lifetime?.mul_f64(SESSION_USED_MAX))?;
+    let earliest = login.end + RENEWAL_INTERVAL_MIN;
+    // A shorter session can still have its first renewal, as with a token that is about to expire.
+    Some(if earliest - login.start < session_lifetime? { due.max(earliest) } else { due })
 }
 
 /// The value of `option="value"` after a login module's name, as Java's login configuration has it.
@@ -246,7 +256,15 @@ fn jaas_value(text: &str) -> (String, &str) {
 
 #[cfg(test)]
 mod tests {
-    use super::jaas_option;
+    use super::*;
+
+    #[test]
+    fn a_session_is_renewed_half_way_but_not_within_a_second() {
+        let (start, ms) = (Instant::now(), Duration::from_millis);
+        let after = |lifetime| renewal_time(start..start + ms(100), Some(ms(lifetime))).map(|at| at - start);
+        assert_eq!([60_000, 2000, 1500, 1000].map(after), [30_000, 1100, 1100, 500].map(|at| Some(ms(at))));
+        assert_eq!(renewal_time(start..start, None), None);
+    }
 
     #[test]
     fn options_of_a_login_module_are_found_by_their_names() {
