@@ -4,6 +4,7 @@ use thalweg_testkit::{ObjectStore, Server, eventually, scratch_dir};
 
 use super::*;
 use crate::links::site::{send, transact};
+use crate::records;
 use crate::share_member::{Member, create_group, create_topic};
 
 const FOREVER: &str = "-c retention.ms=-1";
@@ -84,9 +85,18 @@ fn aborted_records_are_skipped_with_the_indexes_that_have_them() {
     await_local_start(&site, "orders", 340);
     node.restart();
     store.take_count("GET");
+    // One batch, because a longer read would start the read-ahead, whose requests would count too.
+    let mut request = records::fetch("orders").with_isolation_level(1);
+    request.topics[0].partitions[0].partition_max_bytes = 1;
+    let mut client = wire::Client::try_connect(&site.bootstrap).unwrap();
+    becomes(Some(0), || {
+        let response = client.try_ask(12, &request).ok()?;
+        Some(response.responses[0].partitions[0].aborted_transactions.as_ref()?.first()?.first_offset)
+    });
+    // The fetch needs its own object, and the index with the abort.
+    let requests = store.take_count("GET");
+    assert!((1..=6).contains(&requests), "{requests}");
     assert_eq!(site.run("consume orders --from 0 -n 1").trim(), expected[0]);
-    // The first fetches need their own objects, and those with the two aborts.
-    assert!((1..=12).contains(&store.take_count("GET")));
     assert_eq!(site.read("orders", 0), expected);
 }
 
