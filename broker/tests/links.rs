@@ -4,6 +4,7 @@ mod access;
 mod failover;
 mod follow;
 mod kafka;
+pub mod pace;
 mod promote;
 pub mod site;
 mod stops;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use thalweg_link::{Append, Done, Error, Order, Position, Result};
 use thalweg_protocol::link::{End, Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, batches};
@@ -138,10 +139,11 @@ impl<H: ReplicaHost> Leading<'_, H> {
 
     async fn append(&self, Append { at, batches, fill_to, log_start, may_yield }: Append) -> Result<End> {
         let size_max_bytes = self.host.settings().socket_request_max_bytes.min(RECORD_LEN_MAX / 2);
-        let may_yield = may_yield && batches.iter().map(bytes::Bytes::len).sum::<usize>() > pace::SLICE_BYTES;
-        let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter().peekable());
+        let may_yield = may_yield && batches.iter().map(Bytes::len).sum::<usize>() > pace::SLICE_BYTES;
+        let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter());
         loop {
-            let slice_max_bytes = if may_yield { self.yield_to_producers().await? } else { SLICE_BYTES };
+            let slice_max_bytes =
+                if may_yield { self.yield_to_producers(batches.as_slice()).await? } else { SLICE_BYTES };
             self.await_room().await?;
             let mut epoch = LeaderEpoch::NONE;
             self.with(Stage::is_copying, |partition| {
@@ -150,7 +152,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
                 }
                 partition.check_appendable(self.host)?;
                 let mut slice_bytes = 0;
-                while let Some(batch) = batches.peek().filter(|_| slice_bytes < slice_max_bytes).cloned() {
+                while let Some(batch) = batches.as_slice().first().filter(|_| slice_bytes < slice_max_bytes).cloned() {
                     let header = BatchHeader::parse(&batch).map_err(|_| Error::Moved)?;
                     if batch.len() > size_max_bytes {
                         let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());
@@ -164,7 +166,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
                     partition.append_mirrored(self.host, batch)?;
                     batches.next();
                 }
-                if batches.peek().is_none() {
+                if batches.as_slice().is_empty() {
                     partition.fill_to(self.host, KafkaOffset(fill_to))?;
                 }
                 end = partition.log.borrow().next_offset();
@@ -172,7 +174,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
             })?;
             self.host.store().wal().flush();
             self.outdo(epoch).await?;
-            if batches.peek().is_none() {
+            if batches.as_slice().is_empty() {
                 break;
             }
             self.commit().await?;
@@ -186,13 +188,14 @@ impl<H: ReplicaHost> Leading<'_, H> {
     }
 
     /// Returns the size of the next slice. A switch does not yield, because producers wait for it.
-    async fn yield_to_producers(&self) -> Result<usize> {
+    async fn yield_to_producers(&self, batches: &[Bytes]) -> Result<usize> {
         let is_following = self.with(Stage::is_copying, |partition| Ok(partition.stage() == Some(Stage::Following)))?;
         let (pace, rate) = (&self.host.replicas().pace, self.host.settings().bulk_bytes_per_second);
-        let turn = is_following.then(|| pace.take_turn(pace::SLICE_BYTES, rate, self.host.instant())).flatten();
+        let slice_bytes = pace::slice_bytes(batches.iter().map(Bytes::len));
+        let turn = is_following.then(|| pace.take_turn(slice_bytes, rate, self.host.instant())).flatten();
         let Some(wait) = turn else { return Ok(SLICE_BYTES) };
         self.host.sleep(wait).await;
-        Ok(pace::SLICE_BYTES)
+        Ok(slice_bytes)
     }
 
     /// Producers wait for the same memory.
@@ -204,7 +207,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         Ok(())
     }
 
-    async fn read(&self, from: KafkaOffset, size_max_bytes: usize) -> Result<Vec<bytes::Bytes>> {
+    async fn read(&self, from: KafkaOffset, size_max_bytes: usize) -> Result<Vec<Bytes>> {
         let end = self.with(|_| true, |partition| Ok(partition.committed_offset()))?;
         match read(&self.log(), from, end, size_max_bytes).await {
             Ok(found) if found.out_of_range => Err(Error::Moved),

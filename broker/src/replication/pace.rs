@@ -10,6 +10,18 @@ const PRODUCERS_TIME: Duration = Duration::from_secs(1);
 /// Uploads that pause for this long have caught up, or wait for the store. Their credit then expires.
 const CREDIT_TIME: Duration = Duration::from_secs(5);
 
+/// The size of the next slice of batches with these sizes. A batch is never split, so it can exceed [`SLICE_BYTES`].
+pub(super) fn slice_bytes(batch_sizes: impl IntoIterator<Item = usize>) -> usize {
+    let mut bytes = 0;
+    for size in batch_sizes {
+        bytes += size;
+        if bytes >= SLICE_BYTES {
+            break;
+        }
+    }
+    bytes
+}
+
 #[derive(Default)]
 pub struct Pace {
     /// A flag, so that producers' writes read no clock.
@@ -69,6 +81,12 @@ mod tests {
         assert_eq!([0, 1, 2].map(|_| pace.take_turn(BYTES, RATE, now)), [0, 1, 2].map(|turn| Some(turn * TURN)));
         assert_eq!(pace.take_turn(BYTES, RATE, now + PRODUCERS_TIME / 2), Some(Duration::ZERO));
         assert_eq!(pace.take_turn(BYTES, RATE, now + PRODUCERS_TIME), None);
+    }
+
+    #[test]
+    fn a_slice_counts_its_last_batch_whole() {
+        let sizes = [16 << 10, 100 << 10, 1 << 20].map(|size| slice_bytes([size; 20]));
+        assert_eq!(sizes, [128 << 10, 200 << 10, 1 << 20]);
     }
 
     #[test]
