@@ -3,6 +3,7 @@
 use thalweg_testkit::{ObjectStore, Server, scratch_dir};
 
 use super::*;
+use crate::links::pace;
 use crate::links::site::{send, transact};
 
 #[test]
@@ -103,9 +104,11 @@ fn objects_are_encrypted_and_the_key_is_rotated() {
     let (_node, site) = one_with(in_dir(dir.path()).property("thalweg.remote.key.file", file.display()));
     site.run(&format!("topic create confidential {TIERED} -c retention.ms=-1"));
     fill(&site, "confidential", 0..60);
+    // A cut's pieces are replaced by remote segments, so only a segment keeps the old key in use.
+    await_local_start(&site, "confidential", 35);
     let first = site.run("backup create before");
     std::fs::write(&file, format!("{new}\n{old}\n")).unwrap();
-    becomes(true, || site.run("remote check").contains(','));
+    becomes(true, || site.try_run("remote check").is_ok_and(|said| said.contains(',')));
     fill(&site, "confidential", 60..120);
     let second = site.run("backup create after");
     let count = |said: &str| said.split("needs the keys").nth(1).unwrap().split(',').count();
@@ -117,7 +120,16 @@ fn objects_are_encrypted_and_the_key_is_rotated() {
     assert_eq!(String::from_utf8_lossy(&found.stdout), "");
     site.run("config set broker default thalweg.remote.upload.interval.ms=3600000");
     let dump = format!("log dump --records {}", stored(dir.path(), "objects")[0].parent().unwrap().display());
-    site.refuses(&dump, "--key-file");
+    // The last round may still be deleting objects.
+    becomes(true, || site.try_run(&dump).is_err_and(|said| said.contains("--key-file")));
     site.says(&format!("{dump} --key-file {}", file.display()), "59....");
     one_with(in_dir(dir.path())).1.refuses("cluster restore", "thalweg.remote.key.file lacks");
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_backlog_is_uploaded_at_its_pace_beside_a_producer() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).cores(1).settings(&[NO_CUTS, pace::SLOWEST]));
+    pace::assert_paced(&site, &site, |topic| _ = site.run(&format!("backup create {topic}")));
 }
