@@ -16,6 +16,19 @@ pub(crate) fn keep_freed_memory() {
     unsafe { mi_option_set_default(PURGE_DELAY, 600_000) };
 }
 
+/// Budgets below this size for each core leave no room for transparent huge pages.
+const HUGE_PAGES_CORE_BYTES_MIN: usize = 256 << 20;
+
+/// Huge pages make the unused parts of the allocator's own pages resident, which costs about 20 MiB for each core.
+/// A process with small budgets turns them off, before its cores start.
+pub(crate) fn choose_page_size(budgets_bytes: usize, cores: usize) {
+    if budgets_bytes < cores * HUGE_PAGES_CORE_BYTES_MIN
+        && let Err(error) = rustix::thread::disable_transparent_huge_pages(true)
+    {
+        tracing::warn!(%error, "cannot turn transparent huge pages off; allow 20 MiB more for each core");
+    }
+}
+
 /// The process is assumed to grow no faster than this, which sets the time between two looks at its size.
 const GROWTH_BYTES_PER_MS: usize = 2 << 20;
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);

@@ -90,6 +90,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
             "the limit on open files ({files}) caps the number of connections"
         );
     }
+    allocator::choose_page_size(config.budgets_bytes(), config.cores);
     drives::leave_dead_ones(&mut config);
     let identity = preflight::claim_directories(&config)?;
     consult_probes(&mut config);
