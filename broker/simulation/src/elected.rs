@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use thalweg_broker::controller::GROUP;
 use thalweg_broker::partition::{Partition, Produced, Sent};
-use thalweg_broker::replication::in_sync;
+use thalweg_broker::replication::{ReplicaHost as _, in_sync};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
@@ -13,8 +13,9 @@ use thalweg_raft::raft_id;
 
 use super::clock::{BEGIN, Reading};
 use super::faults::Fault;
+use super::network::Envelope;
 use super::process::SimCore;
-use super::run::{FOUNDERS, Run};
+use super::run::{FOUNDERS, HOSTS, Run};
 
 /// If a new leader refused the first batch until it serves, it could accept the second one first, because an unknown
 /// producer may start at any sequence. The first could then never follow.
@@ -76,4 +77,37 @@ fn a_leader_reports_that_its_writes_time_out() {
     assert!(refusal_after(1).contains("the replicas have stopped acknowledging"));
     core.others().into_iter().for_each(|node| in_sync::peer_changed(&core, node, false));
     assert!(refusal_after(0).contains("fewer than a majority"));
+}
+
+/// The end of a reassignment lowers the majority, and has the same effect.
+#[test]
+fn a_write_is_answered_if_min_insync_replicas_rises_after_the_last_response() {
+    let mut run = Run::new(1, Fault::None);
+    let core = run.await_controller();
+    run.calm_rounds(10).unwrap();
+    in_sync::check(&core, GROUP);
+    let (partition, mut builder) = (core.partition(GROUP).unwrap(), BatchBuilder::new());
+    builder.push(BEGIN, None, Some(br#"{"command":"set_features","levels":{}}"#), &[]).unwrap();
+    let records = builder.build().unwrap().freeze();
+    let produced = partition.borrow_mut().produce(&core, Sent::new(&records), BEGIN);
+    let Produced::Pending(_, mut ack) = produced else { panic!("the batch was rejected") };
+    let end = partition.borrow().log.borrow().last_index();
+    let leader = HOSTS.iter().position(|node| *node == core.birth.node).unwrap();
+    (0..3).for_each(|_| run.write(leader, None).unwrap());
+    // The leader gets both responses before its next turn.
+    for _ in 0..100 {
+        match run.network.take_first() {
+            Some(Envelope { from, generation, to, payload }) if to == core.birth.node => {
+                run.machines[leader].live.as_mut().unwrap().receive(from, generation, payload).unwrap();
+            }
+            Some(envelope) => run.deliver(envelope).unwrap(),
+            None => (0..HOSTS.len()).filter(|at| *at != leader).for_each(|at| run.write(at, None).unwrap()),
+        }
+    }
+    assert!(core.replicas.raft.borrow().matched(GROUP).iter().all(|(_, index)| *index >= end));
+    assert_eq!(ack.try_recv(), Ok(None), "the commit is not applied yet");
+    partition.borrow_mut().config.min_insync_replicas = FOUNDERS.len();
+    core.take_turn_now();
+    in_sync::check(&core, GROUP);
+    assert_eq!(ack.try_recv(), Ok(Some(Ok(()))));
 }

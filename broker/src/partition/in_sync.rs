@@ -65,7 +65,8 @@ impl Partition {
         self.replication.lacks_majority =
             [&members.voters, &members.voters_outgoing].iter().any(|set| !set.is_empty() && lacks_majority(set));
         self.replication.available = standing.available.len();
-        self.answer_acks();
+        // A reassignment or a setting can raise the demand above the majority after the followers' last responses.
+        self.note_matched(matched);
         self.check_progress(moment.now);
         before != self.in_sync()
     }
@@ -107,10 +108,12 @@ impl Partition {
         self.config.min_insync_replicas > self.majority
     }
 
-    /// Records the members' match indexes. Needed only if [`Self::asks_for_more_than_majority`].
+    /// Records the members' match indexes, which count only if [`Self::asks_for_more_than_majority`].
     pub fn note_matched(&mut self, matched: &[(u64, RaftIndex)]) {
-        let held = held_by(self.config.min_insync_replicas, matched);
-        self.replication.replicated = self.replication.replicated.max(held);
+        if self.asks_for_more_than_majority() {
+            let held = held_by(self.config.min_insync_replicas, matched);
+            self.replication.replicated = self.replication.replicated.max(held);
+        }
         self.answer_acks();
     }
 
