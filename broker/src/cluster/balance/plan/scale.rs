@@ -39,8 +39,10 @@ impl<Of: Copy + Ord> Scale<Of> {
         nodes.into_iter().take(SOURCES_MAX)
     }
 
+    /// The level of an even distribution. A move does not change it, not even by rounding, because loads are integers.
     pub(super) fn mean(&self) -> f64 {
-        self.nodes().map(|node| self.level(node)).sum::<f64>() / self.0.len().max(1) as f64
+        let (carried, capacity) = self.0.values().fold((0.0, 0.0), |sum, node| (sum.0 + node.0, sum.1 + node.1));
+        carried / f64::max(capacity, 1.0)
     }
 
     /// Whether all levels are within `gap` of each other after moving `weight`.

@@ -110,6 +110,35 @@ fn the_hot_partitions_of_an_even_topic_are_exchanged_with_cold_ones() {
     assert_eq!([1, 2].map(|node| led(&situation, node)), [101, 101]);
 }
 
+/// Each partition begins on the first three nodes, with a size in proportion to its work.
+fn on_three_nodes(nodes: BTreeMap<i32, Host>, topics: &[Vec<u64>]) -> Situation {
+    let all = topics.iter().enumerate().flat_map(|(topic, works)| works.iter().map(move |work| (topic, *work)));
+    let partitions = (0..).zip(all).map(|(group, (topic, work))| {
+        let replicas = [0, 1, 2].map(|step| 1 + (group as i32 + step) % 3);
+        Placed { topic, work, size_bytes: work << 18, ..placed(group, &replicas) }
+    });
+    Situation { nodes, partitions: partitions.collect() }
+}
+
+#[test]
+fn a_topic_at_exactly_the_tolerated_spread_comes_to_rest() {
+    let mut situation = on_three_nodes(hosts(&[""; 6]), &[vec![1; 20], vec![4000, 9000, 9000]]);
+    settle(&mut situation, AIMS);
+    assert!(range(&counts(&situation, 0)[0]) <= 2);
+}
+
+fn drives(capacities: &[u64]) -> BTreeMap<i32, Host> {
+    (1..).zip(capacities).map(|(node, size)| (node, Host { capacity_bytes: size * 1000 * GIB, ..host("") })).collect()
+}
+
+#[test]
+fn no_move_for_space_takes_a_topic_beyond_the_tolerated_spread() {
+    let topics = [vec![9, 1, 1, 10, 9, 1, 1, 3, 1, 5, 9, 4, 10, 1, 8], vec![100_000, 90_000]];
+    let mut situation = on_three_nodes(drives(&[1, 3, 2, 1, 3, 1, 1]), &topics);
+    let moves = settle(&mut situation, Aims { spread: 0.45, ..AIMS });
+    assert!(moves.len() < 51, "more moves than replicas: {:?}", short(&moves));
+}
+
 #[test]
 fn a_node_that_leaves_is_emptied_whatever_else_is_wanted() {
     let mut nodes = hosts(&["a", "a", "b", "b"]);
@@ -231,6 +260,13 @@ fn any_situation() -> impl Strategy<Value = Situation> {
     )
 }
 
+/// The work of each topic's partitions. Topics differ by orders of magnitude.
+fn skewed_topics() -> impl Strategy<Value = Vec<Vec<u64>>> {
+    let topic = (0..5_u32, prop::collection::vec(1..=10_u64, 2..25))
+        .prop_map(|(power, parts)| parts.iter().map(|part| part * 10_u64.pow(power)).collect());
+    prop::collection::vec(topic, 1..6)
+}
+
 proptest! {
     #[test]
     fn plans_come_to_an_end_and_break_nothing_on_the_way(mut situation in any_situation(), moves_max in 1..6_usize) {
@@ -265,20 +301,21 @@ proptest! {
         }
     }
 
-    /// Topics whose loads differ by orders of magnitude begin on the first three nodes.
     #[test]
-    fn skewed_topics_are_spread_over_added_nodes(
-        nodes in 4..8_usize,
-        topics in prop::collection::vec((0..5_u32, prop::collection::vec(1..=10_u64, 2..25)), 1..6),
+    fn skewed_topics_come_to_rest_on_unequal_drives(
+        capacities in prop::collection::vec(1..9_u64, 4..8),
+        topics in skewed_topics(),
+        percent in 1..60_u32,
     ) {
-        let all = topics.iter().enumerate().flat_map(|(topic, (power, parts))| parts.iter().map(move |it| (topic, it * 10_u64.pow(*power))));
-        let partitions = (0..).zip(all).map(|(group, (topic, work))| {
-            let replicas = [0, 1, 2].map(|step| 1 + (group as i32 + step) % 3);
-            Placed { topic, work, size_bytes: work << 18, ..placed(group, &replicas) }
-        });
-        let mut situation = Situation { nodes: hosts(&vec![""; nodes]), partitions: partitions.collect() };
+        let mut situation = on_three_nodes(drives(&capacities), &topics);
+        settle(&mut situation, Aims { spread: f64::from(percent) / 100.0, ..AIMS });
+    }
+
+    #[test]
+    fn skewed_topics_are_spread_over_added_nodes(nodes in 4..8_usize, topics in skewed_topics()) {
+        let mut situation = on_three_nodes(hosts(&vec![""; nodes]), &topics);
         settle(&mut situation, AIMS);
-        for (topic, (_, parts)) in topics.iter().enumerate() {
+        for (topic, parts) in topics.iter().enumerate() {
             let [replicas, leaders] = counts(&situation, topic);
             prop_assert!(range(&replicas) <= (3 * parts.len() / nodes / 5).max(1), "{:?}", replicas);
             // A leadership can only go to one of two followers.
@@ -289,16 +326,21 @@ proptest! {
         prop_assert!(situation.nodes.keys().all(|node| led(&situation, *node) <= limit));
     }
 
+    /// Noise can take a cluster at the limit beyond it. The moves that follow may use a partition twice, on their way to
+    /// a cluster that is more even without the noise too.
     #[test]
-    fn loads_that_waver_move_nothing_back(mut situation in any_situation(), noise in prop::collection::vec(95..=105_u64, 997)) {
+    fn loads_that_waver_move_nothing_back_in_vain(mut situation in any_situation(), noise in prop::collection::vec(95..=105_u64, 997)) {
         settle(&mut situation, AIMS);
-        let (calm, mut moved) = (situation.clone(), BTreeSet::new());
+        let (mut calm, mut arrivals) = (situation.clone(), BTreeMap::new());
         for round in 0..30 {
             for (at, placed) in situation.partitions.iter_mut().enumerate() {
                 placed.work = (calm.partitions[at].work * 1000 * noise[(round * 41 + at) % noise.len()]) / 100;
             }
             for one in plan(situation.clone(), AIMS) {
-                prop_assert!(moved.insert((one.group, one.to)), "{:?} came back", one);
+                arrive(&mut calm, std::slice::from_ref(&one));
+                let squares: u64 = calm.nodes.keys().map(|node| led(&calm, *node).pow(2)).sum();
+                let earlier = arrivals.insert((one.group, one.to), squares);
+                prop_assert!(earlier.is_none_or(|earlier| squares < earlier), "{:?} came back", one);
                 arrive(&mut situation, &[one]);
             }
         }
