@@ -149,7 +149,10 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
         }
         let Some(peers) = peers.upgrade() else { return };
         lane.outbox.borrow_mut().connecting();
+        let announced = peers.shared.generations.own();
         match reach(&peers, &lane).await {
+            // The peer would drop the controller's messages on this connection, and those in the queue are outdated.
+            Ok(_) if announced != peers.shared.generations.own() => lane.broke(&peers),
             Ok((wire, facts)) => {
                 lane.traffic.connects.add(1);
                 lane.reached(&peers, &facts);

@@ -280,7 +280,8 @@ impl Peers {
         given_up.iter().for_each(AbortHandle::abort);
     }
 
-    /// Closes this core's outbound connections, so that new handshakes announce this node's current generation.
+    /// Closes this core's outbound connections, so that new handshakes announce this node's current generation. A lane
+    /// that is still in its handshake closes after it.
     pub(crate) fn introduce_anew(&self) {
         self.inner.lanes.borrow().values().for_each(|running| running.lane.cut());
     }

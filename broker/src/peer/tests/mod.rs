@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 mod garbage;
+mod generations;
 mod nodes;
 mod replication;
 
