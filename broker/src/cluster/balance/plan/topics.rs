@@ -51,7 +51,8 @@ impl Topics {
     /// Whether a move leaves the topic within the tolerated spread. A topic outside it must stay as even as it is.
     pub(super) fn allows(&self, role: Role, placed: &Placed, from: i32, to: i32) -> bool {
         self.all.get(&placed.topic).map(|topic| topic.counts(role)).is_none_or(|counts| {
-            let is_even_after = |moved| counts.stays_even(moved, from, to, self.spread * counts.mean());
+            let gap = self.spread * counts.mean();
+            let is_even_after = |moved| counts.stays_even(moved, from, to, gap);
             is_even_after(1.0) || (counts.evening(1.0, from, to) >= 0.0 && !is_even_after(0.0))
         })
     }
