@@ -12,6 +12,9 @@ fn a_backup_outlasts_retention_and_the_deletion_of_its_topic() {
     let (mut node, site) = one_with(in_dir(dir.path()));
     site.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
     fill(&site, "orders", 0..100);
+    // Retention deletes whole remote segments. These records must not share one with the transaction's recent record.
+    await_local_start(&site, "orders", 75);
+    let uploaded = lookup(&site, "orders", EARLIEST_LOCAL).0;
     let open = site.transactional("open");
     transact(&open, &["orders"], "open at the cut", None).unwrap();
     fill(&site, "orders", 100..110);
@@ -43,7 +46,7 @@ fn a_backup_outlasts_retention_and_the_deletion_of_its_topic() {
     assert_eq!(site.read("orders", 0).len(), 111);
     site.says("remote status", "retention is paused for 1 topic");
     site.says("remote resume-retention", "1 topic");
-    becomes(true, || lookup(&site, "orders", EARLIEST).0 >= 80);
+    becomes(true, || lookup(&site, "orders", EARLIEST).0 >= uploaded);
     site.says("audit", "topic.restore");
 }
 
