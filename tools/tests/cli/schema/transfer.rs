@@ -86,7 +86,10 @@ fn lists_go_beyond_one_page() {
     let site = Site::start();
     let version =
         |number| json!({"subject": "a", "version": number, "id": number, "schema": record(&format!("R{number}"), "")});
-    let export = json!({"thalweg_schemas": 1, "settings": [], "schemas": (1..=1005).map(version).collect::<Value>()});
-    site.pipe(export.to_string(), "schema import -").ok();
+    // Each version is a durable write of its own, so one command for all would time out on a slow machine.
+    for schemas in (1..=1005).map(version).collect::<Vec<_>>().chunks(201) {
+        let export = json!({"thalweg_schemas": 1, "settings": [], "schemas": schemas});
+        site.pipe(export.to_string(), "schema import -").ok();
+    }
     assert_eq!(site.run("schema export").json()["schemas"].as_array().unwrap().len(), 1005);
 }
