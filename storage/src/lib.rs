@@ -9,6 +9,7 @@ mod event;
 pub mod io;
 pub mod log;
 pub mod object;
+mod rope;
 pub mod store;
 pub mod types;
 pub mod wal;

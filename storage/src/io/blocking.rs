@@ -2,12 +2,15 @@
 //! directory with ten thousand entries does not stall a core.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
 use super::DiskSpace;
+
+/// Smaller parts of a file are gathered into writes of this size.
+const WRITE_BUFFER_BYTES: usize = 64 << 10;
 
 pub(super) fn read_dir(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut names = fs::read_dir(path)?
@@ -26,9 +29,9 @@ pub(super) fn read_file(path: &Path) -> io::Result<Bytes> {
 }
 
 /// After a crash the file has either the old content or the new one, whole.
-pub(super) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(super) fn replace_file(path: &Path, parts: Vec<Bytes>) -> io::Result<()> {
     let (directory, temporary) = (parent(path), temporary_name(path)?);
-    let written = write_synced(&temporary, content).and_then(|()| fs::rename(&temporary, path));
+    let written = write_synced(&temporary, parts).and_then(|()| fs::rename(&temporary, path));
     if let Err(error) = written {
         // Remove the partial file, as the drive may be full. Only the first error is reported.
         let _ = fs::remove_file(&temporary);
@@ -44,10 +47,11 @@ pub(super) fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     file.set_len(content.len() as u64)
 }
 
-fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = File::create(path)?;
-    file.write_all(content)?;
-    file.sync_all()
+/// Each part is dropped as soon as it is written.
+fn write_synced(path: &Path, parts: Vec<Bytes>) -> io::Result<()> {
+    let mut file = BufWriter::with_capacity(WRITE_BUFFER_BYTES, File::create(path)?);
+    parts.into_iter().try_for_each(|part| file.write_all(&part))?;
+    file.into_inner()?.sync_all()
 }
 
 /// The directory that holds `path`; a bare name is in the current one.

@@ -89,8 +89,12 @@ impl Disk for DirectDisk {
     }
 
     fn replace_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.meter(path).note_written(content.len());
-        on_path(path, move |path| blocking::replace_file(&path, &content))
+        self.replace_file_with_parts(path, vec![content])
+    }
+
+    fn replace_file_with_parts<'a>(&'a self, path: &'a Path, parts: Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.meter(path).note_written(parts.iter().map(Bytes::len).sum());
+        on_path(path, move |path| blocking::replace_file(&path, parts))
     }
 
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {

@@ -53,6 +53,10 @@ pub trait Disk {
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>>;
     /// Writes a whole file under a temporary name, syncs it, renames it into place and syncs the directory.
     fn replace_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>>;
+    /// As [`Self::replace_file`]. A real disk needs no memory for the joined parts.
+    fn replace_file_with_parts<'a>(&'a self, path: &'a Path, parts: Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.replace_file(path, parts.concat().into())
+    }
     /// Writes a whole small auxiliary file without syncing it. A crash may leave it old, torn or empty.
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>>;
     /// A buffer for `DiskFile::write_at`, with unspecified contents. `len` is a multiple of [`BLOCK_SIZE_BYTES`].

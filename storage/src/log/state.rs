@@ -15,6 +15,7 @@ use super::{
     RemoteList, Segment, Stamp, TermStart, Terms,
 };
 use crate::codec::{CodecError, Reader, WriteExt as _};
+use crate::rope::Rope;
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use crate::wal::BatchReference;
 
@@ -62,16 +63,16 @@ impl PartitionLog {
 
     /// Encodes everything that is not in files, including the fragments and the unflushed entries. Unlogged entries are
     /// left out, because their records follow.
-    pub(crate) fn encode_state(&self, out: &mut BytesMut) {
-        self.encode_without_tail(&self.committed_producers(), self.commit, out);
+    pub(crate) fn encode_state(&self, out: &mut Rope) {
+        self.encode_without_tail(&self.committed_producers(), self.commit, out.end());
         let count = self.tail.len_from(self.flushed.index.next()) - self.tail.len_from(self.last_logged().next());
         let unflushed = self.tail.from(self.flushed.index.next()).take(count);
-        out.put_count(count);
+        out.end().put_count(count);
         for entry in unflushed.map(|entry| &entry.entry) {
-            match self.unread(entry.index) {
-                Some(reference) => encode_as(entry, REFERENCE, &reference.encode(), out),
-                None => encode_entry(entry, out),
-            }
+            let reference = self.unread(entry.index).map(|reference| reference.encode());
+            let (kind, data) = reference.as_ref().map_or((entry.kind as u8, &entry.data), |data| (REFERENCE, data));
+            encode_entry_head(entry, kind, data.len(), out.end());
+            out.put_shared(data);
         }
     }
 
@@ -429,14 +430,15 @@ fn decode_term(reader: &mut Reader) -> Result<TermStart, CodecError> {
 }
 
 fn encode_entry(entry: &LogEntry, out: &mut BytesMut) {
-    encode_as(entry, entry.kind as u8, &entry.data, out);
+    encode_entry_head(entry, entry.kind as u8, entry.data.len(), out);
+    out.put_slice(&entry.data);
 }
 
-fn encode_as(entry: &LogEntry, kind: u8, data: &[u8], out: &mut BytesMut) {
+fn encode_entry_head(entry: &LogEntry, kind: u8, data_len: usize, out: &mut BytesMut) {
     out.put_u64_le(entry.index.0);
     out.put_u64_le(entry.term.0);
     out.put_u8(kind);
-    out.put_prefixed(data);
+    out.put_count(data_len);
 }
 
 fn decode_unflushed(reader: &mut Reader) -> Result<(LogEntry, Option<BatchReference>), CodecError> {

@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::time::Instant;
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 
 use super::checkpoint_file::CheckpointWriter;
@@ -83,11 +84,11 @@ impl Inner {
         if self.shared.has_level_5.get() {
             file.raise_version(WITH_CHECKSUMS);
         }
-        let file = file.finish();
+        let parts = file.finish();
         let path = self.config.checkpoint_path();
-        let size_bytes = file.len();
+        let size_bytes: usize = parts.iter().map(Bytes::len).sum();
         self.shared.check_no_failure()?;
-        self.shared.disk.replace_file(&path, file).await.map_err(StorageError::io("write", &path))?;
+        self.shared.disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path))?;
         self.wal.trim(sequence);
         self.direct.covered_bytes.set(direct_bytes);
         logs.iter().for_each(|log| log.borrow_mut().direct.checkpointed(sequence));

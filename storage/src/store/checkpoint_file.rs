@@ -8,6 +8,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use crate::codec::{CodecError, Reader};
 use crate::error::StorageError;
 use crate::log::{CoreShared, LogConfig, PartitionLog, STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
+use crate::rope::Rope;
 use crate::types::WalSequence;
 
 /// "THALWEGC", little-endian.
@@ -27,54 +28,49 @@ pub struct CheckpointHead {
 }
 
 /// Encodes a checkpoint, group by group. The file has the highest version that one of its groups needs.
+///
+/// It shares the bytes of unflushed entries with their logs. They can fill their whole budget, and no budget has room
+/// for a copy.
 pub(super) struct CheckpointWriter {
-    out: BytesMut,
+    head: CheckpointHead,
+    version: u16,
+    groups: Rope,
 }
-
-const VERSION_AT: usize = 8;
-const GROUPS_AT: usize = 22;
 
 impl CheckpointWriter {
     pub(super) fn new(sequence: WalSequence, core: usize) -> Self {
-        let mut out = BytesMut::new();
-        out.put_u64_le(MAGIC);
-        out.put_u16_le(STATE_VERSION_LEAST);
-        out.put_u64_le(sequence.0);
-        out.put_u32_le(core as u32);
-        debug_assert_eq!(out.len(), GROUPS_AT);
-        out.put_u32_le(0);
-        Self { out }
+        let head = CheckpointHead { sequence, core: core as u32, groups: 0 };
+        Self { head, version: STATE_VERSION_LEAST, groups: Rope::new() }
     }
 
     pub(super) fn add(&mut self, log: &PartitionLog) {
-        log.encode_state(&mut self.out);
-        self.count_group();
+        log.encode_state(&mut self.groups);
+        self.head.groups += 1;
         self.raise_version(log.state_version());
     }
 
     pub(super) fn raise_version(&mut self, version: u16) {
-        if let Some(field) = self.out.get_mut(VERSION_AT..).and_then(<[u8]>::first_chunk_mut::<2>) {
-            *field = u16::from_le_bytes(*field).max(version).to_le_bytes();
-        }
+        self.version = self.version.max(version);
     }
 
-    pub(super) fn add_encoded(&mut self, state: &[u8]) {
-        self.out.put_slice(state);
-        self.count_group();
+    pub(super) fn add_encoded(&mut self, state: &Bytes) {
+        self.groups.put_shared(state);
+        self.head.groups += 1;
     }
 
-    fn count_group(&mut self) {
-        if let Some(field) = self.out.get_mut(GROUPS_AT..GROUPS_AT + 4)
-            && let Some(count) = field.first_chunk_mut::<4>()
-        {
-            *count = (u32::from_le_bytes(*count) + 1).to_le_bytes();
-        }
-    }
-
-    pub(super) fn finish(mut self) -> Bytes {
-        let checksum = crc32c::crc32c(&self.out);
-        self.out.put_u32_le(checksum);
-        self.out.freeze()
+    /// The file's content, in parts.
+    pub(super) fn finish(self) -> Vec<Bytes> {
+        let mut head = BytesMut::new();
+        head.put_u64_le(MAGIC);
+        head.put_u16_le(self.version);
+        head.put_u64_le(self.head.sequence.0);
+        head.put_u32_le(self.head.core);
+        head.put_u32_le(self.head.groups);
+        let mut parts = self.groups.into_parts();
+        parts.insert(0, head.freeze());
+        let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
+        parts.push(Bytes::copy_from_slice(&checksum.to_le_bytes()));
+        parts
     }
 }
 

@@ -13,13 +13,14 @@
 
 use std::rc::Rc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::open::recovered;
 use super::{RecoveredGroup, Store};
 use crate::codec::Reader;
 use crate::error::StorageError;
 use crate::log::{Direct, PartitionLog, STATE_VERSION, contain, sync_files, write_committed_so_far};
+use crate::rope::Rope;
 use crate::types::GroupId;
 
 /// The state of a migrating log, in the checkpoint's encoding.
@@ -67,10 +68,10 @@ impl Store {
         if !self.may_park(group) || !log.borrow().swaps().is_empty() {
             return Ok(None);
         }
-        let (mut log, mut state) = (log.borrow_mut(), BytesMut::new());
+        let (mut log, mut state) = (log.borrow_mut(), Rope::new());
         log.encode_state(&mut state);
         log.end();
-        let state = ParkedLog(state.freeze());
+        let state = ParkedLog(state.into_bytes());
         inner.logs.borrow_mut().remove(&group);
         inner
             .parked

@@ -183,7 +183,7 @@ async fn stage(disk: &dyn Disk, staging: &Path, cores: usize, logs: &[LogRef]) -
         mine.for_each(|log| writer.add(&log.borrow()));
         write(disk, &staging.join(core.to_string()), writer.finish()).await?;
     }
-    write(disk, &staging.join(MARKER), Bytes::from(cores.to_string())).await?;
+    write(disk, &staging.join(MARKER), vec![Bytes::from(cores.to_string())]).await?;
     // The staging directory must be durable before the old state is removed.
     for parent in staging.ancestors().skip(1).take(2) {
         disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
@@ -191,8 +191,8 @@ async fn stage(disk: &dyn Disk, staging: &Path, cores: usize, logs: &[LogRef]) -
     Ok(())
 }
 
-async fn write(disk: &dyn Disk, path: &Path, content: Bytes) -> Result<(), StorageError> {
-    disk.replace_file(path, content).await.map_err(StorageError::io("write", path))
+async fn write(disk: &dyn Disk, path: &Path, parts: Vec<Bytes>) -> Result<(), StorageError> {
+    disk.replace_file_with_parts(path, parts).await.map_err(StorageError::io("write", path))
 }
 
 /// The number of staged cores, or `None` without the marker.
@@ -223,7 +223,7 @@ async fn install_staged(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -
         if let Some(parent) = dir.parent() {
             disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
         }
-        write(disk, &dir.join("checkpoint"), checkpoint).await?;
+        write(disk, &dir.join("checkpoint"), vec![checkpoint]).await?;
     }
     let marker = staging.join(MARKER);
     disk.remove_file(&marker).await.map_err(StorageError::io("remove", &marker))?;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{BufMut as _, Bytes};
 use thalweg_protocol::KafkaOffset;
 
 use super::contents::{ShippedFile, decode_contents};
@@ -20,6 +20,7 @@ use crate::log::segment::Rewritten;
 use crate::log::segment::block_tail::BlockTail;
 use crate::log::transactions::rebuild::{Locking, check_transaction_index};
 use crate::log::{CoreShared, FileKind, LogDescriptor, LogPoint, LogRef, Members, PartitionLog, cleaned_path};
+use crate::rope::Rope;
 use crate::types::{HardState, RaftIndex};
 
 /// A log that is being received.
@@ -313,8 +314,8 @@ fn check(fresh: &PartitionLog, files: &[ShippedFile]) -> Result<(), CodecError> 
 
 /// The new log's state for the write-ahead log.
 pub(crate) fn encode_installed(log: &PartitionLog) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u16_le(log.state_version());
+    let mut out = Rope::new();
+    out.end().put_u16_le(log.state_version());
     log.encode_state(&mut out);
-    out.freeze()
+    out.into_bytes()
 }

@@ -16,6 +16,7 @@ use crate::io::yield_now;
 use crate::types::{EntryKind, Term};
 
 mod caching;
+mod checkpoint_memory;
 mod compaction;
 mod crash;
 mod damage;

@@ -141,9 +141,9 @@ impl History {
         let store = &self.running.store;
         let (mut encoded, mut logs) = (Vec::new(), Vec::new());
         for log in store.logs() {
-            let (log, mut state) = (log.borrow(), bytes::BytesMut::new());
+            let (log, mut state) = (log.borrow(), crate::rope::Rope::new());
             log.encode_state(&mut state);
-            encoded.push(state.freeze());
+            encoded.push(state.into_bytes());
             logs.push((log.group, Summary::of(&log), log.commit));
         }
         let (appended, durable) = (store.wal().last_appended().0 as usize, store.wal().durable().0 as usize);
@@ -174,7 +174,7 @@ fn recover(moment: &Moment, records: &[WalRecord]) -> Result<GroupMap<LogRef>, S
     let mut checkpoint = CheckpointWriter::new(WalSequence::ZERO, 0);
     moment.encoded.iter().for_each(|state| checkpoint.add_encoded(state));
     block_on(sim.disk().create_dir_all(&config.wal.dir)).unwrap();
-    block_on(sim.disk().replace_file(&config.checkpoint_path(), checkpoint.finish())).unwrap();
+    block_on(sim.disk().replace_file_with_parts(&config.checkpoint_path(), checkpoint.finish())).unwrap();
     let mut replay = Replay::new(Rc::new(log_config()), CoreShared::new(sim.disk(), CoreLimits::default()));
     block_on(replay.load_checkpoint(&config))?;
     records.iter().for_each(|record| replay.apply(record.clone()));
