@@ -1,8 +1,12 @@
-//! The settings of mimalloc, the allocator of `thalwegd`.
+//! The settings of mimalloc, the allocator of `thalwegd`, and the watch on the size of the process.
 
 use std::time::Duration;
 
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+use thalweg_model::config::Config;
+use thalweg_storage::log::CacheShare;
+
+use crate::settings;
 
 /// `mi_option_purge_delay`, which the crate does not name.
 const PURGE_DELAY: mi_option_t = 15;
@@ -34,26 +38,65 @@ const GROWTH_BYTES_PER_MS: usize = 2 << 20;
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// Starts a thread that returns freed memory to the kernel at once, while the process is larger than `budgets_bytes`.
-/// Freed pages that do not fit the sizes in demand would otherwise double it.
-pub(crate) fn keep_within(budgets_bytes: usize) -> std::io::Result<()> {
+/// Starts a thread that acts while the process is larger than its budgets. It returns freed memory to the kernel at
+/// once, because freed pages that do not fit the sizes in demand would double the process. If that is not enough, it
+/// shrinks the caches.
+pub(crate) fn keep_within(config: &Config, cache_share: CacheShare) -> std::io::Result<()> {
+    let budgets_bytes = config.budgets_bytes();
+    let mut caches = Caches { budget_bytes: settings::caches_bytes(config), withheld_bytes: 0 };
     let watch = move || {
+        // The read fails while the process has no descriptor left.
+        let size_bytes = || anonymous_bytes().unwrap_or_default();
         loop {
-            // The read fails while the process has no descriptor left.
-            let anonymous_bytes = anonymous_bytes().unwrap_or_default();
-            let room_bytes = budgets_bytes.saturating_sub(anonymous_bytes);
+            let room_bytes = budgets_bytes.saturating_sub(size_bytes());
             if room_bytes == 0 {
-                #[expect(unsafe_code, reason = "mimalloc's collection has no safe interface")]
-                // SAFETY: it takes a flag, and any thread may call it.
-                unsafe {
-                    mi_collect(true);
-                }
+                return_freed_memory();
+                caches.yield_to(size_bytes().saturating_sub(budgets_bytes));
             }
+            cache_share.set(caches.share());
             let time = Duration::from_millis((room_bytes / GROWTH_BYTES_PER_MS) as u64);
-            std::thread::sleep(time.clamp(LOOK_INTERVAL_MIN, LOOK_INTERVAL_MAX));
+            let time = time.clamp(LOOK_INTERVAL_MIN, LOOK_INTERVAL_MAX);
+            std::thread::sleep(time);
+            caches.regain(time);
         }
     };
     std::thread::Builder::new().name("memory".to_owned()).spawn(watch).map(drop)
+}
+
+#[expect(unsafe_code, reason = "mimalloc's collection has no safe interface")]
+fn return_freed_memory() {
+    // SAFETY: it takes a flag, and any thread may call it.
+    unsafe { mi_collect(true) };
+}
+
+/// The caches give up this multiple of the excess, because an allocator's page is free only when its last entry goes.
+const WITHHELD_PER_EXCESS_BYTE: usize = 4;
+/// The caches keep their budget divided by this, so that readers at a log's end and read-ahead still work.
+const KEPT_SHARE: usize = 4;
+const REGAINED_BYTES_PER_MS: usize = 10 << 10;
+
+/// The budget of all cores' caches, and the part of it that makes up for memory that no budget counts. That is mostly
+/// the holes that evicted entries leave in the allocator's pages, when the batches change their size.
+struct Caches {
+    budget_bytes: usize,
+    withheld_bytes: usize,
+}
+
+impl Caches {
+    /// Repeated looks at one excess do not add up, since an idle core evicts only at its next tick.
+    fn yield_to(&mut self, excess_bytes: usize) {
+        let most_bytes = self.budget_bytes - self.budget_bytes / KEPT_SHARE;
+        let wanted_bytes = excess_bytes.saturating_mul(WITHHELD_PER_EXCESS_BYTE);
+        self.withheld_bytes = self.withheld_bytes.max(wanted_bytes.min(most_bytes));
+    }
+
+    fn regain(&mut self, time: Duration) {
+        self.withheld_bytes = self.withheld_bytes.saturating_sub(time.as_millis() as usize * REGAINED_BYTES_PER_MS);
+    }
+
+    fn share(&self) -> f64 {
+        1.0 - self.withheld_bytes as f64 / self.budget_bytes.max(1) as f64
+    }
 }
 
 /// The resident memory without the pages of files.
@@ -66,10 +109,25 @@ fn anonymous_bytes() -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn caches_yield_at_once_down_to_a_quarter_and_regain_slowly() {
+        let mut caches = Caches { budget_bytes: 1000 << 10, withheld_bytes: 0 };
+        let mut percent_after = |excess_kib: usize, ms| {
+            caches.yield_to(excess_kib << 10);
+            caches.regain(Duration::from_millis(ms));
+            (caches.share() * 100.0).round() as u32
+        };
+        assert_eq!([0, 25, 25, 10].map(|excess_kib| percent_after(excess_kib, 0)), [100, 90, 90, 90]);
+        assert_eq!(percent_after(1 << 20, 0), 25);
+        assert_eq!([25, 25, 1000].map(|ms| percent_after(0, ms)), [50, 75, 100]);
+    }
+
     #[test]
     #[expect(unsafe_code, reason = "mimalloc's options have no safe interface")]
     fn the_number_names_the_option_whose_default_is_one_second() {
         // SAFETY: it takes a number, and nobody sets options meanwhile.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) }, 1000);
+        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }, 1000);
     }
 }

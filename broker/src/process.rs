@@ -121,7 +121,8 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     services.iter().try_for_each(|start| start(Services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
-    allocator::keep_within(shared.config.budgets_bytes()).map_err(|error| format!("cannot start a thread: {error}"))?;
+    allocator::keep_within(&shared.config, shared.cache_share.clone())
+        .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     let linked = drives::wal_dir::find(&shared.config)?;
     cores::rehome(&shared)?;

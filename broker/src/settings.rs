@@ -7,7 +7,7 @@ use thalweg_model::limits::{PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BY
 use thalweg_model::metadata::Endpoint;
 use thalweg_raft::{MessageLimits, RaftConfig};
 use thalweg_storage::log::LocalRetention;
-use thalweg_storage::log::{CompactionBudget, LogConfig};
+use thalweg_storage::log::{CacheShare, CompactionBudget, LogConfig};
 use thalweg_storage::store::{ScrubBudget, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 
@@ -29,7 +29,12 @@ fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-pub fn store_config(config: &Config, core: usize, cores: usize) -> StoreConfig {
+/// The memory of all cores for flushed entries and read windows.
+pub const fn caches_bytes(config: &Config) -> usize {
+    config.read_cache_bytes.saturating_add(config.memory_bytes / TAIL_CACHE_SHARE)
+}
+
+pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: CacheShare) -> StoreConfig {
     StoreConfig {
         core,
         log_dirs: config.log_dirs.clone(),
@@ -44,6 +49,7 @@ pub fn store_config(config: &Config, core: usize, cores: usize) -> StoreConfig {
         },
         tail_cache_bytes: config.memory_bytes / TAIL_CACHE_SHARE / cores.max(1),
         read_cache_bytes: config.read_cache_bytes / cores.max(1),
+        cache_share,
         open_files_max: (config.segment_files_max() / cores.max(1)).clamp(SEGMENT_FILES_LEAST, SEGMENT_FILES_MOST),
         log_config: log_config_unattached(config),
         flush_bytes: config.segment_flush_bytes,

@@ -13,8 +13,8 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
-    CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef, LogStartError,
-    PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
+    CacheShare, CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef,
+    LogStartError, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
 };
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -81,6 +81,8 @@ pub struct StoreConfig {
     pub tail_cache_bytes: usize,
     /// Memory for data read from segments.
     pub read_cache_bytes: usize,
+    /// The part of both caches that may be used.
+    pub cache_share: CacheShare,
     pub open_files_max: usize,
     /// The settings of recovered logs until `PartitionLog::set_config` is called.
     pub log_config: LogConfig,
@@ -119,6 +121,7 @@ impl Default for StoreConfig {
             wal: WalConfig::new(PathBuf::new()),
             tail_cache_bytes: CoreLimits::default().tail_cache_bytes,
             read_cache_bytes: CoreLimits::default().read_cache_bytes,
+            cache_share: CacheShare::default(),
             open_files_max: CoreLimits::default().open_files_max,
             log_config: LogConfig::default(),
             flush_bytes: CoreLimits::default().flush_bytes,

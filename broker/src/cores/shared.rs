@@ -11,6 +11,7 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::state_memory::StateMemory;
+use thalweg_storage::log::CacheShare;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
@@ -88,6 +89,8 @@ pub struct Shared {
     pub quotas: Accounts,
     /// The budget for state that clients create on this node.
     pub state_memory: Arc<StateMemory>,
+    /// Below 1 while the process is larger than its budgets.
+    pub cache_share: CacheShare,
 }
 
 /// The state of a core's storage at its last housekeeping.
@@ -204,6 +207,7 @@ impl Shared {
             recovery: Recovery::default(),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),
             state_memory: StateMemory::new(config.remembered_bytes()),
+            cache_share: CacheShare::default(),
             config,
         }
     }

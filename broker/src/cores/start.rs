@@ -152,7 +152,8 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
 }
 
 async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (Store, Vec<RecoveredGroup>) {
-    match Store::open(disk, settings::store_config(&shared.config, id.0, shared.cores)).await {
+    let config = settings::store_config(&shared.config, id.0, shared.cores, shared.cache_share.clone());
+    match Store::open(disk, config).await {
         Ok(opened) => opened,
         Err(error) => {
             let advice = drives::failure_advice(&shared.config, id.0, &error);

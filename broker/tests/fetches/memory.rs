@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::FetchRequest;
-use thalweg_testkit::{Broker, Options};
+use thalweg_testkit::{Broker, Options, eventually};
 use uuid::Uuid;
 
 use super::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
@@ -167,4 +167,29 @@ fn written_records_are_read_from_the_read_caches_budget() {
     assert_eq!(broker.metric("thalweg_drive_read_bytes_total"), before);
     let used = |budget| broker.metric(&format!("thalweg_memory_used_bytes{{core=\"0\",budget=\"{budget}\"}}"));
     assert!(used("tail_cache") == 8 << 20 && used("read_cache") > 16 << 20);
+}
+
+#[test]
+fn the_caches_shrink_while_the_process_exceeds_its_budgets() {
+    // Each core takes about 2 MiB that no budget counts.
+    const CORES: u64 = 48;
+    let options = Options::default()
+        .cores(CORES as usize)
+        .property("thalweg.memory.bytes", 64 << 20)
+        .property("thalweg.state.memory.bytes", 16 << 20)
+        .property("thalweg.read.cache.bytes", 0)
+        .property("thalweg.wal.block.bytes", 128 << 10)
+        .property("thalweg.wal.file.bytes", 4 << 20);
+    let broker = Broker::start(options);
+    create_topic(broker.bootstrap(), TOPIC, PARTITIONS);
+    fill(&broker, 20, 40_000);
+    eventually(|| {
+        let (_, page) = broker.admin_get("/metrics").unwrap();
+        let used = page.lines().filter(|line| line.starts_with("thalweg_memory_used_bytes{"));
+        let of_tails = used.filter_map(|line| line.split_once("\"tail_cache\"} "));
+        let most_bytes: u64 = of_tails.map(|(_, bytes)| bytes.parse().unwrap()).max().unwrap();
+        let is_a_quarter = most_bytes <= (16 << 20) / CORES / 4;
+        is_a_quarter.then_some(()).ok_or_else(|| format!("{most_bytes} bytes, at {} MiB", peak_mib(&broker)))
+    });
+    Consumer::new(broker.bootstrap(), TOPIC, PARTITIONS).read_up_to(&[20; PARTITIONS as usize]);
 }

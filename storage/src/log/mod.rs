@@ -16,6 +16,7 @@ use crate::event::Gate;
 use crate::types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 mod append;
+mod cache_share;
 mod commit;
 mod compact;
 mod config;
@@ -49,6 +50,7 @@ mod terms;
 pub(crate) mod transactions;
 
 pub use self::append::AppendError;
+pub use self::cache_share::CacheShare;
 pub use self::commit::LogStartError;
 pub(crate) use self::compact::plan::Cleanable;
 pub use self::compact::{Compacted, CompactionBudget};

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use thalweg_protocol::TimestampMs;
 
+use super::CacheShare;
 use super::damage::Damages;
 use super::index::cache::IndexCache;
 use super::read::cache::{GROWTH_STEP_BYTES, ReadCache, Window};
@@ -78,6 +79,7 @@ pub struct UpkeepStats {
 pub(crate) struct CoreShared {
     pub(crate) disk: Rc<dyn Disk>,
     pub(crate) limits: CoreLimits,
+    cache_share: CacheShare,
     pub(crate) files: FileCache,
     pub(crate) indexes: IndexCache,
     pub(crate) windows: ReadCache,
@@ -135,12 +137,13 @@ pub(crate) fn subtract(cell: &Cell<usize>, bytes: usize) {
 }
 
 impl CoreShared {
-    pub(crate) fn new(disk: Rc<dyn Disk>, limits: CoreLimits) -> Rc<Self> {
+    pub(crate) fn new(disk: Rc<dyn Disk>, limits: CoreLimits, cache_share: CacheShare) -> Rc<Self> {
         Rc::new(Self {
             files: FileCache::new(limits.open_files_max),
             indexes: IndexCache::new(limits.index_cache_bytes),
-            windows: ReadCache::new(limits.read_cache_bytes),
+            windows: ReadCache::new(limits.read_cache_bytes, cache_share.clone()),
             limits,
+            cache_share,
             memory: MemoryUse::default(),
             upkeep: RefCell::default(),
             work: Signal::default(),
@@ -236,14 +239,19 @@ impl CoreShared {
         self.memory.cached_bytes.get() + self.flushes.size_bytes()
     }
 
+    /// The memory that tails may use without borrowing.
+    fn tail_capacity_bytes(&self) -> usize {
+        self.cache_share.of(self.limits.tail_cache_bytes)
+    }
+
     pub(crate) fn is_above_cache_budgets(&self) -> bool {
-        let budgets = self.limits.tail_cache_bytes.saturating_add(self.windows.capacity_bytes());
+        let budgets = self.tail_capacity_bytes().saturating_add(self.windows.capacity_bytes());
         self.tail_bytes() + self.windows.used_bytes() > budgets
     }
 
     /// The part of the read cache that holds entries of tails.
-    fn lent_bytes(&self) -> usize {
-        self.tail_bytes().saturating_sub(self.limits.tail_cache_bytes)
+    pub(crate) fn lent_bytes(&self) -> usize {
+        self.tail_bytes().saturating_sub(self.tail_capacity_bytes())
     }
 
     fn grow_cache_if_full(&self) {

@@ -26,11 +26,10 @@ impl Inner {
             self.with_log(group, PartitionLog::pack_long_tail);
         }
         while shared.is_above_cache_budgets() {
-            let Some(oldest) = shared.flushes.oldest() else { return };
-            let has_borrowed = shared.tail_bytes() > shared.limits.tail_cache_bytes;
-            if !has_borrowed {
+            if shared.lent_bytes() == 0 {
                 return shared.windows.trim(0);
             }
+            let Some(oldest) = shared.flushes.oldest() else { return };
             if !shared.windows.evict_unused_since(oldest.at) {
                 shared.flushes.forget_oldest();
                 self.with_log(oldest.group, |log| log.evict_up_to(oldest.index));

@@ -44,7 +44,7 @@ impl Store {
     /// # Errors
     /// When the disk fails, or its files are damaged or have an unknown version.
     pub async fn open(disk: Rc<dyn Disk>, config: StoreConfig) -> Result<(Self, Vec<RecoveredGroup>), StorageError> {
-        let shared = CoreShared::new(disk, config.limits());
+        let shared = CoreShared::new(disk, config.limits(), config.cache_share.clone());
         let mut replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
         let from = replay.load_checkpoint(&config).await?;
         let wal =
@@ -392,7 +392,7 @@ mod tests {
 
     use super::*;
     use crate::io::sim::SimDisk;
-    use crate::log::CoreLimits;
+    use crate::log::{CacheShare, CoreLimits};
     use crate::types::{EntryKind, RaftIndex, Term};
 
     const GROUP: GroupId = GroupId(7);
@@ -404,7 +404,7 @@ mod tests {
 
     /// A replay that starts from a checkpoint in which entries 1 and 2 are committed, with these terms.
     fn from_checkpoint(terms: [u64; 2]) -> Replay {
-        let shared = CoreShared::new(SimDisk::new(1).disk(), CoreLimits::default());
+        let shared = CoreShared::new(SimDisk::new(1).disk(), CoreLimits::default(), CacheShare::default());
         let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
         let descriptor = LogDescriptor {
             topic_id: [1; 16],

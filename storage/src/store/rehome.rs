@@ -20,7 +20,7 @@ use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::log::{CoreLimits, CoreShared, LogConfig, LogRef, remove_dir};
+use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir};
 use crate::types::WalSequence;
 use crate::wal::{Wal, WalConfig};
 
@@ -162,7 +162,7 @@ pub(super) async fn recover(
         wal: WalConfig::new(dir.join("wal")),
         ..StoreConfig::default()
     };
-    let shared = CoreShared::new(Rc::clone(disk), CoreLimits::default());
+    let shared = CoreShared::new(Rc::clone(disk), CoreLimits::default(), CacheShare::default());
     let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
     let from = replay.load_checkpoint(&config).await?;
     Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;

@@ -12,6 +12,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use super::loads::Loads;
 use super::rules::Gaps;
 use crate::io::BLOCK_SIZE_BYTES;
+use crate::log::CacheShare;
 use crate::types::GroupId;
 
 /// Windows take the capacity divided by this back from the tails. With more, a reader that starts before the tails would
@@ -86,8 +87,9 @@ impl Window {
 /// The windows of one core, within a budget. The least recently used window is evicted first.
 pub(crate) struct ReadCache {
     budget_bytes: usize,
+    share: CacheShare,
     /// The part of the budget that the cache has grown to.
-    capacity_bytes: Cell<usize>,
+    grown_bytes: Cell<usize>,
     grown_at: Cell<TimestampMs>,
     held: RefCell<Held>,
     pub(super) loads: Loads,
@@ -112,10 +114,11 @@ struct Held {
 pub(crate) type Use = u64;
 
 impl ReadCache {
-    pub(in crate::log) fn new(budget_bytes: usize) -> Self {
+    pub(in crate::log) fn new(budget_bytes: usize, share: CacheShare) -> Self {
         Self {
             budget_bytes,
-            capacity_bytes: Cell::new(budget_bytes.min(START_BYTES)),
+            share,
+            grown_bytes: Cell::new(budget_bytes.min(START_BYTES)),
             grown_at: Cell::new(TimestampMs::NONE),
             held: RefCell::default(),
             loads: Loads::default(),
@@ -124,15 +127,15 @@ impl ReadCache {
     }
 
     pub(in crate::log) fn capacity_bytes(&self) -> usize {
-        self.capacity_bytes.get()
+        self.grown_bytes.get().min(self.share.of(self.budget_bytes))
     }
 
     /// Adds a step to the capacity, unless the last one is too recent.
     pub(in crate::log) fn grow(&self, clock: impl FnOnce() -> TimestampMs) {
-        let Some(now) = (self.capacity_bytes() < self.budget_bytes).then(clock) else { return };
+        let Some(now) = (self.grown_bytes.get() < self.share.of(self.budget_bytes)).then(clock) else { return };
         if now.0.abs_diff(self.grown_at.get().0) >= GROWTH_INTERVAL_MS {
             self.grown_at.set(now);
-            self.capacity_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes));
+            self.grown_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes));
         }
     }
 
@@ -285,7 +288,7 @@ mod tests {
 
     #[test]
     fn an_offset_is_found_in_its_groups_window_only() {
-        let cache = ReadCache::new(1000);
+        let cache = ReadCache::new(1000, CacheShare::default());
         for (group, from) in [(1, 0), (1, 10), (1, 30), (2, 20)] {
             cache.put(window(group, from, from + 10, 10), 0);
         }
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_window_is_evicted() {
-        let cache = ReadCache::new(30);
+        let cache = ReadCache::new(30, CacheShare::default());
         for from in [0, 10, 20] {
             cache.put(window(1, from, from + 10, 10), 0);
         }
@@ -322,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_capacity_grows_by_steps_up_to_the_budget() {
-        let cache = ReadCache::new(START_BYTES + 5 * GROWTH_STEP_BYTES / 2);
+        let cache = ReadCache::new(START_BYTES + 5 * GROWTH_STEP_BYTES / 2, CacheShare::default());
         let halves_after = |ms: i64| {
             cache.grow(|| TimestampMs(ms));
             (cache.capacity_bytes() - START_BYTES) * 2 / GROWTH_STEP_BYTES
@@ -334,7 +337,7 @@ mod tests {
 
     #[test]
     fn windows_of_segments_that_are_gone_are_forgotten() {
-        let cache = ReadCache::new(1000);
+        let cache = ReadCache::new(1000, CacheShare::default());
         for (group, from) in [(1, 0), (1, 90), (1, 100), (2, 0)] {
             cache.put(window(group, from, from + 10, 10), 0);
         }

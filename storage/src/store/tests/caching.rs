@@ -89,6 +89,26 @@ fn new_entries_evict_windows_that_are_no_longer_used() {
 }
 
 #[test]
+fn tails_and_windows_shrink_to_their_share_and_grow_back() {
+    let (mut running, log) = cold(&SimDisk::new(1), 100, 4000);
+    let (store, budgets_bytes) = (running.store.clone(), limits().tail_cache_bytes + CACHE_BYTES);
+    let shrink = |running: &mut Running| {
+        assert!(store.cached_bytes() + store.read_cache_bytes() > budgets_bytes / 2);
+        store.inner.config.cache_share.set(0.25);
+        running.run(store.tick(NOW)).unwrap();
+        let used_bytes = store.cached_bytes() + store.read_cache_bytes();
+        assert!((1..=budgets_bytes / 4).contains(&used_bytes), "{used_bytes}");
+        store.inner.config.cache_share.set(1.0);
+    };
+    running.run(read_all(&log));
+    shrink(&mut running);
+    let written = write(&mut running, 2, 100, 4000);
+    shrink(&mut running);
+    assert!(!in_tail(&written, 0) && in_tail(&written, 99));
+    assert_eq!(running.run(read_all(&written)).len() as u64, written.borrow().size_bytes());
+}
+
+#[test]
 fn a_long_tail_of_small_batches_is_packed_into_windows() {
     let sim = SimDisk::new(1);
     let mut running = open(&sim);

@@ -175,7 +175,8 @@ fn recover(moment: &Moment, records: &[WalRecord]) -> Result<GroupMap<LogRef>, S
     moment.encoded.iter().for_each(|state| checkpoint.add_encoded(state));
     block_on(sim.disk().create_dir_all(&config.wal.dir)).unwrap();
     block_on(sim.disk().replace_file_with_parts(&config.checkpoint_path(), checkpoint.finish())).unwrap();
-    let mut replay = Replay::new(Rc::new(log_config()), CoreShared::new(sim.disk(), CoreLimits::default()));
+    let mut replay =
+        Replay::new(Rc::new(log_config()), CoreShared::new(sim.disk(), CoreLimits::default(), CacheShare::default()));
     block_on(replay.load_checkpoint(&config))?;
     records.iter().for_each(|record| replay.apply(record.clone()));
     Ok(replay.finish(&config)?.logs)
