@@ -47,6 +47,8 @@ fn bad_requests_are_refused_and_silent_ones_hold_up_nobody() {
     ] {
         assert_eq!(status(&broker, head, body), expected, "{head} with {} bytes", body.len());
     }
+    // A read waits until the node has every acknowledged write, and a metric does not.
+    assert_eq!(get(&broker, "/subjects/s/versions"), json!([1]));
     assert_eq!(broker.metric("thalweg_registry_versions"), 1);
 }
 
