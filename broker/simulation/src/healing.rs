@@ -89,7 +89,7 @@ impl Run {
     }
 
     fn upgrade(&mut self) -> Result<bool, String> {
-        let level = ClusterLevel::INCARNATIONS;
+        let level = ClusterLevel::IDENTITIES;
         let is_raised = self.model.image().level >= level;
         if let Some(leader) = self.leader(GROUP).filter(|_| !is_raised) {
             leader.tell_controller(vec![Command::RaiseLevel { level }]);

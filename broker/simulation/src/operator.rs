@@ -70,8 +70,8 @@ impl Operator {
         if image.level < hazards.first_level {
             return Some(Command::RaiseLevel { level: hazards.first_level });
         }
-        if image.level < ClusterLevel::INCARNATIONS && random.one_in(30) {
-            return Some(Command::RaiseLevel { level: ClusterLevel::INCARNATIONS });
+        if image.level < ClusterLevel::IDENTITIES && random.one_in(30) {
+            return Some(Command::RaiseLevel { level: ClusterLevel::IDENTITIES });
         }
         let replicas_min = if hazards.loses_disks { 3 } else { 1 };
         let nodes: Vec<i32> = image.brokers.keys().copied().collect();

@@ -106,7 +106,7 @@ pub fn half_introductions(target: &Target<'_>) {
 /// Nodes that are set up wrongly hear why, and the log says so once.
 pub fn misconfigured(target: &Target<'_>) {
     // Until then it would take nodes in that know the first level only.
-    target.one_line("the cluster is at level 5");
+    target.one_line("the cluster is at level 6");
     let member = |node| Facts::member(&target.cluster, node);
     let refused = |facts: Facts, line: &str| {
         for purpose in ["question", "lane"] {

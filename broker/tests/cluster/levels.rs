@@ -9,7 +9,7 @@ use crate::cluster::metadata::{create_many, is_cut};
 
 /// A node says that it knows other levels than it does, as one of another release would.
 const LEVELS: &str = "THALWEG_TEST_LEVELS";
-const RAISED: &str = "the cluster is at level 5";
+const RAISED: &str = "the cluster is at level 6";
 
 /// As another release, if levels are given.
 fn restart_as(node: &mut Broker, levels: Option<&str>) -> Result<(), StartError> {
@@ -56,7 +56,7 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
     restart_as(cluster.node(3), None).unwrap_or_else(|error| panic!("{error}"));
 
     // Others that come are refused, and both sides say why.
-    for (levels, why) in [("1-1", "install a newer release on node 4"), ("6-7", "upgrade all other nodes")] {
+    for (levels, why) in [("1-1", "install a newer release on node 4"), ("7-8", "upgrade all other nodes")] {
         if cluster.nodes.len() == 3 {
             cluster.prepare_another();
         }

@@ -67,7 +67,7 @@ pub(crate) fn wait_for_an_upgrade() {
     broker.options_mut().env.retain(|(key, _)| key != LEVELS);
     broker.restart();
     let deadline = Instant::now() + PATIENCE;
-    while !broker.log().contains("the cluster is at level 5") {
+    while !broker.log().contains("the cluster is at level 6") {
         assert!(Instant::now() < deadline, "{}", broker.log_tail());
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -56,7 +56,7 @@ fn start(options: Options, more: impl Fn(usize) -> Vec<String>) -> (Cluster, [Se
 }
 
 fn await_level(cluster: &Cluster) {
-    cluster.nodes.iter().for_each(|node| node.await_log("the cluster is at level 5"));
+    cluster.nodes.iter().for_each(|node| node.await_log("the cluster is at level 6"));
 }
 
 #[test]

@@ -37,6 +37,8 @@ impl ClusterLevel {
     /// It also adds receipts for write caching (ADR 0034), unconfirmed references (ADR 0025), the connections of
     /// services (ADR 0037), links (ADR 0041), the remote store (ADR 0042), and encrypted secrets (ADR 0044).
     pub const INCARNATIONS: Self = Self(5);
+    /// Adds the commands and formats of release 0.4.0, which docs/setup/cluster.md lists.
+    pub const IDENTITIES: Self = Self(6);
 }
 
 impl Default for ClusterLevel {
@@ -60,7 +62,7 @@ pub struct KnownLevels {
 
 impl KnownLevels {
     /// The levels of this release.
-    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::INCARNATIONS };
+    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::IDENTITIES };
 
     pub fn contains(self, level: ClusterLevel) -> bool {
         (self.oldest..=self.newest).contains(&level)

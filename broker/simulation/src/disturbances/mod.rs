@@ -45,7 +45,7 @@ impl Hazards {
             corrupts: !loses_majorities && corrupts,
             loses_majorities,
             loses_controller: loses_majorities && random.one_in(2),
-            first_level: if is_older { ClusterLevel::FULL_NODES } else { ClusterLevel::INCARNATIONS },
+            first_level: if is_older { ClusterLevel::FULL_NODES } else { ClusterLevel::IDENTITIES },
         }
     }
 }

@@ -47,7 +47,7 @@ impl Sites {
             while run.hazards.loses_majorities && !may_lose_records {
                 run.hazards = Hazards::choose(&mut run.random);
             }
-            run.hazards.first_level = ClusterLevel::INCARNATIONS;
+            run.hazards.first_level = ClusterLevel::IDENTITIES;
         }
         runs[1].next_producer = SECOND_PRODUCERS;
         Self { runs, wire: Wire::new(fault), store: None, workloads: [None, None] }
