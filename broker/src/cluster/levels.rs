@@ -18,11 +18,17 @@ use crate::cores::{Core, Shared};
 /// How often the controller's leader checks whether it can raise the level.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Overrides the supported levels (`oldest-newest`), so that tests can imitate another release.
-const OTHER_LEVELS: &str = "THALWEG_TEST_LEVELS";
-
 /// The levels that this process supports.
+#[cfg(not(debug_assertions))]
+pub(crate) const fn known_levels() -> KnownLevels {
+    KnownLevels::OURS
+}
+
+/// The levels that this process supports. Tests override them (`oldest-newest`) to imitate another release.
+#[cfg(debug_assertions)]
 pub(crate) fn known_levels() -> KnownLevels {
+    const OTHER_LEVELS: &str = "THALWEG_TEST_LEVELS";
+
     let other = std::env::var(OTHER_LEVELS).ok().and_then(|text| KnownLevels::parse(&text));
     other.map_or(KnownLevels::OURS, |other| {
         tracing::warn!("{OTHER_LEVELS} is set (for tests only): this node advertises cluster levels {other}");

@@ -67,8 +67,23 @@ pub trait Disk {
     fn sleep(&self, time: std::time::Duration) -> LocalBoxFuture<'_, ()>;
     /// The host's wall clock. On the simulated disk, the time set by [`sim::SimDisk::set_wall_clock`].
     fn wall_clock(&self) -> TimestampMs;
-    /// Never true for a real disk.
-    fn has_planted(&self, _bug: PlantedBug) -> bool {
+    /// `None` for a real disk.
+    #[cfg(debug_assertions)]
+    fn planted(&self) -> Option<PlantedBug> {
+        None
+    }
+}
+
+impl dyn Disk + '_ {
+    #[cfg(debug_assertions)]
+    pub fn has_planted(&self, bug: PlantedBug) -> bool {
+        self.planted() == Some(bug)
+    }
+
+    /// A constant, so the programs that users get have no code of a planted bug.
+    #[cfg(not(debug_assertions))]
+    #[inline(always)]
+    pub const fn has_planted(&self, _bug: PlantedBug) -> bool {
         false
     }
 }

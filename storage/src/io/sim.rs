@@ -224,8 +224,9 @@ impl Disk for SimDisk {
         self.medium.borrow().wall_clock
     }
 
-    fn has_planted(&self, bug: PlantedBug) -> bool {
-        self.medium.borrow().faults.planted == Some(bug)
+    #[cfg(debug_assertions)]
+    fn planted(&self) -> Option<PlantedBug> {
+        self.medium.borrow().faults.planted
     }
 }
 
