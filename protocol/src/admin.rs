@@ -140,6 +140,20 @@ pub struct NodeDuty {
     /// Only for the node that answers. Releases before 0.3.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
+    /// Only for the node that answers. Releases before 0.4.0 omit it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub concerns: Vec<Concern>,
+}
+
+/// A problem that a node has found with itself.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Concern {
+    /// A word or two, such as `clock`. Text, so that a client can show the concerns of a later release.
+    pub subject: String,
+    /// The problem and its remedy.
+    pub message: String,
+    /// Whether it makes the cluster unhealthy. A rolling upgrade waits for health.
+    pub is_ailment: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 mod budgets;
 mod clients;
 mod clock;
+mod concerns;
 mod core;
 mod housekeeping;
 mod mesh;
@@ -14,6 +15,7 @@ mod view;
 mod waiting;
 
 pub(crate) use self::clock::wall_clock_ms;
+pub use self::concerns::Concerns;
 pub use self::core::Core;
 pub use self::mesh::Stopping;
 pub use self::shared::{Admission, Shared};

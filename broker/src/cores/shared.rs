@@ -15,6 +15,7 @@ use thalweg_storage::log::CacheShare;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
+use super::Concerns;
 use crate::audit::Audit;
 use crate::cluster::ClusterIdentity;
 use crate::cluster::balance::Space;
@@ -71,6 +72,7 @@ pub struct Shared {
     pub stopping: AtomicBool,
     /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
+    pub concerns: Concerns,
     pub admission: Admission,
     pub(crate) services: Services,
     pub audit: Audit,
@@ -196,6 +198,7 @@ impl Shared {
             starts_anew: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
+            concerns: Concerns::default(),
             admission: Admission::new(config.cores),
             services: Services::new(&config),
             audit: Audit::new(&config),

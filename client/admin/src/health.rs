@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
-use thalweg_protocol::admin::{NodeDuty, NodeState, RefusingPartition};
+use thalweg_protocol::admin::{Concern, NodeDuty, NodeState, RefusingPartition};
 
 use crate::reassign::{self, Ongoing};
 use crate::{Result, nodes, strangers};
@@ -28,6 +28,8 @@ pub struct Health {
     pub nodes_with_dead_drives: Vec<i32>,
     /// Their `thalweg.secrets.key.file` lacks a key, so they refuse some users or ignore some settings.
     pub nodes_lacking_keys: Vec<i32>,
+    /// The problems that nodes have found with themselves, by node.
+    pub concerns: BTreeMap<i32, Vec<Concern>>,
     /// The controller's leader. The metadata cannot change without one.
     pub controller: Option<i32>,
     pub partitions: usize,
@@ -115,6 +117,7 @@ impl Health {
             nodes_lacking_keys: encryption().filter(|(_, it)| it.lacks_key).map(|(node, _)| node).collect(),
             encryption: encryption().map(|(node, it)| (node, it.dirs.clone())).collect(),
             secrets_key: encryption().find_map(|(_, it)| it.secrets_key.clone()),
+            concerns: concerns(&own),
             controller,
             partitions: topics.iter().map(|topic| topic.partitions.len()).sum(),
             without_leader,
@@ -141,6 +144,11 @@ impl Health {
         all.into_iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(condition, nodes)| (condition, nodes.as_slice()))
     }
 
+    /// Each concern with its node.
+    pub fn each_concern(&self) -> impl Iterator<Item = (i32, &Concern)> {
+        self.concerns.iter().flat_map(|(node, concerns)| concerns.iter().map(|concern| (*node, concern)))
+    }
+
     fn has_no_problem(&self) -> bool {
         self.nodes_down.is_empty()
             && self.nodes_full.is_empty()
@@ -148,6 +156,7 @@ impl Health {
             && self.nodes_with_damage.is_empty()
             && self.nodes_with_dead_drives.is_empty()
             && self.nodes_lacking_keys.is_empty()
+            && self.each_concern().all(|(_, concern)| !concern.is_ailment)
             && self.controller.is_some()
             && self.without_leader.is_empty()
             && self.under_replicated.is_empty()
@@ -174,6 +183,11 @@ fn ailing_partitions(topics: &[Topic], moving: &Ongoing, own: &[NodeDuty]) -> (V
     }
     under_replicated.extend(lacking.into_iter().cloned());
     (without_leader, under_replicated)
+}
+
+fn concerns(own: &[NodeDuty]) -> BTreeMap<i32, Vec<Concern>> {
+    let concerned = own.iter().filter(|duty| !duty.concerns.is_empty());
+    concerned.map(|duty| (duty.node, duty.concerns.clone())).collect()
 }
 
 fn versions(own: Vec<NodeDuty>) -> BTreeMap<String, Vec<i32>> {

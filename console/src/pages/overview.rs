@@ -86,6 +86,10 @@ fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
         findings.extend(partitions(Tone::Bad, "refusing writes", &names, REFUSING).map(|notice| notice.says(reason)));
     }
     findings.extend(partitions(Tone::Warn, "under-replicated", &health.under_replicated, UNDER_REPLICATED));
+    for (node, concern) in health.each_concern() {
+        let tone = if concern.is_ailment { Tone::Bad } else { Tone::Warn };
+        findings.push(Notice::new(tone, &format!("Node {node}: {}", concern.subject)).says(&concern.message));
+    }
     findings.extend(remarks(health));
     findings
 }

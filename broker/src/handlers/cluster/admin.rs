@@ -104,6 +104,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
                     commit: thalweg_version::COMMIT.to_owned(),
                 }),
                 encryption: (broker.node_id == me).then(|| encryption(&core.shared, &image)),
+                concerns: if broker.node_id == me { core.shared.concerns.all() } else { Vec::new() },
             };
             Ok(AdminReply::Nodes(image.brokers.values().map(duty).collect()))
         }

@@ -92,6 +92,7 @@ fn a_node_in_maintenance_leads_nothing_and_stays_in_sync_until_it_is_over() {
                 commit: thalweg_version::COMMIT.to_owned(),
             }),
             encryption: None,
+            concerns: Vec::new(),
         };
         let AdminReply::Nodes(duties) = ask(&nodes[usize::try_from(resting).unwrap() - 1], &AdminRequest::Nodes) else {
             panic!("no nodes");

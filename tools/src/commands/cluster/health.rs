@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_admin::health::Health;
 use thalweg_protocol::admin::RefusingPartition;
+use thalweg_text::escape::printable;
 
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
@@ -50,16 +51,27 @@ fn text_of(health: &Health) -> String {
         ),
     };
     format!(
-        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{}{}{open}",
+        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{}{}{}{open}",
         health.nodes,
         nodes.join("; "),
         health.partitions,
         named(&health.without_leader),
         named(&health.under_replicated),
         refusing_lines(&health.refusing_writes),
+        concern_lines(health),
         versions_line(&health.versions),
         encryption_lines(health),
     )
+}
+
+fn concern_lines(health: &Health) -> String {
+    let mut lines = String::new();
+    for (node, concern) in health.each_concern() {
+        let line = format!("{:<17} node {node}: {}", concern.subject, concern.message);
+        lines += &printable(&line);
+        lines.push('\n');
+    }
+    lines
 }
 
 /// Empty for a cluster that encrypts nothing.

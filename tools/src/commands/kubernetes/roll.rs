@@ -99,7 +99,10 @@ fn problem_of(health: &Health) -> String {
     ];
     let partitions = partitions.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what}: {count}"));
     let controller = health.controller.is_none().then(|| "no controller".to_owned());
-    format!("the cluster is not healthy ({})", nodes.chain(partitions).chain(controller).collect::<Vec<_>>().join("; "))
+    let ailments = health.each_concern().filter(|(_, concern)| concern.is_ailment);
+    let ailments = ailments.map(|(node, concern)| format!("node {node}: {}", concern.subject));
+    let problems: Vec<String> = nodes.chain(ailments).chain(partitions).chain(controller).collect();
+    format!("the cluster is not healthy ({})", problems.join("; "))
 }
 
 /// `pods` is by node id, with `None` for a pod that does not exist.
