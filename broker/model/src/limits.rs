@@ -46,6 +46,11 @@ pub const FRAME_GROWTH_MAX_BYTES: usize = 256 * 1024;
 /// Larger frames use a separate budget. Producers send at most 1 MiB by default.
 pub const LARGE_FRAME_BYTES: usize = 2 * 1024 * 1024;
 
+/// How long a request or a response may wait for its client's socket with memory that others need.
+pub const SOCKET_LEASE: Duration = Duration::from_millis(100);
+/// The same for bytes that cannot be given back, if the budget of slow clients has no room for them.
+pub const SLOW_CLIENT_GRACE: Duration = Duration::from_secs(2);
+
 /// Timeout for SASL authentication.
 pub const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(30);
 

@@ -38,6 +38,10 @@ impl<S: Kind> ShardHost<S> for Rc<Core> {
         Core::now(self)
     }
 
+    fn read_memory(&self) -> Option<&thalweg_reactor::Budget> {
+        Some(&self.budgets.reads.local)
+    }
+
     fn partition_of(&self, hosted: &Hosted<S>) -> Option<PartitionRef> {
         self.partition(hosted.group)
     }

@@ -165,6 +165,7 @@ impl Core {
             ShareReset::Latest => Ok(end.0),
             ShareReset::ByDurationMs(ago) => {
                 let since = TimestampMs(self.wall_clock().0.saturating_sub(ago).max(0));
+                let _memory = self.budgets.reads.for_search(&partition).await;
                 let found = thalweg_storage::log::lookup_timestamp(&log, since).await;
                 let found = found.map_err(|error| errors::of_storage(&error))?;
                 Ok(found.map_or(end, |(_, offset, _)| offset.min(end)).0)

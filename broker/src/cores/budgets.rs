@@ -3,9 +3,12 @@
 use std::cell::RefCell;
 
 use thalweg_model::config::Config;
-use thalweg_model::limits::{RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX};
+use thalweg_model::limits::{
+    LARGE_FRAME_BYTES, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
+};
 use thalweg_reactor::Budget;
 
+use super::read_memory::ReadMemory;
 use super::state_memory::Counted;
 use crate::handlers::fetch::memory::FetchMemory;
 
@@ -13,7 +16,9 @@ use crate::handlers::fetch::memory::FetchMemory;
 pub(crate) struct Budgets {
     /// Bytes of requests in flight.
     pub(crate) requests: Budget,
-    /// The same for requests of up to `READ_BUFFER_BYTES`.
+    /// The part of `requests` that frames may reserve ahead of their bytes.
+    pub(crate) undelivered: Budget,
+    /// Bytes of requests of up to `READ_BUFFER_BYTES`.
     pub(crate) small_requests: Budget,
     /// The same for requests above `LARGE_FRAME_BYTES`.
     pub(crate) large_requests: Budget,
@@ -25,6 +30,12 @@ pub(crate) struct Budgets {
     pub(crate) waiting: Budget,
     /// Records of fetch responses, from before they are read until they are sent.
     pub(crate) fetches: FetchMemory,
+    /// The part of `fetches` that records may claim when they are read again for a slow client.
+    pub(crate) rereads: Budget,
+    /// Parked requests, and unsent responses apart from their records.
+    pub(crate) slow_clients: Budget,
+    /// Reads whose records go to no client.
+    pub(crate) reads: ReadMemory,
     /// TLS handshakes on worker threads.
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
@@ -36,14 +47,21 @@ pub(crate) struct Budgets {
 impl Budgets {
     pub(super) fn new(config: &Config, cores: usize) -> Self {
         let request_bytes = config.request_memory_bytes_per_core(cores);
+        let usual_bytes = request_bytes / 8 * 5;
+        let fetch_bytes = config.fetch_memory_bytes_per_core(cores);
         Self {
-            requests: Budget::new(request_bytes / 8 * 5),
+            requests: Budget::new(usual_bytes),
+            // The rest must have room for any frame of this class.
+            undelivered: Budget::new((usual_bytes / 2).min(usual_bytes.saturating_sub(LARGE_FRAME_BYTES))),
             small_requests: Budget::new(request_bytes / 8),
             large_requests: Budget::new(request_bytes / 4),
             unauthenticated: Budget::new(STRANGERS_MEMORY_BYTES),
             decoded: Budget::new(request_bytes / 4),
             waiting: Budget::new(config.waiting_memory_bytes_per_core(cores)),
-            fetches: FetchMemory::new(config.fetch_memory_bytes_per_core(cores)),
+            fetches: FetchMemory::new(fetch_bytes),
+            rereads: Budget::new(fetch_bytes / 4),
+            slow_clients: Budget::new(request_bytes / 4),
+            reads: ReadMemory::new(fetch_bytes / 2),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
             counted: RefCell::default(),
@@ -51,7 +69,7 @@ impl Budgets {
     }
 
     /// The budgets of all classes of requests, with their names in metrics.
-    pub(crate) fn of_requests(&self) -> [(&'static str, &Budget); 6] {
+    pub(crate) fn of_requests(&self) -> [(&'static str, &Budget); 7] {
         [
             ("requests", &self.requests),
             ("small_requests", &self.small_requests),
@@ -59,6 +77,7 @@ impl Budgets {
             ("unauthenticated", &self.unauthenticated),
             ("decoded", &self.decoded),
             ("waiting", &self.waiting),
+            ("slow_clients", &self.slow_clients),
         ]
     }
 }

@@ -44,10 +44,7 @@ pub(super) async fn run_housekeeping(core: Rc<Core>) {
         thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
         let idle_max = core.shared.config.connections_max_idle;
         let frame_max = core.shared.config.request_receive_max;
-        // Kafka gives a client that stops reading the full idle timeout. Unread responses hold fetch memory here,
-        // so the timeout is shorter while that is scarce.
-        let unread_max = if core.budgets.fetches.is_short() { frame_max.min(idle_max) } else { idle_max };
-        core.clients.connections.reap(Instant::now(), idle_max, frame_max, unread_max);
+        core.clients.connections.reap(Instant::now(), idle_max, frame_max);
         core.peers.reap(Instant::now());
         if core.id == CoreId::FIRST {
             core.shared.quotas.forget_idle(core.shared.quotas.now());

@@ -38,6 +38,10 @@ node_metrics! {
     requests_denied: Counter = requests_denied_total;
     connections_throttled: Counter = connections_throttled_total;
     connections_moved: Counter = connections_moved_total;
+    responses_recalled: Counter = slow_responses_recalled_total;
+    reread_bytes: Counter = slow_responses_reread_bytes_total;
+    requests_parked: Counter = slow_requests_parked_total;
+    slow_connections_closed: Counter = slow_connections_closed_total;
     migrations: Counter = migrations_total;
     authentications: Counter = authentications_total;
     authentications_failed: Counter = authentications_failed_total;

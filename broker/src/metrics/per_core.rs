@@ -88,6 +88,7 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
     let lent_bytes = store.cached_bytes().saturating_sub(store.limits().tail_cache_bytes);
     let others = [
         ("fetches", budgets.fetches.held_bytes(), budgets.fetches.total_bytes()),
+        ("lookups", budgets.reads.used_bytes(), budgets.reads.total_bytes()),
         ("unwritten", store.unflushed_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
         ("tail_cache", store.cached_bytes() - lent_bytes, store.limits().tail_cache_bytes),
         ("read_cache", store.read_cache_bytes() + lent_bytes, store.limits().read_cache_bytes),

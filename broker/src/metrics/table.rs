@@ -201,6 +201,10 @@ metrics! {
         connections_opened_total: Counter[], "Connections accepted";
         connections_refused_total: Counter[], "Connections refused by a limit";
         connections_throttled_total: Counter[], "Connections closed by the rate quota of their address";
+        slow_responses_recalled_total: Counter[], "Fetch responses that gave their memory back while their clients read slowly";
+        slow_responses_reread_bytes_total: Counter[], "Bytes of records that were read again for such responses";
+        slow_requests_parked_total: Counter[], "Times that a slowly arriving request gave up its reservation";
+        slow_connections_closed_total: Counter[], "Connections of slow clients closed for lack of memory, or because their records were gone";
         listener_connections: Gauge[listener], "Open connections of a listener";
         software_connections: Gauge[software, version], "Open connections, by the library that the client reported";
         clients_connections: Gauge[user, client_id, address], "Open connections of a client";

@@ -9,43 +9,33 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
+use futures::SinkExt as _;
 use futures::channel::{mpsc, oneshot};
-use futures::future::{self, Either, LocalBoxFuture, abortable};
-use futures::{SinkExt as _, StreamExt as _};
+use futures::future::{self, Either, abortable};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::limits::{
-    CONNECTION_REQUESTS_IN_FLIGHT_MAX, FRAME_GROWTH_MAX_BYTES, FRAME_ROOM_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES,
-    READ_BUFFER_BYTES,
-};
+use thalweg_model::limits::{CONNECTION_REQUESTS_IN_FLIGHT_MAX, FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES};
 use thalweg_model::security::Principal;
 use thalweg_protocol::frame::{FrameLimits, frame_len};
-use thalweg_reactor::{Permit, Stream, within};
+use thalweg_reactor::{Budget, Stream, within};
 use thalweg_service::Caller;
 
+use super::intake::Intake;
 use super::placement::Placement;
 use super::request_memory::RequestMemory;
 use super::session::Session;
 use super::transport::{Secured, Transport};
+use super::writer::{InFlight, write_answers};
 use super::{Client, ConnectionState, Origin, Software};
 use crate::cores::Core;
-use crate::dispatch::{self, Answer, Started, Starting};
+use crate::dispatch::{self, Started, Starting};
 use crate::metrics::Recorder;
 use crate::security::sasl;
 use crate::timeline::Timeline;
 
-/// A request in flight: its future response, and the memory it holds until the response is sent.
-struct InFlight {
-    answer: LocalBoxFuture<'static, Answer>,
-    memory: Rc<RequestMemory>,
-    timeline: Rc<Timeline>,
-    /// The reader waits for this before it starts the next request (all but Produce).
-    done: Option<oneshot::Sender<()>>,
-}
-
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+pub(super) enum Ended {
     #[error("closed by the client")]
     ByClient,
     #[error("closed in the middle of a request")]
@@ -58,6 +48,10 @@ enum Ended {
     Request(String),
     #[error("TLS: {0}")]
     Tls(String),
+    #[error(
+        "its request of {0} bytes arrives too slowly for thalweg.request.receive.max.ms, and others need the memory"
+    )]
+    TooSlow(usize),
 }
 
 /// A connection handed to a core, either just accepted or moved from another core.
@@ -146,7 +140,9 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
             core.tell(to, move |core| thalweg_reactor::spawn(serve(core, arrival)).detach());
             return;
         }
-        Ok(Err(ended @ (Ended::InRequest | Ended::Frame(_) | Ended::Request(_) | Ended::Tls(_)))) => {
+        Ok(Err(
+            ended @ (Ended::InRequest | Ended::Frame(_) | Ended::Request(_) | Ended::Tls(_) | Ended::TooSlow(_)),
+        )) => {
             tracing::warn!(client = %address, "closing the connection: {ended}");
         }
         _ => {}
@@ -223,7 +219,9 @@ async fn read_requests(
     frames: &mut Frames,
     mut queue: mpsc::Sender<InFlight>,
 ) -> Result<CoreId, Ended> {
+    let places = Budget::new(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
     loop {
+        let place = places.take(1).await;
         let length = match frames.prefix(client).await? {
             // A raw message of GSSAPI can be empty.
             Some([0, 0, 0, 0]) if client.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) => 0,
@@ -231,12 +229,8 @@ async fn read_requests(
             None => return Err(Ended::ByClient),
         };
         let began = client.frame_began.get();
-        frames.make_room(length.min(FRAME_ROOM_BYTES));
-        // The budget is charged only after the start of the body arrives, so a length prefix alone cannot use it up.
-        frames.buffer_up_to(length.min(READ_BUFFER_BYTES)).await?;
-        let permit = admit(core, client, length).await;
-        frames.make_room(length.min(LARGE_FRAME_BYTES));
-        let frame = frames.body(length).await?;
+        let permit = Intake { core, client, frames, length }.receive().await?;
+        let frame = frames.take(length);
         client.frame_began.set(None);
         let now = client.touch();
         if core.shared.is_stopping() {
@@ -259,7 +253,7 @@ async fn read_requests(
             (None, None)
         };
         client.requests_in_flight.set(client.requests_in_flight.get() + 1);
-        if queue.send(InFlight { answer, memory, timeline, done }).await.is_err() {
+        if queue.send(InFlight { answer, memory, timeline, done, place }).await.is_err() {
             return Err(Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
         }
         if let Some(done) = wait {
@@ -294,72 +288,11 @@ fn limits(config: &Config, client: &Client) -> FrameLimits {
     FrameLimits { request_size_max_bytes }
 }
 
-/// Waits for a frame's memory. While the budget is exhausted, the rest of the frame stays in the socket. The wait does
-/// not count towards the client's receive timeout.
-///
-/// Large frames have their own budget, so a few of them cannot block all other requests. Small frames are complete at
-/// this point and also have their own budget, so slow senders cannot delay the heartbeats of other clients.
-async fn admit(core: &Rc<Core>, client: &Client, length: usize) -> Permit {
-    let began = client.frame_began.take();
-    let budget = if length > READ_BUFFER_BYTES && client.is_stranger() {
-        // Unauthenticated clients must not use up the budgets of authenticated ones.
-        &core.budgets.unauthenticated
-    } else if length > LARGE_FRAME_BYTES {
-        &core.budgets.large_requests
-    } else if length > READ_BUFFER_BYTES {
-        &core.budgets.requests
-    } else {
-        &core.budgets.small_requests
-    };
-    let permit = budget.take(length).await;
-    client.frame_began.set(began.map(|_| Instant::now()));
-    permit
-}
-
-async fn write_answers(
-    core: Rc<Core>,
-    client: Rc<Client>,
-    transport: Transport,
-    mut queued: mpsc::Receiver<InFlight>,
-) -> std::io::Result<()> {
-    while let Some(InFlight { answer, memory, timeline, done }) = queued.next().await {
-        let (pieces, closing) = match answer.await {
-            Answer::Send(pieces) => (pieces, None),
-            Answer::Nothing => (Vec::new(), None),
-            Answer::Last(pieces, why) => (pieces, Some(why)),
-            Answer::Close(why) => (Vec::new(), Some(why)),
-            Answer::NotYet => {
-                client.abort.abort();
-                return Ok(());
-            }
-        };
-        timeline.set_ready(Instant::now);
-        let response_bytes = pieces.iter().map(Bytes::len).sum();
-        if !pieces.is_empty() {
-            transport.send_and_tell(pieces, || client.sending.set(Some(Instant::now()))).await?;
-            client.sending.set(None);
-        }
-        timeline.finish(&core, &client, response_bytes, client.touch());
-        if let Some(why) = closing {
-            tracing::warn!(client = %client.address, "closing the connection: {why}");
-            client.abort.abort();
-            return Ok(());
-        }
-        memory.release();
-        client.requests_in_flight.set(client.requests_in_flight.get() - 1);
-        if let Some(done) = done {
-            // The reader may have ended. The remaining responses are still sent.
-            let _ = done.send(());
-        }
-    }
-    Ok(())
-}
-
 /// Splits a byte stream into frames. Small requests that arrive together share one read. For a large frame, the buffer
 /// grows to hold the whole frame.
-struct Frames {
-    transport: Transport,
-    buffer: BytesMut,
+pub(super) struct Frames {
+    pub(super) transport: Transport,
+    pub(super) buffer: BytesMut,
 }
 
 impl Frames {
@@ -369,10 +302,6 @@ impl Frames {
             client.frame_began.set(Some(Instant::now()));
         }
         while self.buffer.len() < 4 {
-            if self.buffer.is_empty() {
-                // Drop the previous frame's allocation, so an idle connection holds little memory.
-                self.buffer = BytesMut::new();
-            }
             if !self.receive(IDLE_READ_BYTES, false).await? {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(Ended::InRequest) };
             }
@@ -383,17 +312,21 @@ impl Frames {
     }
 
     /// Reserves space up front, so a frame of typical size is not copied as the buffer grows.
-    fn make_room(&mut self, length: usize) {
+    pub(super) fn make_room(&mut self, length: usize) {
         self.buffer.reserve(length.saturating_sub(self.buffer.len()));
     }
 
-    async fn body(&mut self, length: usize) -> Result<Bytes, Ended> {
-        self.buffer_up_to(length).await?;
-        Ok(self.buffer.split_to(length).freeze())
+    fn take(&mut self, length: usize) -> Bytes {
+        let frame = self.buffer.split_to(length).freeze();
+        if self.buffer.is_empty() {
+            // Let go of the frame's allocation, so a waiting, throttled or idle connection holds little memory.
+            self.buffer = BytesMut::new();
+        }
+        frame
     }
 
     /// Receives until the buffer holds at least `length` bytes.
-    async fn buffer_up_to(&mut self, length: usize) -> Result<(), Ended> {
+    pub(super) async fn buffer_up_to(&mut self, length: usize) -> Result<(), Ended> {
         while self.buffer.len() < length {
             let missing = (length - self.buffer.len()).min(FRAME_GROWTH_MAX_BYTES);
             if !self.receive(missing, true).await? {

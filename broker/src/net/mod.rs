@@ -1,12 +1,18 @@
 //! Client networking: the connections of a core, request framing and response delivery.
 
 mod connection;
+mod grant;
+mod intake;
 mod listener;
 mod origin;
 mod placement;
 mod request_memory;
+mod response;
+mod run;
 mod session;
+mod slow_reader;
 mod transport;
+mod writer;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
@@ -20,6 +26,7 @@ use futures::future::AbortHandle;
 pub use listener::{bind, run_accept};
 pub use origin::{Origin, endpoint};
 pub use request_memory::RequestMemory;
+pub(crate) use response::Loan;
 pub(crate) use session::Session as TlsSession;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
@@ -31,6 +38,7 @@ use thalweg_protocol::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_reactor::Signal;
 pub(crate) use transport::{Secured, Transport};
 
+use self::grant::Grant;
 use self::placement::Placement;
 use crate::cores::Core;
 use crate::handlers::share::session::Member;
@@ -83,6 +91,8 @@ pub struct Client {
     frame_began: Cell<Option<Instant>>,
     /// When the latest chunk of an unfinished response was passed to the socket.
     sending: Cell<Option<Instant>>,
+    /// The limit on the records of the next fetch.
+    pub(crate) grant: Grant,
     requests_in_flight: Cell<usize>,
     /// Raised periodically while a request waits, so that the reader checks for a disconnect.
     looks: Signal,
@@ -147,6 +157,7 @@ impl Connections {
             share_session: RefCell::new(carried_state.share_session),
             frame_began: Cell::new(None),
             sending: Cell::new(None),
+            grant: Grant::default(),
             requests_in_flight: Cell::new(0),
             looks: Signal::default(),
             pause: Cell::default(),
@@ -183,18 +194,18 @@ impl Connections {
         self.open.borrow().values().map(|client| client.requests_in_flight.get()).sum()
     }
 
-    /// Closes connections that are idle for `idle_max`, leave a frame incomplete for `frame_max`, stop reading a
-    /// response for `unread_max`, or do not authenticate within `AUTHENTICATION_TIME_MAX`.
-    pub fn reap(&self, now: Instant, idle_max: Duration, frame_max: Duration, unread_max: Duration) {
+    /// Closes connections that are idle or stop reading a response for `idle_max`, leave a frame incomplete for
+    /// `frame_max`, or do not authenticate within `AUTHENTICATION_TIME_MAX`.
+    pub fn reap(&self, now: Instant, idle_max: Duration, frame_max: Duration) {
         for client in self.open.borrow().values() {
             let idle = client.requests_in_flight.get() == 0 && now.duration_since(client.active.get()) > idle_max;
             let stuck = client.frame_began.get().is_some_and(|began| now.duration_since(began) > frame_max);
             if stuck {
                 tracing::warn!(client = %client.address, "closing a connection whose request did not arrive whole within {frame_max:?}");
             }
-            let unread = client.sending.get().is_some_and(|last| now.duration_since(last) > unread_max);
+            let unread = client.sending.get().is_some_and(|last| now.duration_since(last) > idle_max);
             if unread {
-                tracing::warn!(client = %client.address, "closing a connection whose client stopped reading its response for {unread_max:?}");
+                tracing::warn!(client = %client.address, "closing a connection whose client stopped reading its response for {idle_max:?}");
             }
             let undecided = client.sasl().map_or(Duration::ZERO, |session| session.borrow().undecided_for(now));
             if undecided > AUTHENTICATION_TIME_MAX {

@@ -1,8 +1,10 @@
-//! The memory that a request holds, from its first bytes until its response is sent.
+//! The memory that a request holds, from its first bytes until its response is ready.
 
 use std::cell::Cell;
 
 use thalweg_reactor::{Budget, Permit};
+
+use super::Loan;
 
 /// A request's budget permits, shared by the connection and the handler.
 pub struct RequestMemory {
@@ -12,11 +14,18 @@ pub struct RequestMemory {
     decoded: Cell<Option<Permit>>,
     /// Covers the state that the request keeps while it waits.
     waiting: Cell<Option<Permit>>,
+    /// Covers the records of the response.
+    loan: Cell<Option<Loan>>,
 }
 
 impl RequestMemory {
     pub(super) const fn new(received: Permit) -> Self {
-        Self { received: Cell::new(Some(received)), decoded: Cell::new(None), waiting: Cell::new(None) }
+        Self {
+            received: Cell::new(Some(received)),
+            decoded: Cell::new(None),
+            waiting: Cell::new(None),
+            loan: Cell::new(None),
+        }
     }
 
     /// Reserves `bytes` of `budget` for the decoded request, waiting until they are available.
@@ -39,9 +48,15 @@ impl RequestMemory {
         self.decoded.take();
     }
 
-    /// Releases all permits after the response is sent.
-    pub(super) fn release(&self) {
+    /// Passes the reservation of the response's records to the connection.
+    pub(crate) fn lend(&self, loan: Option<Loan>) {
+        self.loan.set(loan);
+    }
+
+    /// Releases all permits once the response is ready, and returns the response's own reservation.
+    pub(super) fn release(&self) -> Option<Loan> {
         self.let_go();
         self.waiting.take();
+        self.loan.take()
     }
 }

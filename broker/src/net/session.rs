@@ -10,10 +10,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 
 /// The maximum bytes encrypted in one step. A step blocks the core for a few dozen microseconds.
-const PORTION_BYTES: usize = 64 << 10;
+pub(super) const PORTION_BYTES: usize = 64 << 10;
 
 /// The maximum number of buffers encrypted in one step.
-const PIECES_MAX: usize = 64;
+pub(super) const PIECES_MAX: usize = 64;
 
 pub(crate) struct Session {
     tls: Connection,
@@ -56,6 +56,11 @@ impl Session {
         } else {
             self.received.extend_from_slice(&received);
         }
+    }
+
+    /// The received ciphertext that has not been passed to rustls.
+    pub(super) fn received_bytes(&self) -> usize {
+        self.received.len()
     }
 
     /// Advances the handshake as far as the received bytes allow. This can take milliseconds of CPU time.

@@ -12,9 +12,9 @@ use bytes::{Bytes, BytesMut};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
 use thalweg_model::limits::{IDLE_READ_BYTES, READ_BUFFER_BYTES, TLS_HANDSHAKE_MAX_BYTES};
-use thalweg_reactor::{Budget, Stream, unblock, within};
+use thalweg_reactor::{Budget, Outgoing, Stream, unblock, within};
 
-use super::session::{Handshake, Session};
+use super::session::{Handshake, PIECES_MAX, PORTION_BYTES, Session};
 
 /// The timeout for sending the final TLS alert. It fits in the socket buffer unless the remote side stopped reading.
 const GOODBYE_TIME_MAX: Duration = Duration::from_millis(500);
@@ -37,6 +37,8 @@ pub(crate) struct Secured {
     session: RefCell<Option<Box<Session>>>,
     /// Whether a send is incomplete. No other bytes may be written in the middle of a TLS record.
     sending: Cell<bool>,
+    /// The ciphertext that the socket did not take of the last offer.
+    unsent: Cell<Outgoing>,
 }
 
 impl Transport {
@@ -72,25 +74,54 @@ impl Transport {
         }
     }
 
+    /// Appends up to `room` bytes that have already arrived. A count of 0 means end of stream. Fails with `WouldBlock`
+    /// if there are none.
+    pub(super) async fn receive_arrived(&self, buffer: &mut BytesMut, room: usize) -> io::Result<usize> {
+        match self {
+            Self::Plain(stream) => {
+                buffer.reserve(room);
+                let (received, filled) = stream.receive_arrived(std::mem::take(buffer), room).await;
+                *buffer = filled;
+                received
+            }
+            Self::Tls(secured) => secured.receive_arrived(buffer, room).await,
+        }
+    }
+
+    /// The bytes that the socket is certain to deliver before `missing_bytes` can be received.
+    pub(super) fn bytes_to_come(&self, missing_bytes: usize) -> usize {
+        let Self::Tls(secured) = self else { return missing_bytes };
+        let received_bytes = secured.session.borrow().as_ref().map_or(0, |session| session.received_bytes());
+        // rustls may hold a decrypted record and a part of the next one.
+        missing_bytes.saturating_sub(received_bytes + 2 * RECORD_MAX_BYTES)
+    }
+
+    pub(super) fn socket(&self) -> &Stream {
+        match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(secured) => &secured.stream,
+        }
+    }
+
     /// Whether the remote side has closed its end, even if unread data remains.
     pub(crate) fn is_hung_up(&self) -> bool {
-        match self {
-            Self::Plain(stream) => stream.is_hung_up(),
-            Self::Tls(secured) => secured.stream.is_hung_up(),
-        }
+        self.socket().is_hung_up()
     }
 
     /// Sends all pieces in order.
     pub(crate) async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
-        self.send_and_tell(pieces, || ()).await
+        match self {
+            Self::Plain(stream) => stream.send(pieces).await,
+            Self::Tls(secured) => secured.send(pieces).await,
+        }
     }
 
-    /// Like [`Self::send`], and calls `begins` before each chunk. The caller uses this to distinguish a slow reader
-    /// from a stalled one.
-    pub(crate) async fn send_and_tell(&self, pieces: Vec<Bytes>, begins: impl Fn()) -> io::Result<()> {
+    /// Sends as much as the socket takes without waiting, and returns whether that was all. After false, the caller
+    /// must offer again even if `outgoing` is used up: TLS keeps the rest of its ciphertext.
+    pub(super) async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
         match self {
-            Self::Plain(stream) => stream.send_and_tell(pieces, begins).await,
-            Self::Tls(secured) => secured.send(pieces, begins).await,
+            Self::Plain(stream) => stream.offer(outgoing).await.map(|()| outgoing.is_sent()),
+            Self::Tls(secured) => secured.offer(outgoing).await,
         }
     }
 
@@ -108,7 +139,7 @@ impl Transport {
 
 impl Secured {
     pub(crate) fn new(stream: Stream, session: Option<Box<Session>>) -> Self {
-        Self { stream, session: RefCell::new(session), sending: Cell::new(false) }
+        Self { stream, session: RefCell::new(session), sending: Cell::new(false), unsent: Cell::default() }
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Session) -> io::Result<T>) -> io::Result<T> {
@@ -200,11 +231,56 @@ impl Secured {
         }
     }
 
-    async fn send(&self, pieces: Vec<Bytes>, begins: impl Fn()) -> io::Result<()> {
+    async fn receive_arrived(&self, buffer: &mut BytesMut, room: usize) -> io::Result<usize> {
+        loop {
+            match self.with(|session| session.read(buffer, room))? {
+                Some(0) => {}
+                read => return Ok(read.unwrap_or(0)),
+            }
+
+            let space = BytesMut::with_capacity(room + RECORD_OVERHEAD_BYTES);
+            let (length, encrypted) = self.stream.receive_arrived(space, room + RECORD_OVERHEAD_BYTES).await;
+            if length? == 0 {
+                return Ok(0);
+            }
+            self.with(|session| {
+                session.take_in(encrypted);
+                Ok(())
+            })?;
+        }
+    }
+
+    async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
+        self.sending.set(true);
+        let mut encrypted = self.unsent.take();
+        loop {
+            self.stream.offer(&mut encrypted).await?;
+            if !encrypted.is_sent() {
+                self.unsent.set(encrypted);
+                return Ok(false);
+            }
+            if outgoing.is_sent() {
+                self.sending.set(false);
+                return Ok(true);
+            }
+            encrypted = Outgoing::new(vec![self.encrypt_next(outgoing)?]);
+        }
+    }
+
+    fn encrypt_next(&self, outgoing: &mut Outgoing) -> io::Result<Bytes> {
+        let size_bytes = |pieces: &VecDeque<Bytes>| pieces.iter().map(Bytes::len).sum::<usize>();
+        let mut portion = VecDeque::from(outgoing.portion(PORTION_BYTES, PIECES_MAX));
+        let offered_bytes = size_bytes(&portion);
+
+        let encrypted = self.with(|session| session.write(&mut portion))?;
+        outgoing.advance(offered_bytes - size_bytes(&portion));
+        Ok(encrypted)
+    }
+
+    async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
         let mut pieces = VecDeque::from(pieces);
         while !pieces.is_empty() {
             let portion = self.with(|session| session.write(&mut pieces))?;
-            begins();
             self.send_encrypted(portion).await?;
         }
         Ok(())

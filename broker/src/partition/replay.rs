@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchView, batches};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::Budget;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogRef;
 
@@ -34,11 +35,25 @@ pub enum ReplayError {
 pub(crate) async fn replay<E: Display>(
     log: &LogRef,
     from: KafkaOffset,
+    apply: impl FnMut(BatchView<'_>) -> Result<(), E>,
+) -> Result<(), ReplayError> {
+    replay_within(log, from, None, apply).await
+}
+
+/// Like [`replay`], and each read first reserves its memory.
+pub(crate) async fn replay_within<E: Display>(
+    log: &LogRef,
+    from: KafkaOffset,
+    memory: Option<&Budget>,
     mut apply: impl FnMut(BatchView<'_>) -> Result<(), E>,
 ) -> Result<(), ReplayError> {
     let dir = log.borrow().descriptor().dir.clone();
     let (mut position, end) = (log.borrow().log_start_offset().max(from), log.borrow().high_watermark());
     while position < end {
+        let _reserved = match memory {
+            Some(budget) => Some(budget.take(READ_SIZE_BYTES).await),
+            None => None,
+        };
         let read = thalweg_storage::log::read(log, position, end, READ_SIZE_BYTES).await;
         let read = read.map_err(|source| ReplayError::Storage { dir: dir.clone(), offset: position, source })?;
         let before = position;

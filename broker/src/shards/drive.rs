@@ -11,7 +11,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::hosted::Fate;
 use super::{Hosted, PendingAppend};
-use crate::partition::replay::{ReplayError, replay};
+use crate::partition::replay::{ReplayError, replay_within};
 use crate::partition::{Host, PartitionRef};
 
 /// The holder of shards and their partitions: a core, or a host of the simulation.
@@ -23,12 +23,21 @@ pub trait ShardHost<S: Shard>: Host {
     fn run(&self, hosted: &Rc<Hosted<S>>, errand: S::Errand);
     /// Reports that the shard's deadline may be earlier now. A host that polls its shards can ignore this.
     fn note_deadline(&self, _: &Hosted<S>) {}
+    /// The budget for the reads that load a shard.
+    fn read_memory(&self) -> Option<&thalweg_reactor::Budget> {
+        None
+    }
 }
 
 /// Loads a shard from its partition and starts it. Returns false if the log is unreadable or leadership was lost.
 pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) -> bool {
     let replayed = match host.store().log(hosted.group) {
-        Some(log) => replay(&log, KafkaOffset::ZERO, |batch| hosted.shard.borrow_mut().load(batch.bytes)).await,
+        Some(log) => {
+            replay_within(&log, KafkaOffset::ZERO, host.read_memory(), |batch| {
+                hosted.shard.borrow_mut().load(batch.bytes)
+            })
+            .await
+        }
         None => Err(ReplayError::NotHere(hosted.group)),
     };
     let serves = match replayed {

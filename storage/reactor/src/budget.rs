@@ -37,6 +37,11 @@ impl Budget {
         self.inner.total - self.inner.free.get()
     }
 
+    /// Whether a task is waiting for bytes.
+    pub fn is_awaited(&self) -> bool {
+        self.inner.waiting.borrow().iter().any(|(_, sender)| !sender.is_canceled())
+    }
+
     /// Takes `bytes` if they are free and no task is waiting.
     pub fn try_take(&self, bytes: usize) -> Option<Permit> {
         self.inner.grant(bytes)
@@ -65,6 +70,12 @@ impl Inner {
         }
         self.free.set(self.free.get() - bytes);
         Some(Permit { budget: Rc::clone(self), bytes })
+    }
+}
+
+impl Permit {
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 }
 

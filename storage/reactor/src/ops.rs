@@ -14,6 +14,25 @@ use crate::ring::{Op, ResultKind, Ring};
 /// A descriptor that stays open while an operation uses it.
 pub(crate) type SharedFd = Rc<OwnedFd>;
 
+/// How long a transfer on a socket waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Patience {
+    /// Fails with EAGAIN if no byte can be transferred.
+    None,
+    FirstByte,
+    AllBytes,
+}
+
+impl Patience {
+    const fn flags(self) -> i32 {
+        match self {
+            Self::None => libc::MSG_DONTWAIT,
+            Self::FirstByte => 0,
+            Self::AllBytes => libc::MSG_WAITALL,
+        }
+    }
+}
+
 /// The largest count of pieces in one message: the kernel's UIO_MAXIOV.
 pub(crate) const PIECES_MAX: usize = 1024;
 
@@ -61,25 +80,25 @@ impl Ring {
         unsafe { self.submit(entry, Rc::clone(file), ResultKind::Count) }
     }
 
-    /// Appends up to `room` received bytes to the buffer, in its spare capacity. With `whole`, waits for all of them.
+    /// Appends up to `room` received bytes to the buffer, in its spare capacity.
     pub(crate) fn receive(
         self: &Rc<Self>,
         socket: &SharedFd,
         mut buffer: BytesMut,
         room: usize,
-        whole: bool,
+        patience: Patience,
     ) -> Op<(SharedFd, BytesMut)> {
         let spare = buffer.spare_capacity_mut();
         let len = spare.len().min(room).min(TRANSFER_MAX_BYTES) as u32;
-        let flags = if whole { libc::MSG_WAITALL } else { 0 };
+        let flags = patience.flags();
         let entry = opcode::Recv::new(fd(socket), spare.as_mut_ptr().cast(), len).flags(flags).build();
         // SAFETY: the spare capacity is on the heap, belongs to this handle alone, and does not move with it.
         unsafe { self.submit(entry, (Rc::clone(socket), buffer), ResultKind::Count) }
     }
 
-    pub(crate) fn send(self: &Rc<Self>, socket: &SharedFd, bytes: Bytes) -> Op<(SharedFd, Bytes)> {
+    pub(crate) fn send(self: &Rc<Self>, socket: &SharedFd, bytes: Bytes, patience: Patience) -> Op<(SharedFd, Bytes)> {
         let len = bytes.len().min(TRANSFER_MAX_BYTES) as u32;
-        let flags = libc::MSG_WAITALL | libc::MSG_NOSIGNAL;
+        let flags = patience.flags() | libc::MSG_NOSIGNAL;
         let entry = opcode::Send::new(fd(socket), bytes.as_ptr(), len).flags(flags).build();
         // SAFETY: the bytes are shared, immutable and do not move with their handle.
         unsafe { self.submit(entry, (Rc::clone(socket), bytes), ResultKind::Count) }
@@ -89,11 +108,19 @@ impl Ring {
         self: &Rc<Self>,
         socket: &SharedFd,
         message: Box<Message>,
+        patience: Patience,
     ) -> Op<(SharedFd, Box<Message>)> {
-        let flags = (libc::MSG_WAITALL | libc::MSG_NOSIGNAL) as u32;
+        let flags = (patience.flags() | libc::MSG_NOSIGNAL) as u32;
         let entry = opcode::SendMsg::new(fd(socket), &raw const message.header).flags(flags).build();
         // SAFETY: header and pieces are in the box, the pieces' bytes are shared and immutable: none moves with it.
         unsafe { self.submit(entry, (Rc::clone(socket), message), ResultKind::Count) }
+    }
+
+    /// Completes when the socket has one of these events, an error, or a hang-up.
+    pub(crate) fn poll(self: &Rc<Self>, socket: &SharedFd, events: libc::c_short) -> Op<SharedFd> {
+        let entry = opcode::PollAdd::new(fd(socket), events as u32).build();
+        // SAFETY: it has no pointers.
+        unsafe { self.submit(entry, Rc::clone(socket), ResultKind::Count) }
     }
 
     pub(crate) fn connect(self: &Rc<Self>, socket: &SharedFd, address: Box<Address>) -> Op<(SharedFd, Box<Address>)> {
@@ -110,6 +137,17 @@ impl Ring {
         // SAFETY: it has no pointers.
         unsafe { self.submit(entry, Rc::clone(listener), ResultKind::Descriptor) }
     }
+}
+
+/// Makes a TCP socket readable only from this many bytes on. The kernel enlarges its buffer to hold them.
+#[expect(unsafe_code, reason = "the kernel is given a pointer")]
+pub(crate) fn set_low_watermark(socket: &OwnedFd, bytes: usize) -> io::Result<()> {
+    let value = libc::c_int::try_from(bytes).unwrap_or(libc::c_int::MAX);
+    let pointer = (&raw const value).cast();
+    let len = size_of_val(&value) as libc::socklen_t;
+    // SAFETY: the value has this length, and outlives the call.
+    let result = unsafe { libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_RCVLOWAT, pointer, len) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// A socket address in the kernel's format.

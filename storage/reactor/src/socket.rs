@@ -5,18 +5,22 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{FromRawFd as _, OwnedFd};
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::executor::Local;
-use crate::ops::{Address, Message, PIECES_MAX, SharedFd};
+use crate::ops::{Address, Message, PIECES_MAX, Patience, SharedFd, set_low_watermark};
+use crate::outgoing::Outgoing;
 
 /// The limit on one send operation. The kernel copies the bytes within the reactor's system call, at a few GiB/s, so a
 /// large response sent at once would stall the core for milliseconds.
 const SEND_MAX_BYTES: usize = 256 << 10;
 /// The limit while no other task runs. It sends a quarter more bytes per second.
 const SEND_ALONE_MAX_BYTES: usize = 1 << 20;
+/// The pause between sends to a full socket whose peer has closed its sending side.
+const HALF_CLOSED_PAUSE: Duration = Duration::from_millis(10);
 
 /// A listening socket of this core.
 pub struct Listener {
@@ -91,8 +95,77 @@ impl Stream {
     /// Appends up to `room` received bytes to the buffer, in its spare capacity. With `whole`, waits for all of them. A
     /// result of 0, or of less than `room` with `whole`, means that the peer has closed its side.
     pub async fn receive(&self, buffer: BytesMut, room: usize, whole: bool) -> (io::Result<usize>, BytesMut) {
+        self.receive_with(buffer, room, if whole { Patience::AllBytes } else { Patience::FirstByte }).await
+    }
+
+    /// Like [`Self::receive`], for the bytes that have already arrived. Fails with `WouldBlock` if there are none.
+    pub async fn receive_arrived(&self, buffer: BytesMut, room: usize) -> (io::Result<usize>, BytesMut) {
+        self.receive_with(buffer, room, Patience::None).await
+    }
+
+    /// Waits until the kernel holds `bytes` for a receive. Returns earlier if the kernel can hold no more, at the end
+    /// of the stream, and at the first byte of a Unix socket.
+    ///
+    /// # Errors
+    /// The kernel's.
+    pub async fn readable(&self, bytes: usize) -> io::Result<()> {
+        let _watermark = LowWatermark::raise(&self.fd, bytes)?;
+        let op = Local::current().ring.poll(&self.fd, libc::POLLIN);
+        op.await.0.map(drop)
+    }
+
+    /// Waits until the socket takes bytes again, or has failed.
+    ///
+    /// # Errors
+    /// The kernel's.
+    pub async fn writable(&self) -> io::Result<()> {
+        let op = Local::current().ring.poll(&self.fd, libc::POLLOUT);
+        // The ring also reports a peer that has closed only its sending side, and would do so again at once.
+        let awaited = (libc::POLLOUT | libc::POLLERR | libc::POLLHUP) as u32;
+        if op.await.0? & awaited == 0 {
+            crate::sleep(HALF_CLOSED_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Sends as much as the socket takes without waiting for the peer.
+    ///
+    /// # Errors
+    /// The kernel's.
+    pub async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<()> {
+        let mut room_bytes = SEND_MAX_BYTES;
+        while !outgoing.is_sent() {
+            let portion = outgoing.portion(room_bytes, PIECES_MAX);
+            let offered_bytes: usize = portion.iter().map(Bytes::len).sum();
+            let runs = Local::current().runs.get();
+
+            let taken_bytes = self.offer_portion(portion).await?;
+            outgoing.advance(taken_bytes);
+            if taken_bytes < offered_bytes {
+                break;
+            }
+            room_bytes = room_after(runs);
+        }
+        Ok(())
+    }
+
+    async fn offer_portion(&self, mut portion: Vec<Bytes>) -> io::Result<usize> {
+        let sent = if portion.len() == 1 {
+            let op = Local::current().ring.send(&self.fd, portion.swap_remove(0), Patience::None);
+            op.await.0
+        } else {
+            let op = Local::current().ring.send_message(&self.fd, Message::new(portion), Patience::None);
+            op.await.0
+        };
+        match sent {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
+            sent => progress(sent?),
+        }
+    }
+
+    async fn receive_with(&self, buffer: BytesMut, room: usize, patience: Patience) -> (io::Result<usize>, BytesMut) {
         let held = buffer.len();
-        let op = Local::current().ring.receive(&self.fd, buffer, room, whole);
+        let op = Local::current().ring.receive(&self.fd, buffer, room, patience);
         let (received, (_, mut buffer)) = op.await;
         if let Ok(received) = received {
             #[expect(unsafe_code, reason = "the kernel filled the buffer")]
@@ -109,32 +182,21 @@ impl Stream {
     /// # Errors
     /// The kernel's. How much was sent is then unknown.
     pub async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
-        self.send_and_tell(pieces, || ()).await
-    }
-
-    /// Like [`Self::send`], but calls `on_progress` before each portion, so that the caller can tell a slow reader from
-    /// a stalled one.
-    ///
-    /// # Errors
-    /// As [`Self::send`].
-    pub async fn send_and_tell(&self, pieces: Vec<Bytes>, on_progress: impl Fn()) -> io::Result<()> {
         let (mut pieces, mut room_bytes) = (VecDeque::from(pieces), SEND_MAX_BYTES);
         loop {
             let (mut portion, runs) = (next_portion(&mut pieces, room_bytes), Local::current().runs.get());
-            on_progress();
             match portion.len() {
                 0 => return Ok(()),
                 1 => self.send_piece(portion.swap_remove(0)).await?,
                 _ => self.send_pieces(portion).await?,
             }
-            let is_alone = Local::current().runs.get() <= runs + 1;
-            room_bytes = if is_alone { SEND_ALONE_MAX_BYTES } else { SEND_MAX_BYTES };
+            room_bytes = room_after(runs);
         }
     }
 
     async fn send_piece(&self, mut piece: Bytes) -> io::Result<()> {
         while !piece.is_empty() {
-            let op = Local::current().ring.send(&self.fd, piece);
+            let op = Local::current().ring.send(&self.fd, piece, Patience::AllBytes);
             let (sent, (_, bytes)) = op.await;
             piece = bytes;
             piece.advance(progress(sent?)?);
@@ -144,7 +206,7 @@ impl Stream {
 
     async fn send_pieces(&self, mut pieces: Vec<Bytes>) -> io::Result<()> {
         while !pieces.is_empty() {
-            let op = Local::current().ring.send_message(&self.fd, Message::new(pieces.clone()));
+            let op = Local::current().ring.send_message(&self.fd, Message::new(pieces.clone()), Patience::AllBytes);
             let mut sent = progress(op.await.0?)?;
             // The kernel rarely sends less than all.
             pieces.retain_mut(|piece| {
@@ -156,6 +218,29 @@ impl Stream {
         }
         Ok(())
     }
+}
+
+/// A socket's raised `SO_RCVLOWAT`. It is reset on drop, because it would also delay ordinary receives.
+struct LowWatermark<'a>(&'a OwnedFd);
+
+impl<'a> LowWatermark<'a> {
+    fn raise(socket: &'a OwnedFd, bytes: usize) -> io::Result<Self> {
+        set_low_watermark(socket, bytes.max(1))?;
+        Ok(Self(socket))
+    }
+}
+
+impl Drop for LowWatermark<'_> {
+    fn drop(&mut self) {
+        // The same call has just succeeded on this socket.
+        let _ = set_low_watermark(self.0, 1);
+    }
+}
+
+/// The limit on the next send. `runs` is the reactor's count of task runs before the previous one.
+fn room_after(runs: u64) -> usize {
+    let is_alone = Local::current().runs.get() <= runs + 1;
+    if is_alone { SEND_ALONE_MAX_BYTES } else { SEND_MAX_BYTES }
 }
 
 /// Takes the pieces for one send operation, up to [`PIECES_MAX`] and `room` bytes.

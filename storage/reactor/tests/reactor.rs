@@ -181,8 +181,14 @@ fn a_send_takes_larger_portions_while_no_other_task_runs() {
                     yield_now().await;
                 }
             });
-            let count = || portions.update(|portions| portions + 1);
-            Stream::new(server).send_and_tell(vec![pattern(4 << 20)], count).await.unwrap();
+            let stream = Stream::new(server);
+            let mut sending = std::pin::pin!(stream.send(vec![pattern(4 << 20)]));
+            // Each portion wakes the task once.
+            let counted = std::future::poll_fn(|context| {
+                portions.update(|portions| portions + 1);
+                sending.as_mut().poll(context)
+            });
+            counted.await.unwrap();
             is_over.set(true);
             other.await;
             portions.get() - 1

@@ -25,11 +25,14 @@ use thalweg_protocol::messages::FetchRequest;
 
 use super::closest::Reader;
 use super::gather::{Gathered, Limits, gather, unwatch};
-use super::partition_set::{Key, PARTITION_BYTES, PartitionSet, Wanted};
+use super::memory::Held;
+use super::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
+use super::read::Outcome;
+use super::response;
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Update, Viewpoint};
-use super::{memory, response};
 use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::topics;
+use crate::net::Loan;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 
@@ -76,8 +79,18 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     if context.meter.as_ref().is_some_and(|meter| !meter.may_fetch(size_bytes)) {
         return throttled(&context, mode);
     }
-    let answer = response::lay_out(&context, mode, &mut partitions.borrow_mut(), outcomes, limits.read_committed);
-    memory::until_sent(answer, held)
+    context.memory.lend(held.map(|held| loan(held, &outcomes)));
+    response::lay_out(&context, mode, &mut partitions.borrow_mut(), outcomes, limits.read_committed)
+}
+
+fn loan(held: Held, outcomes: &Outcomes) -> Loan {
+    let mut loan = Loan::new(held);
+    for outcome in outcomes.values() {
+        if let Outcome::Records(records) = outcome {
+            loan.cover(records.group, &records.chunks);
+        }
+    }
+    loan
 }
 
 /// The memory of a waiting fetch, without its partitions.
@@ -104,9 +117,10 @@ fn limits(context: &Context, request: &FetchRequest, wait: Duration) -> Limits {
     let wanted_bytes = usize::try_from(request.max_bytes.min(context.core.shared.config.fetch_max_bytes)).unwrap_or(0);
     let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
     let size_max_bytes = wanted_bytes.min(quota_max_bytes).min(context.core.budgets.fetches.response_max_bytes());
+    let size_min_bytes = usize::try_from(request.min_bytes).unwrap_or(0).min(size_max_bytes);
     Limits {
-        size_min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(size_max_bytes),
-        size_max_bytes,
+        size_min_bytes,
+        size_max_bytes: context.client.grant.bytes().clamp(size_min_bytes, size_max_bytes),
         read_committed: request.isolation_level == 1,
         reader: reader(context, request),
         deadline: Instant::now() + wait,

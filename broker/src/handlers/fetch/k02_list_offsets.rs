@@ -117,6 +117,9 @@ fn asked_twice(request: &ListOffsetsRequest) -> HashSet<(TopicName, i32)> {
 }
 
 async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Found, ErrorCode> {
+    let is_search = question.timestamp >= 0 || question.timestamp == MAX_TIMESTAMP;
+    let _memory =
+        if is_search { Some(core.budgets.reads.for_search(&core.partition_here(group)?).await) } else { None };
     let partition = core.partition_here(group)?;
     let (log, start, end, epoch) = {
         let partition = partition.borrow();

@@ -1,19 +1,15 @@
 //! The budget for fetch responses. It covers the records of all connections of a core, from before they are read until
-//! they are sent.
+//! they are sent, or given back because their client is slow (`net/slow_reader.rs`).
 //!
 //! A connection builds a response only after the previous one is sent, and a response gets at most a quarter of the
-//! budget. One stalled client therefore cannot block the others. Large fetches queue for seven eighths of the budget,
-//! as long as they would wait for data. Small ones pass them, so consumers at the log's end do not wait for those that
-//! lag.
+//! budget. Large fetches queue for seven eighths of the budget, as long as they would wait for data. Small ones pass
+//! them, so consumers at the log's end do not wait for those that lag.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::rc::Rc;
 use std::task::{Poll, Waker};
-
-use bytes::Bytes;
-
-use crate::dispatch::Answer;
 
 // Parts of the budget, as divisors.
 /// The limit on one response.
@@ -25,10 +21,10 @@ const CUT_SHARE: usize = 32;
 /// The limit on a small fetch.
 const SMALL_SHARE: usize = 64;
 
-/// Owned by one core. The state is behind a lock because any thread may drop the last reference to a response.
+/// Owned by one core.
 pub struct FetchMemory {
     total: usize,
-    state: Arc<Mutex<State>>,
+    state: Rc<RefCell<State>>,
 }
 
 #[derive(Default, Debug)]
@@ -45,26 +41,22 @@ impl State {
     }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The reservation of one response. Dropping it returns the bytes to the budget.
 #[derive(Debug)]
 pub struct Held {
-    state: Arc<Mutex<State>>,
+    state: Rc<RefCell<State>>,
     bytes: usize,
 }
 
 /// A place in the queue, until this is dropped.
 struct Ticket<'a> {
-    state: &'a Mutex<State>,
+    state: &'a RefCell<State>,
     number: u64,
 }
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut state = lock(self.state);
+        let mut state = self.state.borrow_mut();
         state.queue.remove(&self.number);
         state.wake_first();
     }
@@ -72,7 +64,7 @@ impl Drop for Ticket<'_> {
 
 impl FetchMemory {
     pub fn new(total: usize) -> Self {
-        Self { total, state: Arc::default() }
+        Self { total, state: Rc::default() }
     }
 
     pub fn total_bytes(&self) -> usize {
@@ -80,7 +72,7 @@ impl FetchMemory {
     }
 
     pub fn held_bytes(&self) -> usize {
-        lock(&self.state).held
+        self.state.borrow().held
     }
 
     pub fn response_max_bytes(&self) -> usize {
@@ -89,7 +81,7 @@ impl FetchMemory {
 
     /// Whether a lack of memory currently reduces the size of responses.
     pub fn is_short(&self) -> bool {
-        self.free_for_large(&lock(&self.state)) < self.response_max_bytes()
+        self.free_for_large(&self.state.borrow()) < self.response_max_bytes()
     }
 
     /// Reserves the budget divided by `share`, for a fetch that does not know its size yet. Does not wait.
@@ -105,7 +97,7 @@ impl FetchMemory {
         }
         let ticket = self.next_ticket();
         poll_fn(|context| {
-            let mut state = lock(&self.state);
+            let mut state = self.state.borrow_mut();
             state.queue.insert(ticket.number, context.waker().clone());
             let is_first = state.queue.keys().next() == Some(&ticket.number);
             is_first.then(|| self.grant(&mut state, least, most)).flatten().map_or(Poll::Pending, Poll::Ready)
@@ -114,13 +106,13 @@ impl FetchMemory {
     }
 
     fn next_ticket(&self) -> Ticket<'_> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.borrow_mut();
         state.next_ticket += 1;
         Ticket { state: &self.state, number: state.next_ticket }
     }
 
     fn try_take(&self, least: usize, most: usize) -> Option<Held> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.borrow_mut();
         if most <= self.total / SMALL_SHARE && state.held + most <= self.total {
             return Some(self.hold(&mut state, most));
         }
@@ -129,6 +121,8 @@ impl FetchMemory {
 
     fn grant(&self, state: &mut State, least: usize, most: usize) -> Option<Held> {
         let free = self.free_for_large(state);
+        // Any of the waiting fetches may keep its grant for a whole lease, so a long queue gets small ones.
+        let most = most.min(self.total / state.queue.len().clamp(1, CUT_SHARE));
         let needed = least.max(most.min(self.total / CUT_SHARE)).min(self.total / RESERVED_SHARE);
         (free >= needed).then(|| self.hold(state, most.min(free).max(least)))
     }
@@ -139,7 +133,7 @@ impl FetchMemory {
 
     fn hold(&self, state: &mut State, bytes: usize) -> Held {
         state.held += bytes;
-        Held { state: Arc::clone(&self.state), bytes }
+        Held { state: Rc::clone(&self.state), bytes }
     }
 }
 
@@ -154,11 +148,11 @@ impl Held {
         (bytes > 0).then_some(self)
     }
 
-    fn set(&mut self, bytes: usize) {
+    pub(crate) fn set(&mut self, bytes: usize) {
         if bytes == self.bytes {
             return;
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.borrow_mut();
         state.held = state.held - self.bytes + bytes;
         self.bytes = bytes;
         state.wake_first();
@@ -171,30 +165,6 @@ impl Drop for Held {
     }
 }
 
-/// The last piece of a response. It owns the reservation of the whole response.
-struct LastPiece {
-    bytes: Bytes,
-    _held: Held,
-}
-
-impl AsRef<[u8]> for LastPiece {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-/// Releases the memory when the response's last piece is sent or dropped.
-pub fn until_sent(answer: Answer, held: Option<Held>) -> Answer {
-    match (answer, held) {
-        (Answer::Send(mut pieces), Some(held)) => {
-            let bytes = pieces.pop().unwrap_or_default();
-            pieces.push(Bytes::from_owner(LastPiece { bytes, _held: held }));
-            Answer::Send(pieces)
-        }
-        (answer, _) => answer,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
@@ -204,20 +174,6 @@ mod tests {
 
     fn at_once(memory: &FetchMemory, least: usize, most: usize) -> Option<Held> {
         memory.take(least, most).now_or_never()
-    }
-
-    #[test]
-    fn memory_is_held_until_the_last_piece_is_gone() {
-        let memory = FetchMemory::new(1000);
-        let held = at_once(&memory, 1, 250).unwrap().settle(100);
-        let answer = Answer::Send(vec![Bytes::from_static(b"head"), Bytes::from_static(b"records")]);
-        let Answer::Send(mut pieces) = until_sent(answer, held) else { panic!("sent") };
-        let last = pieces.pop().unwrap();
-        assert_eq!((&pieces.concat()[..], &last[..]), (&b"head"[..], &b"records"[..]));
-        drop(pieces);
-        assert_eq!(memory.held_bytes(), 100);
-        drop(last);
-        assert_eq!(memory.held_bytes(), 0);
     }
 
     #[test]
@@ -241,12 +197,5 @@ mod tests {
         let large = at_once(&memory, 5000, 200).unwrap();
         assert_eq!(large.bytes(), 5000);
         assert!(memory.is_short() && at_once(&memory, 5000, 200).is_none() && at_once(&memory, 1, 1).is_none());
-    }
-
-    #[test]
-    fn a_closed_connection_gives_its_memory_back() {
-        let memory = FetchMemory::new(1000);
-        drop(until_sent(Answer::Close("the layout failed".to_owned()), at_once(&memory, 100, 100)));
-        assert_eq!(memory.held_bytes(), 0);
     }
 }

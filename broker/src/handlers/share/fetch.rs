@@ -70,6 +70,8 @@ pub struct Got {
     pub slot: usize,
     pub error: Option<ErrorCode>,
     pub records: Vec<Bytes>,
+    /// The partition of `records`.
+    pub group: Option<GroupId>,
     /// The memory that `records` keeps allocated.
     pub held_bytes: usize,
     pub acquired: Vec<Acquired>,
@@ -110,7 +112,7 @@ async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left
     let hosted = core.share_partition(item.group, &item.key).await?;
     let settings = core.share_settings(&item.key.group);
     hosted.with(|share| share.set_limits(settings.limits))?;
-    let mut got = Got { slot: item.slot, ..Got::default() };
+    let mut got = Got { slot: item.slot, group: Some(item.group), ..Got::default() };
     for _ in 0..ATTEMPTS_MAX {
         let found = match read(core, &hosted, settings.read_committed, left.size_bytes, left.memory_bytes).await? {
             Reading::Found(found) => found,
@@ -134,6 +136,7 @@ async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left
 /// Moves the start offset over markers and aborted records, when a member leaves and may have been the last to fetch.
 pub(super) async fn skip_gaps(core: &Rc<Core>, hosted: &Rc<Hosted>) -> Result<(), ErrorCode> {
     let read_committed = core.share_settings(&hosted.key.group).read_committed;
+    let _memory = core.budgets.reads.for_search(&core.partition_here(hosted.group)?).await;
     for _ in 0..ATTEMPTS_MAX {
         let Reading::Found(found) = read(core, hosted, read_committed, SKIP_READ_BYTES, usize::MAX).await? else {
             break;

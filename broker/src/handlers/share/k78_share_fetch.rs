@@ -32,9 +32,10 @@ use super::fetch::{Got, Item, Left, Order, acquire, wait};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
-use crate::handlers::fetch::memory::{self, Held};
+use crate::handlers::fetch::memory::Held;
 use crate::handlers::fetch::watch::{Waits, until};
 use crate::handlers::{coordinators, share};
+use crate::net::Loan;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
@@ -86,7 +87,7 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
     let wanted = open(context, &member, epoch, &asked).await?;
     let acknowledged = share::acknowledge(context, &member, asked.acknowledged).await;
     let mut answers: Answers = IndexMap::new();
-    let (mut bytes, mut held) = (0, None);
+    let mut bytes = 0;
     if epoch == FINAL_EPOCH {
         share::release(&context.core, &member, wanted).await;
     } else if !renews {
@@ -98,9 +99,10 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
         context.memory.let_go();
         let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
         let size_bytes = size_wanted_bytes.min(context.core.budgets.fetches.response_max_bytes()).min(quota_max_bytes);
-        let found;
-        (found, held) =
+        let size_bytes = size_bytes.min(context.client.grant.bytes());
+        let (found, held) =
             gather(context, &member, &wanted, Left { wanted: limit, size_bytes, memory_bytes: 0 }, deadline).await;
+        context.memory.lend(held.map(|held| loan(held, &found)));
         for (partition, got) in found {
             bytes += got.size_bytes();
             if got.is_news() || epoch == INITIAL_EPOCH {
@@ -120,7 +122,17 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
         answer.0.acknowledge_error_code = code.code();
     }
     let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
-    Ok(memory::until_sent(lay_out(context, lock_ms, answers), held))
+    Ok(lay_out(context, lock_ms, answers))
+}
+
+fn loan(held: Held, found: &[(TopicIndex, Got)]) -> Loan {
+    let mut loan = Loan::new(held);
+    for (_, got) in found {
+        if let Some(group) = got.group {
+            loan.cover(group, &got.records);
+        }
+    }
+    loan
 }
 
 /// Whether a request asks for records. A request that renews locks must set all four fields to 0.

@@ -1,0 +1,136 @@
+//! Sends a connection's responses in the order of its requests.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::io;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Instant;
+
+use futures::channel::{mpsc, oneshot};
+use futures::future::{self, Either, LocalBoxFuture};
+use futures::{Stream, StreamExt as _};
+use thalweg_reactor::Permit;
+
+use super::response::Response;
+use super::slow_reader::{SlowReader, Unsent};
+use super::{Client, RequestMemory, Transport};
+use crate::cores::Core;
+use crate::dispatch::Answer;
+use crate::timeline::Timeline;
+
+/// A request in flight: its future response, and the memory it holds until the response is ready.
+pub(super) struct InFlight {
+    pub(super) answer: LocalBoxFuture<'static, Answer>,
+    pub(super) memory: Rc<RequestMemory>,
+    pub(super) timeline: Rc<Timeline>,
+    /// The reader waits for this before it starts the next request (all but Produce).
+    pub(super) done: Option<oneshot::Sender<()>>,
+    /// One of the connection's requests in flight.
+    pub(super) place: Permit,
+}
+
+/// A request that only awaits the sending of its response.
+struct Answered {
+    response: Response,
+    sequel: Sequel,
+    timeline: Rc<Timeline>,
+    done: Option<oneshot::Sender<()>>,
+    _place: Permit,
+}
+
+/// The fate of the connection after a response.
+enum Sequel {
+    Continue,
+    Close(String),
+    CloseSilently,
+}
+
+impl InFlight {
+    async fn complete(self) -> Answered {
+        let Self { answer, memory, timeline, done, place } = self;
+        let (pieces, sequel) = match answer.await {
+            Answer::Send(pieces) => (pieces, Sequel::Continue),
+            Answer::Nothing => (Vec::new(), Sequel::Continue),
+            Answer::Last(pieces, why) => (pieces, Sequel::Close(why)),
+            Answer::Close(why) => (Vec::new(), Sequel::Close(why)),
+            Answer::NotYet => (Vec::new(), Sequel::CloseSilently),
+        };
+        timeline.set_ready(Instant::now);
+        Answered { response: Response::new(pieces, memory.release()), sequel, timeline, done, _place: place }
+    }
+}
+
+pub(super) async fn write_answers(
+    core: Rc<Core>,
+    client: Rc<Client>,
+    transport: Transport,
+    queued: mpsc::Receiver<InFlight>,
+) -> io::Result<()> {
+    let mut answers = pin!(queued.then(InFlight::complete).fuse());
+    let mut ready = VecDeque::new();
+    loop {
+        let next = if ready.is_empty() { answers.next().await } else { ready.pop_front() };
+        let Some(Answered { mut response, sequel, timeline, done, _place }) = next else { return Ok(()) };
+        if matches!(sequel, Sequel::CloseSilently) {
+            client.abort.abort();
+            return Ok(());
+        }
+
+        if response.has_loan() {
+            client.grant.grow();
+        }
+        if !transport.offer(&mut response.outgoing).await? || response.has_later_parts() {
+            // Boxed, so that only slow connections have memory for this future.
+            match Box::pin(send_rest(&core, &client, &transport, &mut response, &mut answers, &mut ready)).await {
+                Ok(()) => {}
+                Err(Unsent::Io(error)) => return Err(error),
+                Err(why) => {
+                    core.shared.metrics.slow_connections_closed.add(1);
+                    close(&client, &why.to_string());
+                    return Ok(());
+                }
+            }
+        }
+
+        timeline.finish(&core, &client, response.size_bytes, client.touch());
+        if let Sequel::Close(why) = sequel {
+            close(&client, &why);
+            return Ok(());
+        }
+        client.requests_in_flight.set(client.requests_in_flight.get() - 1);
+        if let Some(done) = done {
+            // The reader may have ended. The remaining responses are still sent.
+            let _ = done.send(());
+        }
+    }
+}
+
+/// Meanwhile completes the later requests into `ready`, so that they release their memory.
+async fn send_rest(
+    core: &Rc<Core>,
+    client: &Client,
+    transport: &Transport,
+    response: &mut Response,
+    answers: &mut (impl Stream<Item = Answered> + Unpin),
+    ready: &mut VecDeque<Answered>,
+) -> Result<(), Unsent> {
+    let queued_bytes = Cell::new(ready.iter().map(|answered| answered.response.kept_bytes).sum());
+    let mut sending = pin!(SlowReader::new(core, client, response, &queued_bytes).serve(transport));
+    loop {
+        match future::select(sending.as_mut(), answers.next()).await {
+            Either::Left((sent, _)) => return sent,
+            Either::Right((None, sending)) => return sending.await,
+            Either::Right((Some(mut answered), _)) => {
+                answered.response.give_back();
+                queued_bytes.set(queued_bytes.get() + answered.response.kept_bytes);
+                ready.push_back(answered);
+            }
+        }
+    }
+}
+
+fn close(client: &Client, why: &str) {
+    tracing::warn!(client = %client.address, "closing the connection: {why}");
+    client.abort.abort();
+}
